@@ -242,7 +242,7 @@ def usage(document: ClusterFile) -> Usage:
             fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
             written = Path(f"/proc/{pid}/io").read_text()
         except OSError:
-            continue  # It has ended, and counts as a child of its parent.
+            continue  # The process has ended, and counts as a child of its parent.
         # With children that have ended.
         usage.cpu_s[server.partition("-")[0]] += sum(map(int, fields[11:15]))
         if server.startswith("storage"):

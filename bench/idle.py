@@ -30,7 +30,7 @@ _PORTS = 29
 
 @frozen
 class Usage:
-    """Use of one server, with its child processes."""
+    """Resource usage of one server, with its child processes."""
 
     cpu_s: float
     pss_mb: float
@@ -112,7 +112,7 @@ def _pids(data: Path) -> dict[str, int]:
 
 
 def _usage(servers: dict[str, int]) -> dict[str, Usage]:
-    """Read the use of each server and its descendants, except those that are servers themselves."""
+    """Return the resource usage of each server, including descendants that are not servers."""
     children = defaultdict(list)
     cpu_s = {}
     for path in Path("/proc").glob("[0-9]*/stat"):

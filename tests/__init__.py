@@ -1,7 +1,7 @@
-"""The tests, one package per room."""
+"""Tests of PennCloud."""
 
 from hypothesis import HealthCheck, settings
 
-# Examples are judged by what they do, not by how long a busy machine takes for them.
+# No deadline for examples, because a busy machine can be slow.
 settings.register_profile("penncloud", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("penncloud")

@@ -1,4 +1,4 @@
-"""Certificates for tests, signed by an authority that is made for the occasion."""
+"""Certificates for tests, signed by a temporary certificate authority."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from penncloud.platform.tls import Credentials
 
 
 class TestAuthority:
-    """An authority below `directory`; what it issues is in `out`."""
+    """A certificate authority in `directory`. It writes issued certificates to `out`."""
 
     __test__ = False
 

@@ -31,7 +31,7 @@ class _Peer:
     """Base class of the synchronous stores."""
 
     async def settle(self) -> None:
-        """Do nothing: their background work cannot be awaited."""
+        """Do nothing: the background work of these stores cannot be awaited."""
 
     async def close(self) -> None:
         """Do nothing: the process exits after the run."""
@@ -199,7 +199,7 @@ class Ours:
             await self._engine.create_tablet(tablet, lo, hi)
 
     def _tablet(self, row: bytes) -> int:
-        # The ranges of `open`, turned round.
+        # The inverse of the hash ranges in `open`.
         return ((self._row_hash(row) + 1) * self.TABLETS - 1) >> 32
 
     async def write(self, cells: Sequence[Cell]) -> None:

@@ -223,7 +223,7 @@ def _load(
 
 
 def _percentile(latencies: Counter[int], share: float) -> float:
-    """Seconds below which this share of the operations took."""
+    """Return the latency in seconds that this share of the operations stayed below."""
     wanted = sum(latencies.values()) * share
     for number in sorted(latencies):
         wanted -= latencies[number]

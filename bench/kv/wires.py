@@ -58,7 +58,7 @@ class PennCloudWire(_Connection):
         self._sequence = 0
 
     def name(self, prefix: bytes) -> None:
-        """Let the request ids be those of nobody else."""
+        """Prefix the client name to make the request ids unique."""
         self._name = prefix + self._name
 
     def get(self, key: bytes, done: Done) -> None:
@@ -86,7 +86,7 @@ class PennCloudWire(_Connection):
 
 
 class RedisWire(_Connection):
-    """RESP. A write is a SET and a WAIT for one replica in one go, done when both are answered."""
+    """Redis protocol. A write sends SET and WAIT for one replica, and waits for both replies."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -135,7 +135,7 @@ def _frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
 
 
 def _text(value: bytes) -> bytes:
-    """A string of HPACK, as it is; shorter than 127 bytes."""
+    """Encode a string of less than 127 bytes for HPACK, without Huffman coding."""
     return bytes((len(value),)) + value
 
 
@@ -171,7 +171,7 @@ class EtcdWire(_Connection):
         self._stream = -1
         self._got = 0
         self._reads = False
-        # How much the server lets us send: in all, and of a new stream; and what has to wait for more.
+        # Flow control: the windows of the connection and of a new stream, and the unsent data.
         self._window = self._first_window = 65_535
         self._stream_window = 0
         self._rest = b""
@@ -202,7 +202,7 @@ class EtcdWire(_Connection):
         self._send(_frame(_HEADERS, _END_HEADERS, self._stream, headers) + self._data(), done)
 
     def _data(self) -> bytes:
-        """Frames of as much of the rest as may be sent now."""
+        """Return frames with as much of the unsent request as flow control allows."""
         out = b""
         while self._rest:
             size = min(len(self._rest), _FRAME_BYTES, self._window, self._stream_window)

@@ -138,7 +138,7 @@ def _create_data_directory(directory: Path) -> None:
 
 
 def _restrict_access(file: Path) -> None:
-    """Let only root and the servers read a file."""
+    """Make a file readable only by root and the servers."""
     try:
         shutil.chown(file, "root", USER)
         file.chmod(0o640)

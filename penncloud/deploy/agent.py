@@ -243,7 +243,7 @@ class SupervisingAgent:
             process.start()
 
     async def stop(self) -> None:
-        """Stop all servers, those that others depend on last."""
+        """Stop all servers, each before the servers that it depends on."""
         await self._agent.stop()
         for group in in_stop_order(self.topology.servers):
             # A server that is being removed may already be missing from `processes`.

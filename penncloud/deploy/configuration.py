@@ -243,7 +243,7 @@ def _write(
 
 
 def _similar_file(path: Path, role: str) -> Document:
-    """Read the file of another server, of the same role if possible. A new server has its settings."""
+    """Read the settings that a new server inherits from another server, preferably of the same role."""
     files = sorted(path.parent.glob("*-*.toml"))
     same_role = [file for file in files if file.stem.rpartition("-")[0] == role]
     return read_file(str((same_role or files)[0])) if files else {}

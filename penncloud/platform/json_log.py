@@ -94,5 +94,5 @@ def observer(out: TextIO, variables: Mapping[str, str]) -> ILogObserver:
 
 
 def to_stdout() -> ILogObserver:
-    """For `twistd --logger penncloud.platform.json_log.to_stdout`."""
+    """Return the observer for `twistd --logger penncloud.platform.json_log.to_stdout`."""
     return observer(sys.stdout, os.environ)

@@ -56,7 +56,7 @@ class Notification(_Envelope, tag="note", frozen=True):
 
 
 class Heartbeat(_Envelope, tag="beat", frozen=True):
-    """Shows that the sender still runs, if it has nothing else to send."""
+    """Keep-alive frame, sent when the connection is otherwise idle."""
 
 
 Envelope = Hello | Call | Answer | Failed | Notification | Heartbeat

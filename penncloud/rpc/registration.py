@@ -141,7 +141,7 @@ class ReplicaStatus(msgspec.Struct, frozen=True):
 
 
 class ReplicaChanges(msgspec.Struct, frozen=True):
-    """What has changed in the replicas of a storage server since the revision that the Ping names."""
+    """Changes to the replicas of a storage server since the revision that the Ping names."""
 
     revision: int = 0
     changed: Sequence[ReplicaStatus] = ()

@@ -26,7 +26,7 @@ from penncloud.platform.resources import version
 _REQUEST_TIMEOUT_S: Final = 20
 # Maximum time for the authority to verify the host names, and to issue the certificate.
 _STEP_TIMEOUT_S: Final = 90.0
-# A thread waits this long for such a step. Then it is free for other work during the pause.
+# Poll such a step for `_POLL_S` at a time, and release the thread for `_POLL_PAUSE_S` in between.
 _POLL_S: Final = 3.0
 _POLL_PAUSE_S: Final = 1.0
 

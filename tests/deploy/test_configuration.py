@@ -165,7 +165,7 @@ class ConfigurationTests(SynchronousTestCase):
         self.assertEqual(parse_setting("cluster.domain=12345678").value, "12345678")
 
     def test_removed_keys(self) -> None:
-        """They disappear from generated files. Anywhere else, the error says what replaces them."""
+        """Obsolete keys are removed from generated files. Elsewhere, an error names the replacement."""
         write_configuration(self.layout, self.topology, [])
         for section_name, removed in REMOVED_KEYS.items():
             server = {"cluster": "storage"}.get(section_name, section_name)

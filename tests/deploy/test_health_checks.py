@@ -72,7 +72,7 @@ class ClusterTests(SynchronousTestCase):
         self.assertIn("penncloud node start coordinator-3", finding.advice)
 
     def test_dead_server(self) -> None:
-        """It is a serious problem if no other server does its work, or if it has data."""
+        """A dead server is a serious problem if it has data, or if no other server does its work."""
         view = healthy()
         dead = [node("http", 1, "dead"), node("smtp", 1, "dead"), node("storage", 9, "dead")]
         nodes = [*view.nodes, node("http", 2), *dead]
@@ -142,7 +142,7 @@ class ServerTests(SynchronousTestCase):
         self.assertEqual(self.found(ServerReport("a", version="1.0"))["versions"].level, "ok")
 
     def test_unreachable(self) -> None:
-        """An unreachable server is bad. One that is not ready has the reason."""
+        """An unreachable server is "bad". If a server is not ready, the finding says why."""
         found = self.found(
             ServerReport("a", "http://x: refused"), ServerReport("b", not_ready="no leader")
         )

@@ -35,7 +35,7 @@ class PlanTests(SynchronousTestCase):
         )
 
     def test_several_load_balancers(self) -> None:
-        """The first one has the base port. The others keep their ports, too."""
+        """The first load balancer has the base port. The others keep their ports, too."""
         topology = plan_topology(Options(counts={"lb": 3}), None, all_free)
         self.assertEqual(ports(topology, "lb"), [8080, 8400, 8401])
         self.assertEqual(ports(topology, "http"), [8081, 8082])

@@ -17,7 +17,7 @@ _T = TypeVar("_T")
 
 
 class MemoryDiskContractTests(disk_contract.DiskContract):
-    """MemoryDisk passes what RealDisk passes."""
+    """The disk contract tests, run on MemoryDisk."""
 
     def setUp(self) -> None:
         self.clock = Clock()

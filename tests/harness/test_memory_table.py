@@ -14,7 +14,7 @@ class MemoryTableTests(TableContract):
         return MemoryTable()
 
     async def test_unavailable(self) -> None:
-        """A table told to be unavailable raises, and afterwards has what it had."""
+        """An unavailable table raises errors and keeps its data."""
         table = MemoryTable()
         await table.put(b"r", b"c", b"v")
         table.unavailable = True

@@ -90,7 +90,7 @@ class SearchTests(SessionTestCase):
         self.assertEqual(line, "* THREAD (1 2)(3)")
 
     async def test_recent_messages(self) -> None:
-        """RFC 3501: those that no other client has listed."""
+        """Messages are recent if no other client has listed them (RFC 3501)."""
         await self.world.deliver(HELLO)
         client = await self.world.client()
         await client.command("SELECT INBOX")
@@ -170,7 +170,7 @@ class SavedResultTests(SessionTestCase):
         self.assertEqual((await command("FETCH $,1 UID"))[-1][:4], "BAD ")
 
     async def test_options(self) -> None:
-        """With MIN or MAX only, these messages are saved (RFC 5182, 2.4)."""
+        """If a search returns only MIN or MAX, it saves only those messages (RFC 5182, 2.4)."""
         for options, response, saved in (
             ("SAVE MIN", " MIN 2", "2"),
             ("MAX SAVE", " MAX 5", "5"),
@@ -183,7 +183,7 @@ class SavedResultTests(SessionTestCase):
             self.assertEqual(await self.saved(), saved, options)
 
     async def test_deleted_messages_are_removed(self) -> None:
-        """The message numbers of the others change."""
+        """A deleted message leaves the saved result, and the remaining messages are renumbered."""
         await self.client.command("SEARCH RETURN (SAVE) 2:4")
         await self.client.command("STORE 1,3 +FLAGS (\\Deleted)")
         await self.client.command("EXPUNGE")
@@ -191,7 +191,7 @@ class SavedResultTests(SessionTestCase):
         self.assertEqual(lines[:-1], ["* 1 FETCH (UID 2)", "* 2 FETCH (UID 4)"])
 
     async def test_when_the_result_is_kept(self) -> None:
-        """It is replaced by a search that saves its result, also if that fails with NO."""
+        """The saved result is replaced by the next search with SAVE, even if that fails with NO."""
         await self.client.command("SEARCH RETURN (SAVE) 2:4")
         for command in ("SEARCH 1", "SEARCH RETURN (SAVE) NOTHING", "SEARCH CHARSET x ALL", "NOOP"):
             await self.client.command(command)

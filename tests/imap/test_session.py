@@ -50,7 +50,7 @@ class LoginTests(SessionTestCase):
         self.assertIn("AUTHENTICATIONFAILED", answer[-1])
 
     async def test_password_is_deleted_while_a_program_is_connected(self) -> None:
-        """The server closes its connection, also during IDLE. The phone may have been stolen."""
+        """Deleting a password closes its connections, even during IDLE: the phone may be stolen."""
         self.patch(session, "_CHECK_INTERVAL_S", 0.0)
         self.patch(session, "_IDLE_NOTICE_S", 0.0)
         table, environment = self.world.mail.table, self.world.mail.environment
@@ -95,7 +95,7 @@ class LoginTests(SessionTestCase):
         self.assertEqual(await client.line(), "* BYE Please log in again")
 
     async def test_invalid_commands(self) -> None:
-        """They are refused, and the session continues."""
+        """Invalid commands are refused, and the session continues."""
         client = await self.world.client()
         await client.command("SELECT INBOX")
         for text in (
@@ -315,7 +315,7 @@ class MessageTests(SessionTestCase):
         self.assertIn('("message" "rfc822" NIL NIL NIL "7bit" 37 (NIL "inner"', structure)
 
     async def test_sent_and_received_copy(self) -> None:
-        """They share their content, but only the received one begins with Return-Path."""
+        """The sent and received copies share their content, but only the latter has Return-Path."""
         mail = self.world.mail
         await mail.outbox.send("t", mail.submission("bob@penncloud"))
         for name, folder in (("alice", "Sent"), ("bob", "INBOX")):
@@ -351,7 +351,7 @@ class MessageTests(SessionTestCase):
         self.assertEqual(await client.command("NOOP"), ["OK Done"])
 
     async def test_several_messages_in_one_command(self) -> None:
-        """They are refused, and the second one is not executed as a command."""
+        """An APPEND with two messages is refused, and the second is not executed as a command."""
         client = await self.world.client()
         client.sendLine(b"x APPEND INBOX {1+}\r\na {15+}\r\ny DELETE Friends")
         await client.lost
@@ -362,7 +362,7 @@ class MessageTests(SessionTestCase):
         )
 
     async def test_changes_are_reported_when_the_mailbox_is_available_again(self) -> None:
-        """Until then, commands succeed, and the message numbers stay the same."""
+        """While the mailbox is unavailable, commands succeed, and the message numbers stay the same."""
         for _ in range(3):
             await self.world.deliver(HELLO)
         client = await self.world.client()
@@ -406,7 +406,7 @@ class MessageTests(SessionTestCase):
         self.assertEqual(await client.line(), "* 1 EXISTS")
 
     async def test_connection_is_lost_during_idle(self) -> None:
-        """This is no error: laptops do it all the time."""
+        """Losing a connection during IDLE is common and does not count as an error."""
         client = await self.world.client()
         client.sendLine(b"x IDLE")
         await client.line()
@@ -470,7 +470,7 @@ class ResynchronisationTests(SessionTestCase):
         self.assertIn("* VANISHED (EARLIER) 2,5", lines)
 
     async def test_deleted_messages_in_fetch(self) -> None:
-        """Only those that the client asks for are reported."""
+        """FETCH reports only the deleted messages that the client asks for."""
         for _ in range(5):
             await self.world.deliver(HELLO)
         client = await self.world.client()
@@ -488,7 +488,7 @@ class ResynchronisationTests(SessionTestCase):
         self.assertEqual(answer[-1][:4], "BAD ")
 
     async def test_folder_without_recent_changes(self) -> None:
-        """Its flags are not reported again when the server has forgotten old changes of other folders."""
+        """A folder's flags are not reported again when old changes of other folders are forgotten."""
         for _ in range(3):
             await self.world.deliver(HELLO)
         mailbox = self.world.mailbox()

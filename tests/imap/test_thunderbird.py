@@ -67,7 +67,7 @@ class ThunderbirdTests(TestCase):
             response = await client.command(command)
             self.assertEqual(response[-1][:3], "OK ", command)
             self.assertIn(expected, response, command)
-            # It waits for new mail whenever it has nothing else to do.
+            # Thunderbird waits for new mail whenever it has nothing else to do.
             if command.startswith(("uid", "noop")):
                 client.sendLine(b"idle IDLE")
                 self.assertEqual(await client.line(), "+ Waiting for changes")

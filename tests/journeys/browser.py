@@ -41,8 +41,8 @@ addEventListener("securitypolicyviolation", (event) =>
   console.error("CSP: " + event.violatedDirective + " " + event.blockedURI + " " + event.sample));
 """
 
-# Serious and critical findings only: what keeps somebody from using the page. Text in the colour of its
-# background is not a violation for axe but a doubt, as it may be hidden on purpose. Here it never is.
+# Report only serious and critical findings. Also report text in the colour of its background, which axe
+# only marks for review because it may be hidden on purpose. Our pages never hide text that way.
 _AXE: Final = """async () => {
   const result = await axe.run(document, {resultTypes: ["violations", "incomplete"]});
   const isInvisible = (node) => node.any.some((check) => check.data?.messageKey === "equalRatio");

@@ -111,7 +111,7 @@ class AdminJourney(Journey):
         self.check_page(admin)
 
     def test_a_frontend_is_disabled_and_enabled(self) -> None:
-        """A disabled one gets no new visitors and is shown as disabled, not as failed."""
+        """A disabled frontend gets no new visitors and is shown as disabled, not as failed."""
         admin = self.administrator()
         page = admin.page
         page.goto(self.cluster.frontend_url(1) + "/admin")

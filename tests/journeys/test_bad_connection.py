@@ -38,7 +38,7 @@ class BadConnectionJourney(MailCase):
         page.unroute(pattern)
 
     def test_files_before_the_scripts_are_loaded(self) -> None:
-        """Clicks and input take effect later."""
+        """Clicks and input take effect once the scripts are loaded."""
         visitor = self.new_user("benno")
         page, url = visitor.page, self.origin(visitor) + "/files/"
         with page.expect_file_chooser() as chooser, self.without_scripts(page, url):
@@ -83,7 +83,7 @@ class BadConnectionJourney(MailCase):
         visitor.problems.clear()  # The console has the response 404.
 
     def test_problems_with_mail_are_shown(self) -> None:
-        """An attachment that cannot be saved, and a text that cannot be converted."""
+        """The page reports an attachment that cannot be saved, and text that cannot be converted."""
         visitor = self.new_user("birte")
         page = visitor.page
         message = EmailMessage()

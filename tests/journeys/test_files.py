@@ -91,7 +91,7 @@ class FilesJourney(Journey):
         expect(page.get_by_text("This folder is empty.")).to_be_visible()
 
     def test_two_browsers_create_the_same_folder(self) -> None:
-        """The second one gets an error."""
+        """The second browser gets an error."""
         first = self.new_user("ida")
         second = self.new_visitor("ida again")
         self.log_in(second, "ida", PASSWORD)
@@ -171,7 +171,7 @@ class FilesJourney(Journey):
         expect(self.row(page, "cancelled.txt")).to_have_count(0)
 
     def test_replace_is_asked_once_although_the_connection_drops(self) -> None:
-        """The retry keeps the answer."""
+        """A retried upload remembers that the user chose to replace the file."""
         visitor = self.new_user("nora")
         page = visitor.page
         page.goto(self.origin(visitor) + "/files/")
@@ -195,7 +195,7 @@ class FilesJourney(Journey):
         self.assertEqual(self.download(visitor, "notes.txt"), _digest(b"new text"))
 
     def test_deleted_files_can_be_restored(self) -> None:
-        """With "Undo", with Ctrl+Z, and on the page "Trash"."""
+        """Files are restored with "Undo", with Ctrl+Z, and on the page "Trash"."""
         visitor = self.new_user("otto")
         page = visitor.page
         page.goto(self.origin(visitor) + "/files/")
@@ -250,7 +250,7 @@ class FilesJourney(Journey):
         self.assertEqual(self.download(visitor, "notes.txt"), _digest(b"second!"))
 
     def test_search_while_typing_and_with_the_keyboard(self) -> None:
-        """Results of all folders, below the search field and on a page of their own."""
+        """Results from all folders appear below the search field and on a separate page."""
         visitor = self.new_user("quentin")
         page = visitor.page
         page.goto(self.origin(visitor) + "/files/")

@@ -94,7 +94,7 @@ class MailJourney(MailCase):
             expect(self.line(mona.page, "By swaks")).to_be_visible()
 
     def test_reading_a_conversation(self) -> None:
-        """HTML in full height, images on request, the earlier message, and an attachment for Files."""
+        """The user sees full-height HTML, loads images, opens earlier mail and saves an attachment."""
         rosa = self.new_user("rosa")
         page = rosa.page
         requested: list[Request] = []
@@ -161,7 +161,7 @@ class MailJourney(MailCase):
             self.assertEqual(download.value.path().read_bytes(), f"Text of {name}".encode())
 
     def test_draft_is_not_lost_when_a_frontend_dies(self) -> None:
-        """It is saved through another frontend, opened from the folder Drafts, and sent."""
+        """The draft is saved through another frontend, opened from the folder Drafts, and sent."""
         wanda = self.new_user("wanda")
         page = wanda.page
         page.goto(self.origin(wanda) + "/mail/compose")
@@ -205,7 +205,7 @@ class MailJourney(MailCase):
         self.open(sven, "Re: Question")
 
     def test_older_continues_after_the_last_message_shown(self) -> None:
-        """Although new mail has moved messages off the page that is open."""
+        """The link "Older" skips no message, even if new mail has pushed messages off the open page."""
         paul = self.new_user("paul")
         page = paul.page
         subjects = [f"Message {number}." for number in range(55)]

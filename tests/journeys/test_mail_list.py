@@ -95,7 +95,7 @@ class MailListJourney(MailCase):
         expect(page.locator('.message-row [aria-current="true"] .subject')).to_have_text(subject)
 
     def test_messages_are_dragged_to_a_folder(self) -> None:
-        """One, or all selected ones. On the keyboard, `v` opens the list of folders."""
+        """Dragging moves one message or the whole selection. The key `v` opens the list of folders."""
         valentin = self.new_user("valentin")
         page = valentin.page
         self.deliver("valentin@penncloud", ["One", "Two", "Three"])
@@ -118,7 +118,7 @@ class MailListJourney(MailCase):
         expect(page.locator("#list").get_by_label("Move to")).to_be_focused()
 
     def test_everything_is_archived_although_a_frontend_dies(self) -> None:
-        """More messages than the page shows, and all of them return with Undo."""
+        """Archiving includes messages beyond the page, and Undo restores all of them."""
         xenia = self.new_user("xenia")
         page = xenia.page
         self.deliver("xenia@penncloud", [f"Message {number}" for number in range(120)])
@@ -164,7 +164,7 @@ class MailListJourney(MailCase):
         expect(page.get_by_role("heading", name="Second", exact=True)).to_be_visible()
 
     def test_message_has_a_page_of_its_own_on_a_phone(self) -> None:
-        """With a link back to the list, which the back button also shows after the message was archived."""
+        """A message page links to the list. After archiving, the back button shows the list too."""
         ilona = self.new_user("ilona")
         page = ilona.page
         self.deliver("ilona@penncloud, nils@example.org", ["One", "Two"])

@@ -20,7 +20,7 @@ _PASTE_IMAGE = """async (editor) => {
 
 class WritingJourney(Journey):
     def test_formatting_with_the_keyboard(self) -> None:
-        """The draft and the message keep it, and a reply quotes it."""
+        """The draft and the message keep the formatting, and a reply quotes it."""
         frida = self.new_user("frida")
         page, press, insert = frida.page, frida.page.keyboard.press, frida.page.keyboard.type
         self.compose(frida, "frida", "Formatted")

@@ -59,7 +59,7 @@ class PublicCertificateTests(TestCase):
         return node
 
     async def test_order(self) -> None:
-        """One server orders it. The load balancer uses it without a restart."""
+        """One server orders the certificate. The load balancer uses it without a restart."""
         balancer = await self.start_balancer()
         context = ssl.create_default_context(cadata=self.pebble.root())
 
@@ -79,7 +79,7 @@ class PublicCertificateTests(TestCase):
         await deferToThread(wait_until, is_trusted, "the old certificate is used", PATIENCE_S)
 
     async def test_name_that_does_not_lead_to_the_cloud(self) -> None:
-        """The error names it. The next attempt is made after a pause, or when an administrator asks."""
+        """The error names the host. The order is retried after a pause, or when an administrator asks."""
         with self.assertRaisesRegex(OrderFailed, r"cloud\.example\.org: .*refused"):
             await self.renewal.renew()
         state = await read_renewal_state(self.frontend.table)

@@ -100,7 +100,7 @@ class AssignedClientTests(FrontendsCase):
         self.assertEqual(self.choose("http-2"), "http-1")
 
     def test_unknown_frontend(self) -> None:
-        """A cookie from elsewhere counts as none."""
+        """A cookie that names an unknown frontend is ignored."""
         self.frontends.update([http(1)])
         self.assertEqual(self.choose("storage-1"), "http-1")
 
@@ -141,7 +141,7 @@ class FailedFrontendTests(FrontendsCase):
         self.assertEqual(self.choose("http-1"), "http-1")
 
     def test_last_resort(self) -> None:
-        """A frontend that has just failed is better than none."""
+        """A frontend that has just failed is used if there is no other."""
         self.frontends.update([http(1)])
         self.frontends.record_failure(http(1))
         self.assertEqual(self.choose(), "http-1")

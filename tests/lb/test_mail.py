@@ -169,7 +169,7 @@ class MailBalancerTests(TestCase):
         await (await self.connect()).lost
 
     async def test_server_dies(self) -> None:
-        """Its clients are disconnected, so that they connect to another server."""
+        """The clients of a dead server are disconnected, so that they connect to another server."""
         client = await self.connect()
         await client.read(6)
         await self.servers[0].stop()
@@ -202,7 +202,7 @@ class MailBalancerTests(TestCase):
             self.assertEqual(len(await receiver.read(len(_LARGE))), len(_LARGE))
 
     async def test_limit_per_client(self) -> None:
-        """A new connection replaces the one without a command for the longest time."""
+        """At the limit, a new connection replaces the client's longest idle connection."""
         clients = [await self.connect() for _ in range(3)]
         for client in clients:
             await client.read(6)

@@ -113,7 +113,7 @@ class LbNodeTests(TestCase):
         self.assertEqual(answer.headers.getRawHeaders("location"), [url])
 
     async def test_redirect_to_a_public_name(self) -> None:
-        """A client that uses one of the public names stays with it, but not with a forged one."""
+        """A redirect keeps the requested host only if it is one of the public names."""
         clear = free_ports(1)
         cluster = Cluster(acme_names=["cloud.example.org", "mail.example.org"])
         node = self.node(Lb(id="lb-1", port=0, clear_port=clear), cluster)

@@ -107,7 +107,7 @@ class SiteTests(SynchronousTestCase):
         self.assertIn("No web server has started yet", page)
 
     def test_waiting_page_says_why(self) -> None:
-        """Dead servers and disabled servers are two different things to mend."""
+        """The waiting page distinguishes dead frontends from disabled ones."""
         self.frontends.update([http(1, "dead"), http(2, enabled=False)])
         self.assertIn(b"No web server is running", self.get().body)
         self.frontends.update([http(1, enabled=False)])
@@ -138,7 +138,7 @@ class SiteTests(SynchronousTestCase):
         return self.get(target, host).headers.get("location", "")
 
     def test_location(self) -> None:
-        """The frontend's advertised address, whatever the Host header says, and the unchanged target."""
+        """Location has the frontend's advertised address and the unchanged target. Host is ignored."""
         self.frontends.update([msgspec.structs.replace(http(1), host="web1.example.org")])
         for host in (b"evil.example", b"localhost", b"127.0.0.1"):
             self.assertEqual(self.location(b"/x", host), "http://web1.example.org:8081/x")

@@ -1,4 +1,4 @@
-"""`etc/penncloud.example.toml` says what the configuration's structs say."""
+"""Tests that `etc/penncloud.example.toml` matches the configuration structs."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ EXAMPLE = Path(__file__).parent.parent.parent / "etc" / "penncloud.example.toml"
 
 class ExampleTests(SynchronousTestCase):
     def test_sections(self) -> None:
-        """Every section is there, in the same order, and no other."""
+        """The example has exactly the sections of the configuration, in the same order."""
         self.assertEqual(list(tomllib.loads(EXAMPLE.read_text())), list(SECTIONS))
 
     def test_every_key_with_its_default(self) -> None:
@@ -29,11 +29,11 @@ class ExampleTests(SynchronousTestCase):
             self.assertEqual(section(kind, document[name], name), kind(), name)
 
     def test_is_accepted(self) -> None:
-        """The file is read as it is by every role."""
+        """Every role accepts the unchanged example file."""
         read_file(str(EXAMPLE))
 
     def test_every_key_is_explained(self) -> None:
-        """No key of a section stands there without a word, unless an earlier section has it."""
+        """Every key has a comment, unless an earlier section has the same key."""
         explained: set[str] = set()
         comment = False
         for line in EXAMPLE.read_text().splitlines():

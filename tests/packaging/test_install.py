@@ -1,4 +1,4 @@
-"""What a wheel and an editable installation bring: commands, roles, templates and static files.
+"""Tests that wheels and editable installations provide commands, roles, templates and static files.
 
 Each is installed, without its dependencies, into an environment of its own that borrows those of the
 environment that runs the tests.
@@ -42,7 +42,7 @@ print(json.dumps({
 
 
 def run(*command: str | Path, cwd: Path | None = None) -> str:
-    # Trial's workers hand down a path that leads to the checkout.
+    # Trial's workers set a PYTHONPATH that includes the checkout.
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
     done = subprocess.run(
         [str(part) for part in command],
@@ -77,7 +77,7 @@ class InstallTests(SynchronousTestCase):
             shutil.copy(ROOT / name, self.source / name)
 
     def install(self, name: str, *what: str | Path) -> Path:
-        """A new environment with this installed; its directory."""
+        """Install the package in a new virtual environment, and return its directory."""
         place = self.work / name
         run(sys.executable, "-m", "venv", "--without-pip", place)
         site = Path(
@@ -116,7 +116,7 @@ class InstallTests(SynchronousTestCase):
         self.assertIn("Run and administer", run(place / "bin/penncloud", "--help", cwd=self.work))
 
     def test_wheel(self) -> None:
-        """From a wheel everything is found inside the environment, nothing in the checkout."""
+        """An installed wheel uses no files of the checkout."""
         wheels = self.work / "wheels"
         run(
             sys.executable,
@@ -136,6 +136,6 @@ class InstallTests(SynchronousTestCase):
         self.check(place, place, place)
 
     def test_editable(self) -> None:
-        """Installed editable, the checkout itself is what runs."""
+        """An editable installation runs the code in the checkout."""
         place = self.install("editable", "--editable", self.source)
         self.check(place, self.source, self.source)

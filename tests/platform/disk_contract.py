@@ -20,15 +20,15 @@ class DiskContract(TestCase):
     disk: Disk
 
     def settle(self, result: Deferred[_T]) -> Awaitable[_T]:
-        """Let the disk go on until `result` fires."""
+        """Run disk operations until `result` fires."""
         raise NotImplementedError
 
     def fail_next_write(self) -> None:
-        """The next write finds no room."""
+        """Make the next write fail because the disk is full."""
         raise NotImplementedError
 
     def fail_next_sync(self) -> None:
-        """The next sync fails with an input/output error."""
+        """Make the next sync fail with an I/O error."""
         raise NotImplementedError
 
     async def _fails(self, kind: type[BaseException], result: Deferred[None]) -> None:

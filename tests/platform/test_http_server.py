@@ -168,7 +168,7 @@ class ClientSiteTests(SynchronousTestCase):
         self.assertFalse(transport.connected)
 
     def test_clients_cannot_fill_the_log(self) -> None:
-        """Connections that time out leave no lines."""
+        """Connections that time out are not logged."""
         lines: list[Any] = []
         observe: Any = lines.append
         globalLogPublisher.addObserver(observe)

@@ -22,8 +22,8 @@ class MetricsSiteTests(SynchronousTestCase):
     def setUp(self) -> None:
         registry = CollectorRegistry()
         Counter("penncloud_things", "Things.", registry=registry).inc(3)
-        self.trouble = ""
-        self.site = metrics_site(registry, Clock(), lambda: self.trouble)
+        self.readiness_error = ""
+        self.site = metrics_site(registry, Clock(), lambda: self.readiness_error)
         self.site.startFactory()
         self.addCleanup(self.site.stopFactory)
 
@@ -51,7 +51,7 @@ class MetricsSiteTests(SynchronousTestCase):
 
     def test_readiness(self) -> None:
         self.assertIn("200 OK", self._get("/readyz"))
-        self.trouble = "no coordinator leads"
+        self.readiness_error = "no coordinator leads"
         answer = self._get("/readyz")
         self.assertIn("503", answer)
         self.assertIn("no coordinator leads", answer)

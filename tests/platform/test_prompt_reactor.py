@@ -15,7 +15,7 @@ from zope.interface import implementer
 
 from penncloud.platform.prompt_reactor import PromptReactor
 
-# A reactor that does not do what a test waits for is stopped.
+# Stop the reactor if the expected event never happens.
 _WITHIN_S = 60.0
 
 
@@ -117,7 +117,7 @@ class PromptReactorTests(SynchronousTestCase):
         connectProtocol(where, protocol).addErrback(log.err)
 
     def pair(self, protocol: Protocol) -> tuple[Any, socket.socket]:
-        """The transport of a connection of the reactor's, and the socket at its other end."""
+        """Return the transport of a new connection in the reactor, and the peer's socket."""
         ours, theirs = socket.socketpair(socket.AF_UNIX)
         self.addCleanup(theirs.close)
         theirs.setblocking(False)

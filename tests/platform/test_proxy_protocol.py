@@ -97,7 +97,7 @@ class ServerTests(SynchronousTestCase):
         )
 
     def test_loopback_client_of_another_machine(self) -> None:
-        """It has the balancer's address, because its password would cross the network unencrypted."""
+        """A client on a remote balancer's machine is not local: its password would cross the network."""
         header = ProxyHeader(("127.0.0.1", 1), ("127.0.0.1", 143), "imap")
         self.connect(header.encode("token"))
         self.assertEqual(self.recorder.peer, "127.0.0.1")

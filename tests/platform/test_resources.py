@@ -46,7 +46,7 @@ class WorkerCountTests(SynchronousTestCase):
 
 class DescriptorTests(SynchronousTestCase):
     def limit(self, soft: int, hard: int) -> list[tuple[int, int]]:
-        """Set the limits that the process finds. Return those that it sets."""
+        """Simulate the initial limits. Return the limits that the process sets."""
         found: list[tuple[int, int]] = []
         self.patch(resource, "getrlimit", lambda _: (soft, hard))
         self.patch(resource, "setrlimit", lambda _, limits: found.append(limits))

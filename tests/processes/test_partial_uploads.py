@@ -45,7 +45,7 @@ class PartialUploadTests(SynchronousTestCase):
             position += len(piece)
 
     def test_frontend_is_killed(self) -> None:
-        """The upload continues at another one."""
+        """The upload continues at another frontend."""
         first, second = (f"http://localhost:{http.port}" for http in self.cluster.document.http)
         user = User(first, "lena", timeout_s=PATIENCE_S)
         user.sign_up("correct horse battery")

@@ -55,7 +55,7 @@ class SingleTests(SynchronousTestCase):
         self.assertEqual(cluster.penncloud("kv", "get", "row", "col").stdout, b"value")
 
     def test_growth(self) -> None:
-        """It becomes a cluster with three copies of the data when it is started with more servers."""
+        """A single-process cloud becomes a cluster with three copies when started with more servers."""
         cluster = self.create_cluster()
         cluster.penncloud("kv", "put", "row", "col", "value")
         cluster.stop()

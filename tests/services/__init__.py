@@ -1,1 +1,1 @@
-"""Tests of the services room."""
+"""Tests of the services package."""

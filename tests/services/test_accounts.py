@@ -60,7 +60,7 @@ class AccountsTests(AccountsAndSessionsCase):
         self.assertNotIn(b"correct horse", cell.value)
 
     async def test_administrators_are_seldom_read(self) -> None:
-        """Anyone can cause it by mail to `postmaster`, and it reads all accounts."""
+        """The list of administrators is cached, or each mail to `postmaster` would read all accounts."""
         await self.accounts.create("anna", "correct horse", administrator=True)
         for seconds, expected in ((0, ["anna"]), (59, ["anna"]), (1, [])):
             self.clock.advance(seconds)
@@ -98,7 +98,7 @@ class AccountsTests(AccountsAndSessionsCase):
         self.assertNotIn(b"secret of anna", cell.value)
 
     async def test_account_record_without_creator(self) -> None:
-        """Records of earlier versions have no such field."""
+        """Account records of earlier versions have no creator field."""
         hashed = QUICK.hash("correct horse")
         record = b'{"password":"%s","created":1.0}' % hashed.encode()
         await self.table.put(user_row("anna"), b"account", record)
@@ -120,7 +120,7 @@ class AccountsTests(AccountsAndSessionsCase):
         self.assertTrue(account.is_admin)
 
     async def test_weak_passwords_are_refused(self) -> None:
-        """Too short, too long, equal to the name or the default password."""
+        """A password is refused if it is too short, too long, the username or the default password."""
         for password in ("short", "x" * 1025, "annabella", "password", "PASSWORD"):
             with self.assertRaises(BadPassword):
                 await self.accounts.create("annabella", password)

@@ -54,7 +54,7 @@ class AddressTests(TestCase):
         await self.check("nobody@penncloud")
 
     async def test_international_domain(self) -> None:
-        """Other servers can write it in two ways."""
+        """An international domain is recognized in both its Unicode and its ASCII form."""
         self.world.local_delivery.other_domains = ["Bücher.example"]
         await self.aliases.put("info@bücher.example", ["bob"])
         for domain in ("bücher.example", "BÜCHER.example", "xn--bcher-kva.example"):
@@ -97,7 +97,7 @@ class AddressTests(TestCase):
                 await self.aliases.put(address, targets, ["penncloud", "example.net"])
 
     async def test_names_of_aliases_and_groups_are_taken(self) -> None:
-        """A new user or group would get the mail for the address."""
+        """Otherwise a new user or group would get the mail for the address."""
         await self.aliases.put("info@example.net", ["bob"])
         accounts = Accounts(self.world.table, self.world.environment)
         with self.assertRaises(NameTaken):

@@ -248,7 +248,7 @@ class AdministrationTests(SynchronousTestCase):
         self.assertEqual(entry.outcome, "failed: the agent does not know storage-1")
 
     def test_stopped_server(self) -> None:
-        """It is shown as stopped, unless the stop has failed or it was started again and then crashed."""
+        """A server is shown as stopped, unless the stop failed, or it was restarted and then crashed."""
 
         def state(now: NodeState, incarnation: int) -> str:
             self.directory.set(node("storage-1", now, incarnation=incarnation))

@@ -51,7 +51,7 @@ class AppPasswordTests(TestCase):
         self.assertTrue(await self.log_in(PASSWORD))
 
     async def test_account_password_like_an_app_password(self) -> None:
-        """It works, and guesses of such passwords from many addresses are limited."""
+        """An account password in the format of an app password works, and guessing it is throttled."""
         await self.accounts.create("berta", "manchesterunited")
         self.assertTrue(await self.log_in("manchesterunited", "berta"))
         log_in = self.authenticator.log_in_program

@@ -46,7 +46,7 @@ class AuthenticatorTests(TestCase):
         return tried
 
     async def test_guesses_from_many_addresses_count_together(self) -> None:
-        """Also for accounts that do not exist."""
+        """The limit per account also applies to accounts that do not exist."""
         for name in ("anna", "nobody"):
             self.assertEqual(await self.guess(name, 100), 10)
             with self.assertRaises(TooManyAttempts):
@@ -56,7 +56,7 @@ class AuthenticatorTests(TestCase):
         self.assertIsNotNone(await self.first.log_in("anna", RIGHT, "198.51.100.1"))
 
     async def test_known_device_is_not_locked_out_by_guesses_from_elsewhere(self) -> None:
-        """It has a limit of its own."""
+        """A known device has its own limit of failed logins."""
         device = await self.first.device_token("anna")
         await self.guess("anna", 20)
         self.assertIsNotNone(await self.second.log_in("anna", RIGHT, "198.51.100.1", device))

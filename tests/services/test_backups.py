@@ -166,7 +166,7 @@ class CreateTests(BackupTestCase):
             self.assertEqual(self.repository.verify(manifest).cells, manifest.cells)
 
     def test_unchanged_tablets_are_not_read(self) -> None:
-        """Also on disks without hard links. The backup stays complete when the previous one is removed."""
+        """Unchanged tablets are reused even without hard links, and outlive the previous backup."""
         self.fill()
         before = MemorySnapshot(self.table, 3)
         first = self.save(before)
@@ -269,7 +269,7 @@ class RepositoryTests(BackupTestCase):
                 self.repository.manifest(name)
 
     def test_verify_finds_every_damage(self) -> None:
-        """Changed bytes, truncated files and missing files."""
+        """Verification finds changed bytes, truncated files and missing files."""
         self.fill()
         made = self.save()
         root = self.repository.root

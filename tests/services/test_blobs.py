@@ -194,7 +194,7 @@ class JoinedBlobTests(BlobsCase):
         self.assertEqual(self.table.max_held, 3)
 
     def test_deletion_includes_the_parts(self) -> None:
-        """Also if it is interrupted at any point, or done by two servers at the same time."""
+        """Parts are deleted even if the deletion is interrupted, or run by two servers at once."""
         for calls in range(14):
             self.setUp()
             ref = self.run_now(self.join([b"a", b"b" * 2 * CHUNK_BYTES, b"c"]))

@@ -21,7 +21,7 @@ class RenewalTimeTests(SynchronousTestCase):
         self.assertTrue(is_due(self.certificate(), self.cluster, 60 * DAY_S))
 
     def test_short_lifetime(self) -> None:
-        """Certificates for six days are renewed after four."""
+        """A certificate that is valid for six days is renewed after four."""
         self.assertFalse(is_due(self.certificate(6), self.cluster, 3 * DAY_S))
         self.assertTrue(is_due(self.certificate(6), self.cluster, 4 * DAY_S))
 

@@ -218,7 +218,7 @@ class SmallFileTests(FilesCase):
         return self.run_now(self.home.create_file(ROOT, name, content, **options))
 
     def test_one_mutation(self) -> None:
-        """A crash leaves no unused data. Larger contents would make the row too large."""
+        """A small file is stored by one mutation, so a crash leaves no unused data."""
         self.world.table.mutations_left = 1
         entry = self.create("f", bytes(INLINE_BYTES))
         self.assertEqual(self.run_now(self.world.content(entry)), bytes(INLINE_BYTES))
@@ -238,7 +238,7 @@ class SmallFileTests(FilesCase):
         self.assertEqual(self.run_now(self.world.content(version.of(entry))), b"0123456789")
 
     def test_deleted_content(self) -> None:
-        """The cleanup deletes it after the grace period."""
+        """The cleanup deletes unused content after the grace period."""
         entry = self.create("f", b"x")
         self.run_now(self.home.delete([Item(ROOT, "f")]))
         self.run_now(self.home.trash.empty())
@@ -333,7 +333,7 @@ class RepeatedUploadTests(FilesCase):
                 self.check_one_file(way, first, self.run_now(upload.finish()))
 
     def test_upload_started_again_at_another_server(self) -> None:
-        """The server refuses it with the file that exists, even if that has been renamed since."""
+        """A repeated upload is refused with the stored file, even if that has been renamed since."""
         for number in range(3):
             way = self.options()[number]
             first = self.run_now(self.start_upload(self.home, way).finish())
@@ -362,7 +362,7 @@ class RepeatedUploadTests(FilesCase):
         self.assertEqual(self.run_now(self.world.snapshot()), {"f": b"x", "f (2)": b"x"})
 
     def test_upload_id_is_kept_for_some_days(self) -> None:
-        """Also for servers whose clocks differ by a day."""
+        """An upload id is recognized even by servers whose clocks differ by a day."""
         self.run_now(self.start_upload(self.home, {"name": "f"}).finish())
         for days in (1, -2):
             self.world.time += days * DAY_S
@@ -478,7 +478,7 @@ class MoveTests(FilesCase):
         self.assertEqual(set(self.run_now(self.world.snapshot())), {"t", "7"})
 
     def test_move_of_two_items_with_the_same_name(self) -> None:
-        """The first one is moved, the second one stays."""
+        """The first item is moved, the second one stays."""
         a = self.run_now(self.home.create_folder(ROOT, "a"))
         b = self.run_now(self.home.create_folder(ROOT, "b"))
         self.run_now(self.world.upload(a.id, "f", b"1"))
@@ -623,7 +623,7 @@ class TrashTests(FilesCase):
         self.fails(self.home.trash.entries("x"), NoSuchEntry)
 
     def test_empty(self) -> None:
-        """Afterwards the space is free."""
+        """Emptying the trash frees its space."""
         quotas = Quotas(self.world.table)
         file = self.run_now(self.home.find(ROOT, "notes"))
         assert file is not None
@@ -724,7 +724,7 @@ class FolderSizeTests(FilesCase):
         self.assertEqual(calls, [ROW])
 
     def test_sizes_of_trees_of_version_0_2(self) -> None:
-        """They are counted by the cleanup."""
+        """The cleanup computes the folder sizes that version 0.2 did not store."""
         a = self.run_now(self.home.create_folder(ROOT, "a"))
         b = self.run_now(self.home.create_folder(a.id, "b"))
         self.run_now(self.world.upload(b.id, "f", b"12345"))

@@ -63,7 +63,7 @@ class UserShareTests(SharingCase):
         self.assertEqual(self.run_now(self.bob.list(folder.id)).entries, (file,))
 
     def test_only_what_is_shared_can_be_read(self) -> None:
-        """Not other folders of the owner, and not by other users."""
+        """A share gives no access to other folders of the owner, or to other users."""
         private = self.run_now(self.home.create_folder(ROOT, "private"))
         self.share(self.summer)
         for folder_id in (private.id, self.photos.id, ROOT):
@@ -95,7 +95,7 @@ class UserShareTests(SharingCase):
         self.run_now(upload.abort())
 
     def test_upload_ends_after_the_share(self) -> None:
-        """What was allowed when a long upload began may no longer be when it ends."""
+        """Permissions are checked again at the end of an upload."""
         self.share(self.photos, can_edit=True)
         summer = self.seen_by_bob("photos", "summer")
         upload = self.run_now(self.bob.upload(summer.id, "late"))
@@ -111,7 +111,7 @@ class UserShareTests(SharingCase):
         self.assertEqual(self.run_now(self.world.snapshot()), content)
 
     def test_shared_file_is_renamed_during_an_upload(self) -> None:
-        """The upload replaces it, and creates no file in the folder of the owner."""
+        """The upload replaces the renamed file, and creates no file in the folder of the owner."""
         self.share(self.file, can_edit=True)
         upload = self.run_now(self.bob.upload(ROOT, "sea.jpg", overwrite=True))
         self.run_now(upload.write(b"new"))
@@ -121,7 +121,7 @@ class UserShareTests(SharingCase):
         self.assertEqual(self.run_now(self.world.snapshot()), content)
 
     def test_small_shared_file_is_replaced(self) -> None:
-        """Its content is stored with the owner, and can be read by both."""
+        """The new content is stored with the owner, and both users can read it."""
         self.share(self.file, can_edit=True)
         create = self.bob.create_file
         self.fails(create(ROOT, "sea.jpg", b"bob's"), NameTaken)
@@ -161,7 +161,7 @@ class UserShareTests(SharingCase):
         self.run_now(self.home.lookup(["photos", "summer", "sea.jpg"]))
 
     def test_shared_again(self) -> None:
-        """What the recipient has deleted before does not come back, and does not end the new share."""
+        """An old share in the recipient's trash does not come back, and does not end the new share."""
         self.share(self.photos)
         self.run_now(self.bob.delete([Item(ROOT, "photos")]))
         self.run_now(self.shares.unshare(self.photos.id, "bob"))
@@ -195,7 +195,7 @@ class UserShareTests(SharingCase):
         self.assertEqual(restored.folder, summer.id)
 
     def test_shared_file(self) -> None:
-        """It can be replaced in the root of the recipient."""
+        """A shared file can be replaced in the root of the recipient."""
         self.share(self.file, can_edit=True)
         self.run_now(self.bob.rename(Item(ROOT, "sea.jpg"), "lake.jpg"))
         file = self.seen_by_bob("lake.jpg")
@@ -264,7 +264,7 @@ class UserShareTests(SharingCase):
 
 class LinkTests(SharingCase):
     def test_link_leads_to_the_entry(self) -> None:
-        """Also after it was renamed and moved, until the link is deleted."""
+        """A link works until it is deleted, even after its entry was renamed and moved."""
         link = self.run_now(self.shares.create_link(self.summer))
         self.run_now(self.home.rename(Item(self.photos.id, "summer"), "winter", ROOT))
         opened = self.run_now(self.world.files.open_link(link.token))

@@ -31,7 +31,7 @@ class DmarcTests(SynchronousTestCase):
         )
 
     def test_policy_for_subdomains(self) -> None:
-        """It comes from the organizational domain, unless the subdomain has a policy of its own."""
+        """A subdomain without its own policy has that of the organizational domain."""
         record = "v=DMARC1;p=reject;sp=quarantine"
         self.assertEqual(self.policy("a.b.x.org", x_org=record), Policy("quarantine"))
         self.assertEqual(self.policy("a.x.org", x_org="v=DMARC1;p=reject"), Policy("reject"))

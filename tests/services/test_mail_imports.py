@@ -179,7 +179,7 @@ class MboxTests(ImportTestCase):
         )
 
     async def test_thunderbird(self) -> None:
-        """Its separators may have no date, and deleted messages stay in the file until it is compacted."""
+        """Thunderbird's separators may have no date, and its files may still contain deleted messages."""
         await self.import_file(
             b"From \nX-Mozilla-Status: 0003\nX-Mozilla-Status2: 00000000\nX-Mozilla-Keys: $label1   \n"
             b"Subject: kept\nDate: Thu, 24 Dec 2020 10:00:00 +0100\n\na\n\n"
@@ -402,7 +402,7 @@ class ImapTests(ImportTestCase):
         self.assertIn("Empty", await self.folder_names())
 
     async def test_all_mail(self) -> None:
-        """Of a folder that shows all messages, only those are imported that no other folder has."""
+        """From a folder that shows all mail, only messages that are in no other folder are imported."""
         self.client.create("Alles")
         for folder, number in (("INBOX", 1), ("Alles", 1), ("Alles", 2)):
             self.append(folder, b"Subject: %d\r\n\r\n" % number)

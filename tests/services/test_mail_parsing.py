@@ -34,7 +34,7 @@ def calls_made_by(work: Callable[[], object]) -> int:
 
 class AddressTests(SynchronousTestCase):
     def test_plain_and_quoted(self) -> None:
-        """Dot-atoms and quoted local parts are understood; only the domain is lowered."""
+        """Dot-atoms and quoted local parts are understood; only the domain is lowercased."""
         self.assertEqual(parse_address("Al.ice@Example.ORG"), Address("Al.ice", "example.org"))
         odd = parse_address('"a b\\"c@d"@x.org')
         self.assertEqual(odd, Address('a b"c@d', "x.org"))
@@ -77,7 +77,7 @@ class AddressTests(SynchronousTestCase):
                 self.assertRaises(BadAddress, parse_address, bad)
 
     def test_list(self) -> None:
-        """Names, quoted commas, comments and groups of a header are taken apart."""
+        """Names, quoted commas, comments and groups of a header are parsed."""
         text = '"Doe, Jane" <jane@x>, bob@y (Bob (B) C), friends: a@b, C <c@d>;, <e@f>'
         shown = [(s.name, s.address) for s in parse_address_list(text)]
         self.assertEqual(
@@ -93,7 +93,7 @@ class AddressTests(SynchronousTestCase):
         self.assertEqual(str(parse_address_list(text)[0]), '"Doe, Jane" <jane@x>')
 
     def test_list_never_recurses(self) -> None:
-        """Thousands of open parentheses, which end the stdlib's parser, only make an odd name."""
+        """Thousands of open parentheses, which crash the standard library's parser, become a name."""
         self.assertEqual(len(parse_address_list("(" * 100_000 + "a@b")), 1)
 
     @given(st.text(max_size=200))
@@ -314,7 +314,7 @@ class MimeTests(SynchronousTestCase):
         self.assertEqual(len(mime.clean_name("a" * 400 + ".pdf")), mime.MAX_NAME_CHARS)
 
     def test_summary(self) -> None:
-        """A summary has what the list shows and what threads are found by."""
+        """A summary has the fields for the message list and for threading."""
         found = summarize(MIXED, 1234)
         self.assertEqual(found.sender, "Jürgen <j@x.org>")
         self.assertEqual((found.subject, found.snippet, found.size), ("s", "plain = text", 1234))
@@ -429,7 +429,7 @@ class HtmlTests(SynchronousTestCase):
         self.assertFalse(html.has_remote_images('<img src="cid:me"><a href="https://a/">x</a>'))
 
     def test_allowed_remote_images(self) -> None:
-        """They are loaded with HTTPS, also those of backgrounds."""
+        """Allowed remote images, including backgrounds, are loaded with HTTPS."""
         for source, kept in (
             ("<img src='http://a.example/x.png'>", 'src="https://a.example/x.png"'),
             ('<img src="//a.example/x.png">', 'src="https://a.example/x.png"'),
@@ -462,7 +462,7 @@ class HtmlTests(SynchronousTestCase):
             self.assertEqual("<details><summary" in page, folded, source)
 
     def test_own_images_only(self) -> None:
-        """data: and SVG images of the sender's choosing stay out."""
+        """SVG images and data: URLs from the sender are removed."""
         found = html.sanitise(
             ['<img src="data:image/svg+xml,x"><img src="cid:s">'],
             {"s": ("image/svg+xml", b"<svg>")},

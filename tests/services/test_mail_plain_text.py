@@ -39,7 +39,7 @@ class PlainTextTests(SynchronousTestCase):
 
     @given(st.text(alphabet="ab <>&\n"))
     def test_text_survives_as_html(self, text: str) -> None:
-        """Except for spaces at the beginning and end of lines."""
+        """Converting text to HTML and back changes only spaces at the beginning and end of lines."""
 
         def stripped(text: str) -> list[str]:
             return [line.strip() for line in text.rstrip().split("\n")]

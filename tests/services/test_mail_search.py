@@ -185,7 +185,7 @@ class MailSearchTests(TestCase):
         self.assertEqual(await self.find("会社"), [])
 
     async def test_results_are_newest_first_on_all_pages(self) -> None:
-        """Also if the messages were not added in the order of their dates."""
+        """Results are sorted by date, even if the messages were added in another order."""
         for n in range(60):
             await self.deliver(message(str(n)), date=float(1000 + n * 7 % 60))
             if n % 10 == 0:
@@ -215,7 +215,7 @@ class MailSearchTests(TestCase):
         self.assertEqual(await self.find("anna"), ["one"])
 
     async def test_deleted_messages_are_removed(self) -> None:
-        """They are never found, and their words are deleted when they are many."""
+        """Deleted messages are never found. Once there are many, their words leave the index."""
         await self.deliver_many(150)
         await self.index.update()
         await self.box.delete("inbox", range(1, 150))
@@ -229,7 +229,7 @@ class MailSearchTests(TestCase):
         return sum(len(value) for _, value in self.world.table.rows()[INDEX].values())
 
     async def test_old_messages_are_added_in_the_background(self) -> None:
-        """A search before that finds the newest ones, and tells that others are missing."""
+        """While the index is incomplete, a search finds the newest messages and reports the gap."""
         await self.deliver_many(60)
         result = await self.search.search(parse_query("anna"), limit=100)
         self.assertEqual((len(result.messages), result.is_complete), (50, False))
@@ -290,7 +290,7 @@ class MailSearchTests(TestCase):
         await self.deliver_many(1)
 
     async def test_concurrent_indexers(self) -> None:
-        """Whatever their order, each message is found once."""
+        """Each message is found once, however the steps of the indexers interleave."""
         self.use_small_cells()
         for steps in range(0, 40, 5):
             await self.deliver_to_segments()
@@ -312,7 +312,7 @@ class MailSearchTests(TestCase):
             await two
 
     async def test_interrupted_indexer(self) -> None:
-        """Wherever it was interrupted, the next one continues, and leaves no unused cells."""
+        """After an interruption at any step, the next indexer continues and leaves no unused cells."""
         self.use_small_cells()
         for left in range(0, 30, 3):
             await self.deliver_to_segments()
@@ -329,7 +329,7 @@ class MailSearchTests(TestCase):
             self.assertIn(column.split(b"/")[1] if b"/" in column else b"", state)
 
     async def test_segment_that_the_cleanup_has_deleted(self) -> None:
-        """Its writer was too slow, and cannot publish it any more."""
+        """A slow indexer cannot publish a segment that the cleanup has deleted."""
         self.use_small_cells()
         writer = segments.SegmentWriter(self.world.table, INDEX)
         await writer.add(segments.encode_documents("00000000", [(n, str(n)) for n in range(12)]))

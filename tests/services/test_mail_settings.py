@@ -34,7 +34,7 @@ class SettingsTests(TestCase):
         return [item.recipients[0].address async for item in self.world.queue.all()]
 
     async def test_filters(self) -> None:
-        """The first one that matches decides. Without its folder, mail stays in the inbox."""
+        """The first matching filter applies. If its folder is missing, mail stays in the inbox."""
         lists = await self.bob.create_folder("Lists")
         await self.set_up(
             MailSettings(

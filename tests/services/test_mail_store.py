@@ -173,7 +173,7 @@ class OutboxTests(TestCase):
         self.assertEqual(await self.inbox("bob"), [])
 
     async def test_recipients_per_day_are_limited(self) -> None:
-        """All frontends count together."""
+        """The daily limit applies to all frontends together."""
         world = self.world
         world.outbox.max_recipients_per_day = 3
         other = Outbox(
@@ -214,7 +214,7 @@ class OutboxTests(TestCase):
         self.assertEqual(len(await self.inbox("bob")), 2)
 
     async def test_delayed_message_is_sent_by_another_server(self) -> None:
-        """Also if this server fails while the user undoes sending."""
+        """A delayed message is sent even if the first server fails while the user undoes sending."""
         world = self.world
         other = world.queue_of("smtp-1")
         shard = int(row_of(submission_id("alice", "t")).rpartition(b"/")[2])
@@ -603,7 +603,7 @@ class QueueTests(TestCase):
         self.assertEqual(type(caught.exception).__name__, "LeaseLost")
 
     async def test_many_messages_to_a_slow_domain(self) -> None:
-        """They do not keep messages to other domains from being found."""
+        """A backlog for one domain does not hide queued messages for other domains."""
         await self.queued()
         ((item, _),) = (await self.world.queue.due(self.shard, 9))[0]
         row, column = row_of(item.id), b"due/%012x/" % 0

@@ -112,7 +112,7 @@ class MailboxTests(TestCase):
         self.assertEqual(len(page.cells), 1)
 
     async def test_delivery_takes_two_writes(self) -> None:
-        """The body and the entry. Other writes are for many messages together."""
+        """A delivery writes the body and the entry. Other writes are shared by many messages."""
         await self.deliver("first")
         self.world.table.mutations_left = 20
         for n in range(10):
@@ -125,7 +125,7 @@ class MailboxTests(TestCase):
         self.assertEqual([each.flags async for each in self.box.flags("inbox")], [flags])
 
     async def test_replies_are_threaded(self) -> None:
-        """By In-Reply-To or References, including sent mail."""
+        """Messages are threaded by In-Reply-To or References, including sent mail."""
         root = await self.deliver("1", b"Message-ID: <1@x>\r\nSubject: a\r\n\r\n")
         self.world.clock.advance(1)
         mine = await self.deliver("2", b"Message-ID: <2@x>\r\nIn-Reply-To: <1@x>\r\n\r\n", "sent")
@@ -234,7 +234,7 @@ class MailboxTests(TestCase):
         )
 
     async def test_missing_parents(self) -> None:
-        """They are added, because mail programs may list only one level at a time."""
+        """Missing parent folders are added, because mail programs may list only one level at a time."""
         work = await self.box.create_folder("Old/Work")
         for name, parents in (
             ("New/Work", {"New"}),
@@ -326,7 +326,7 @@ class MailboxTests(TestCase):
         self.assertEqual(await self.training(), [])
 
     async def test_messages_in_junk_and_trash_expire(self) -> None:
-        """They are kept for 30 days after they were moved there, whatever their date."""
+        """Messages expire 30 days after their move to Junk or Trash, whatever their date."""
         for n in range(50):
             await self.deliver(str(n))
         await self.deliver("old", folder="junk", date=0.0)
@@ -346,7 +346,7 @@ class MailboxTests(TestCase):
         self.assertEqual(await self.uids("inbox"), [50])
 
     async def test_deleted_folder(self) -> None:
-        """Nothing can be added to it, and its messages are deleted, also after an interruption."""
+        """A deleted folder accepts no messages, and is emptied even after an interruption."""
         work = await self.box.create_folder("Work")
         message_id = await self.deliver("1", folder=work.id)
         delete = self.box.delete

@@ -169,7 +169,7 @@ class PartsTests(PartialUploadsCase):
                 self.check_only_file(b"x" * parts)
 
     def test_part_stored_during_the_finish(self) -> None:
-        """It belongs to the file or is refused, but never damages the file."""
+        """A late part belongs to the file or is refused, but never damages the file."""
         for steps in range(30):
             self.setUp()
             self.run_now(self.uploads.create("up"))

@@ -35,7 +35,7 @@ class FileQuotaTests(FilesCase):
         return self.run_now(self.quotas.usage("ann")).total
 
     def test_changes(self) -> None:
-        """Earlier contents and deleted files count until they are deleted for good."""
+        """Earlier contents and deleted files count until they are deleted permanently."""
         first = self.run_now(self.world.upload(ROOT, "a", b"x" * 600))
         folder = self.run_now(self.home.create_folder(ROOT, "folder"))
         self.run_now(self.home.move([Item(ROOT, "a")], folder.id))
@@ -51,7 +51,7 @@ class FileQuotaTests(FilesCase):
         self.assertEqual(self.used(), 0)
 
     def test_replacement_without_space_for_a_version(self) -> None:
-        """The old content is deleted, so that a file can be replaced if there is space for one of both."""
+        """If the quota has no space for both contents, the old one is deleted instead of kept."""
         first = self.run_now(self.world.upload(ROOT, "a", b"x" * 600))
         self.run_now(self.world.upload(ROOT, "a", b"x" * 900, replace=first.version))
         self.assertEqual(self.used(), 900)
@@ -108,7 +108,7 @@ class FileQuotaTests(FilesCase):
         self.assertEqual(self.used(), 600)
 
     def test_deleted_folder(self) -> None:
-        """The space of a folder that was deleted for good can be used immediately."""
+        """The space of a folder that was deleted permanently can be used immediately."""
         folder = self.run_now(self.home.create_folder(ROOT, "folder"))
         self.run_now(self.world.upload(folder.id, "a", b"x" * 900))
         self.run_now(self.home.delete([Item(ROOT, "folder")]))

@@ -46,7 +46,7 @@ class ThrottleTests(TestCase):
             await self.throttle.check(LIMIT, "a")
 
     async def test_window_that_starts_in_the_future_is_ignored(self) -> None:
-        """It was written by a server with a wrong clock."""
+        """Such a window was written by a server with a wrong clock."""
         self.wall_s += 1e9
         for _ in range(3):
             await self.throttle.add(LIMIT, "a")

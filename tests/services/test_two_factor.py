@@ -185,7 +185,7 @@ class TwoFactorTests(_Services):
         self.assertFalse(await is_trusted(token))
 
     async def test_logins_at_the_same_time(self) -> None:
-        """None of them has to start again."""
+        """Concurrent logins do not invalidate each other."""
         await self.set_up()
         account = await self.accounts.get("anna")
         assert account is not None

@@ -123,7 +123,7 @@ class NodeTests(TestCase):
         self.assertEqual(caught.exception.smtp_code, 554)
 
     async def test_certificate_in_the_store(self) -> None:
-        """STARTTLS uses it as soon as the server has read it, and a self-signed one before."""
+        """STARTTLS uses a self-signed certificate until the server has read the stored one."""
         ca = TestAuthority(self.mktemp())
         ca.issue("smtp", "smtp-1", "mx.penncloud")
         chain, key = ((ca.out / f"smtp-1.{kind}").read_text() for kind in ("pem", "key"))

@@ -98,7 +98,7 @@ class DataTests(SynchronousTestCase):
     )
     @settings(max_examples=400, deadline=None)
     def test_decoder_reverses_the_encoder(self, pieces: list[bytes], data: st.DataObject) -> None:
-        """Except that all line ends become CRLF."""
+        """Encoding and decoding change nothing, except that all line ends become CRLF."""
         message = b"".join(pieces)
         encoder = DataEncoder()
         wire, at = b"", 0

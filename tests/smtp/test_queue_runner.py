@@ -180,7 +180,7 @@ class SigningTests(RunnerCase):
 
 class OutcomeTests(RunnerCase):
     async def test_delivered_message_leaves_the_queue(self) -> None:
-        """Its body remains for the copy in the Sent folder."""
+        """The body of a delivered message remains for the copy in the Sent folder."""
         self.runner()
         await self.send("b@x.org", "c@x.org", "d@y.org")
         self.pass_time(1)
@@ -402,7 +402,7 @@ class AdministratorTests(RunnerCase):
         self.assertEqual(self.world.rows(b"message/"), [b"message/" + notice.entry.id.encode()])
 
     async def test_deleted_delayed_message(self) -> None:
-        """Its body is deleted, although the local recipients never had it."""
+        """The body is deleted too, although no local recipient has received the message."""
         delayed = evolve(self.world.submission("bob@penncloud", "b@x.org"), delay_s=10.0)
         await self.world.outbox.send("t", delayed)
         (item,) = [item async for item in self.world.queue.all()]
@@ -539,7 +539,7 @@ class FailoverTests(RunnerCase):
         self.pass_time(2 * 3600, step_s=600)
         self.assertEqual(len(self.world.table.held), 1)
         self.end(runner)
-        self.world.table.is_row_unavailable = lambda row: self.fail("it goes on")
+        self.world.table.is_row_unavailable = lambda row: self.fail("unexpected call")
         self.world.table.release()
 
 

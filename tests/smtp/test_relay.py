@@ -189,7 +189,7 @@ class SendingTests(RelayCase):
         self.assertEqual(len(last.messages), 1)
 
     async def test_all_hosts_fail(self) -> None:
-        """The result is permanent only if all of them reject the mail permanently."""
+        """The result is permanent only if all hosts reject the mail permanently."""
         self.serve("127.0.0.2", CONNECT="554 5.7.1 no service")
         self.zone.mx["x.org"] = [(1, "a.org")]
         self.zone.a["a.org"] = ["127.0.0.2"]

@@ -170,7 +170,7 @@ class RspamdTests(RspamdCase):
         self.assertNotIn("DMARC_DNSFAIL", await self.scan(message, user="alice"))
 
     async def test_signatures_of_incomplete_messages_are_not_checked(self) -> None:
-        """They cover the whole message."""
+        """Signatures cover the whole message, so they would fail for a part of it."""
         message = HEAD % 1 + b"\r\n" + LETTER % 1
         self.assertIn("DMARC_DNSFAIL", await self.scan(message))
         self.assertNotIn("DMARC_DNSFAIL", await self.scan(message, is_complete=False))

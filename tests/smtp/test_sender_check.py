@@ -177,7 +177,7 @@ class SenderCheckTests(TestCase):
         self.assertIn("spf=temperror", lines[1])
 
     async def test_large_message(self) -> None:
-        """Its body is stored while it arrives, and the results are put before it."""
+        """The body is stored while it arrives, and the results of the checks are prepended."""
         message = signed(MESSAGE + b"some  text\r\n" * INLINE_BYTES)
         await self.receive(message, piece=10_007)
         found, lines = await self.only("inbox")
@@ -190,7 +190,7 @@ class SenderCheckTests(TestCase):
             self.assertEqual(b"".join([each async for each in pieces]), content[offset:stop])
 
     async def test_private_clients_are_not_checked(self) -> None:
-        """They forward mail for others, so their address says nothing about the sender."""
+        """Hosts in private networks forward mail, so their address says nothing about the sender."""
         await self.receive(MESSAGE, "10.0.0.1")
         found, lines = await self.only("inbox")
         self.assertTrue(lines[0].startswith("Received: "))

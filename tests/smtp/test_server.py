@@ -236,7 +236,7 @@ class CommandTests(ServerCase):
         self.assertEqual(replies[4][:3], "250")
 
     async def test_disabled_account(self) -> None:
-        """It receives no mail, except messages whose recipient was accepted before."""
+        """A disabled account receives mail only if RCPT was accepted before it was disabled."""
         client = await self.connect()
         client.send(b"EHLO me\r\nMAIL FROM:<x@y>\r\nRCPT TO:<bob@penncloud>\r\n")
         await client.replies(4)
@@ -315,7 +315,7 @@ class CommandTests(ServerCase):
         self.assertEqual(len(client.final_lines()), 100_000 + 5)
 
     def test_client_that_does_not_read_replies(self) -> None:
-        """Its further commands wait, so that the replies do not fill the memory."""
+        """The server stops executing commands, so that the replies do not fill the memory."""
         transport: Any = StringTransport()
         session = self.server.buildProtocol(None)
         session.makeConnection(transport)

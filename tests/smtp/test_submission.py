@@ -204,7 +204,7 @@ class SubmissionTests(TestCase):
         self.assertEqual(len((await self.world.local_delivery.mailbox("bob").page("inbox"))[0]), 2)
 
     async def test_refused_messages(self) -> None:
-        """Unknown recipients, large messages and too many recipients a day."""
+        """Mail is refused for unknown recipients, for its size, or beyond the daily recipient limit."""
         sender = "alice@penncloud"
         text = await self.refused(smtplib.SMTPRecipientsRefused, sender, ["zoe@penncloud"], MESSAGE)
         self.assertIn("No such user", text)

@@ -1,4 +1,4 @@
-"""Which reactor a role uses."""
+"""Tests of the choice of a reactor for each role."""
 
 from __future__ import annotations
 

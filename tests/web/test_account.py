@@ -17,7 +17,7 @@ from tests.web.test_application import FrontendTests
 
 class AccountPagesTests(FrontendTests):
     async def test_sign_up_logs_in(self) -> None:
-        """A new user is at home at once, with a cookie that scripts cannot read."""
+        """A new user is logged in at once, with a cookie that scripts cannot read."""
         browser = self.frontend.browser()
         await browser.get("/signup")
         fields = {"name": "Anna", "password": "correct horse", "again": "correct horse"}
@@ -86,9 +86,9 @@ class AccountPagesTests(FrontendTests):
         self.assertEqual((await browser.log_in("anna")).status, 429)
 
     async def _half_signed_up(self) -> Browser:
-        """A visitor whose account was made while the answer of the store was lost.
+        """Return a visitor whose account was created, but the store's response was lost.
 
-        From then on all go to another frontend.
+        Later requests go to another frontend.
         """
         table = UnreliableTable()
         first = self.start(table=table)
@@ -98,7 +98,7 @@ class AccountPagesTests(FrontendTests):
         table.mutations_left, table.loses_responses = 2, True
         self.assertEqual((await self._sign_up(browser, "correct horse")).status, 503)
         table.mutations_left = None
-        # With randomness of its own, as every frontend has.
+        # Each frontend has its own random numbers.
         environment = evolve(
             environment_for(reactor, lambda: self.wall_s), entropy=random.Random(2).randbytes
         )
@@ -110,8 +110,8 @@ class AccountPagesTests(FrontendTests):
         fields = {"name": "anna", "password": password, "again": password}
         return await browser.post("/signup", fields)
 
-    async def test_log_in_goes_where_one_wanted_to(self) -> None:
-        """After the login comes the page that asked for it; never another site."""
+    async def test_login_redirects_to_the_requested_page(self) -> None:
+        """The login redirects to the requested page, but never to another site."""
         await self.frontend.browser().sign_up("anna")
         for wanted, reached in (
             ("/chat?before=x", "/chat?before=x"),
@@ -151,7 +151,7 @@ class AccountPagesTests(FrontendTests):
         self.assertNotEqual(browser.cookies["penncloud_session"], first)
 
     async def test_log_out_ends_the_session_on_the_server(self) -> None:
-        """The old cookie is worth nothing afterwards."""
+        """The old cookie is invalid after the logout."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
         cookies = dict(browser.cookies)
@@ -238,7 +238,6 @@ class AccountPagesTests(FrontendTests):
         self.assertNotIn("default password", (await browser.get("/")).text)
 
     async def test_logged_in_visitors_of_the_login_page_go_home(self) -> None:
-        """There is nothing to do for them there."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
         self.assertEqual((await browser.get("/login")).header("location"), "/")
@@ -247,11 +246,11 @@ class AccountPagesTests(FrontendTests):
 
 class PureTests(FrontendTests):
     def setUp(self) -> None:
-        """No frontend is needed."""
+        """Tests that need no frontend."""
         self.clock = Clock()
 
     def test_local_paths(self) -> None:
-        """Only a path on this very site is followed."""
+        """Only a path on this site is followed."""
         for good in ("/", "/chat", "/files/a%20b?x=1#y"):
             self.assertEqual(local_path(good), good)
         bad = ("", "chat", "//x", "/\\x", "http://x", "/a\nb", "/a\\b", "javascript:1", "/" * 3000)
@@ -259,7 +258,7 @@ class PureTests(FrontendTests):
             self.assertEqual(local_path(target), "/", target)
 
     def test_origins(self) -> None:
-        """Same host and port; the default port may be left out; the scheme may differ."""
+        """Origins match by host and port. The default port may be omitted, and the scheme may differ."""
         self.assertTrue(is_same_origin(b"http://localhost:8081", b"localhost:8081"))
         self.assertTrue(is_same_origin(b"https://cloud.example", b"cloud.example:443"))
         self.assertTrue(is_same_origin(b"http://Cloud.example:80", b"cloud.example"))

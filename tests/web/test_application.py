@@ -60,7 +60,7 @@ class FrontendTests(TestCase):
 
 class AdmissionTests(FrontendTests):
     async def test_visitors_are_led_to_the_login_page(self) -> None:
-        """After the login, they get the page that they had requested."""
+        """After the login, visitors get the page that they had requested."""
         browser = self.frontend.browser()
         answer = await browser.get("/chat?before=0000000000000001")
         self.assertEqual(answer.status, 303)
@@ -148,7 +148,7 @@ class AdmissionTests(FrontendTests):
         self.assertEqual(answer.status, 403)
 
     async def test_csrf_token_in_the_header(self) -> None:
-        """Scripts send it in X-CSRF-Token."""
+        """Scripts send the token in X-CSRF-Token."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
         answer = await browser.send("POST", "/logout", b"", {"x-csrf-token": browser.csrf})
@@ -184,7 +184,7 @@ class AdmissionTests(FrontendTests):
 
 class AnswerTests(FrontendTests):
     async def test_every_answer_has_the_security_headers(self) -> None:
-        """Pages, redirects, errors, static files and refused requests alike."""
+        """Pages, redirects, errors, static files and refusals all have the security headers."""
         browser = self.frontend.browser()
         statics = self.frontend.context.static_url("css/penncloud.css")
         for path in ("/login", "/", "/nothing", statics, "/healthz", "/%00", "/static/x/y"):
@@ -286,7 +286,7 @@ class RequestTests(FrontendTests):
         return int(answer.split(b" ", 2)[1])
 
     async def test_host_header(self) -> None:
-        """The status is 400 if it is missing, repeated or invalid, and 421 for a foreign name."""
+        """The status is 400 if Host is missing, repeated or invalid, and 421 for a foreign name."""
         line = b"GET /login HTTP/1.1"
         self.assertEqual(await self.status_of(line), 400)
         self.assertEqual(await self.status_of(line, b"Host: localhost", b"Host: localhost"), 400)
@@ -319,7 +319,7 @@ class RequestTests(FrontendTests):
         self.assertEqual(await self.status_of(line, host), 400)
 
     async def test_form_too_large_is_refused_before_it_is_sent(self) -> None:
-        """It is refused because of its announced length."""
+        """The form is refused because of its announced length."""
         status = await self.status_of(
             b"POST /login HTTP/1.1",
             b"Host: localhost",
@@ -329,7 +329,7 @@ class RequestTests(FrontendTests):
         self.assertEqual(status, 413)
 
     async def test_chunked_form_too_large(self) -> None:
-        """Without an announced length, it is refused when it has become too large."""
+        """Without an announced length, a form is refused when it has become too large."""
         chunk = b"10000\r\n" + b"x" * 0x10000 + b"\r\n"
         status = await self.status_of(
             b"POST /login HTTP/1.1",

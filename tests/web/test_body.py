@@ -97,7 +97,7 @@ class BodyTests(SynchronousTestCase):
         self.assertEqual(self.successResultOf(self.read()), b"")
 
     def test_connection_is_paused_while_too_much_waits(self) -> None:
-        """It is paused once, and resumed when half of the data has been read."""
+        """The connection is paused once, and resumed when half of the data has been read."""
         piece = b"x" * (HIGH_WATER // 4)
         for _ in range(5):
             self.body.data_received(piece)
@@ -117,7 +117,7 @@ class BodyTests(SynchronousTestCase):
         self.assertEqual(self.notes, ["pause", "resume"])
 
     def test_slow_client_is_cut_off(self) -> None:
-        """Otherwise, it could keep its slot forever."""
+        """Otherwise a slow client could keep its slot forever."""
         for _ in range(4):
             reading = self.read()
             self.clock.advance(RATE_WINDOW_S / 4)
@@ -149,7 +149,7 @@ class BodyTests(SynchronousTestCase):
         self.failureResultOf(self.read(), ClientGone)
 
     def test_connection_is_lost_after_the_end(self) -> None:
-        """The body is complete nevertheless."""
+        """A completely received body stays readable after the connection is lost."""
         self.body.data_received(b"all")
         self.body.end()
         self.body.connection_lost()
@@ -157,7 +157,7 @@ class BodyTests(SynchronousTestCase):
         self.assertEqual(self.successResultOf(self.read()), b"")
 
     def test_callback_of_the_first_read(self) -> None:
-        """It sends "100 Continue"."""
+        """The first read runs the callback that sends "100 Continue"."""
         self.body.on_first_read = lambda: self.notes.append("first")
         self.body.data_received(b"a")
         self.body.data_received(b"b")

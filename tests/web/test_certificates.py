@@ -20,7 +20,7 @@ class CertificateRouteTests(TestCase):
         await self.frontend.table.put(ROW, CURRENT, msgspec.json.encode(certificate))
 
     async def test_only_load_balancers_get_the_key(self) -> None:
-        """The clients whose requests they forward do not."""
+        """Clients cannot get the private key through a load balancer."""
         for headers, status in (
             ({}, 403),
             ({"authorization": "Bearer "}, 403),

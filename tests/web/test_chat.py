@@ -237,7 +237,7 @@ class EventStreamTests(FrontendTests):
             self.assertEqual((await browser.get(f"/events?{query}")).status, 400)
 
     async def test_end_of_the_server_ends_streams(self) -> None:
-        """A frontend that stops does not wait for them. Their clients connect to another one."""
+        """A frontend ends its streams when it stops, so that clients connect to another one."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
         reader = await self.open(browser, "topics=chat")

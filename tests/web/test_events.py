@@ -114,7 +114,7 @@ class StreamTests(SynchronousTestCase):
         self.assertEqual(request.events(), [])
 
     def test_heartbeats(self) -> None:
-        """With them, clients notice a lost connection."""
+        """Heartbeats let clients notice a lost connection."""
         request = self.open("hint")
         request.events()
         self.clock.advance(HEARTBEAT_S - 1)

@@ -565,7 +565,7 @@ class Downloads(FilesCase):
         self.assertEqual((head.status, head.body), (200, b""))
         self.assertEqual(head.header("content-length"), "5")
         self.assertEqual(head.header("accept-ranges"), "bytes")
-        # The connection is still in step.
+        # The connection can still be used.
         self.assertEqual((await self.browser.get("/files/f")).body, b"12345")
 
     async def test_files_cannot_run_scripts(self) -> None:

@@ -22,7 +22,7 @@ class ThumbnailTests(FilesCase):
         return str((await self.client.entries())[name]["thumbnail"])
 
     async def test_thumbnails_are_made_once(self) -> None:
-        """They are kept in the store and by the browser, and deleted with the content."""
+        """Thumbnails are cached in the store and the browser, and deleted with the file's content."""
         await self.client.put("a.png", image_file((900, 900)))
         url = await self.thumbnail("a.png")
         first = await self.browser.get(url)
@@ -55,7 +55,7 @@ class ThumbnailTests(FilesCase):
         self.assertEqual(cell and cell.value, b"")
 
     async def test_access(self) -> None:
-        """Only who can read a file sees its thumbnail, and a changed file has another address."""
+        """A thumbnail requires read access to its file, and its URL changes with the file."""
         await self.client.put("a.png", image_file((900, 900)))
         url = await self.thumbnail("a.png")
         other = self.frontend.browser()

@@ -43,7 +43,7 @@ class Ranges(SynchronousTestCase):
         self.assertIsNone(parse_range("bytes=" + "9" * 40 + "-", 10))
 
     def test_what_cannot_be_satisfied(self) -> None:
-        """Ranges after the end, and empty ones."""
+        """Empty ranges and ranges after the end cannot be satisfied."""
         for header, size in (("bytes=10-", 10), ("bytes=0-", 0), ("bytes=-0", 10), ("bytes=-5", 0)):
             with self.assertRaises(NotSatisfiable):
                 parse_range(header, size)
@@ -108,7 +108,7 @@ class Types(SynchronousTestCase):
         for name in ("a.png", "a.pdf", "a.txt", "a.docx"):
             self.assertEqual(download_type(media_type(name)), media_type(name))
 
-    def test_nothing_that_runs_is_shown_as_itself(self) -> None:
+    def test_active_content_is_never_rendered(self) -> None:
         """HTML, SVG and XML are shown as text or not at all, whatever their case."""
         for name in ("a.html", "a.HTM", "a.svg", "a.xhtml", "a.xml", "a.js", "a.mjs", "a.css"):
             self.assertIn(inline_type(name), (None, "text/plain; charset=utf-8"), name)
@@ -116,7 +116,7 @@ class Types(SynchronousTestCase):
             self.assertIsNone(inline_type(name), name)
 
     def test_what_is_shown(self) -> None:
-        """Images, audio, videos and text."""
+        """Images, audio, videos and text are displayed in the browser."""
         self.assertEqual(inline_type("a.PNG"), "image/png")
         self.assertEqual(inline_type("a.jpg"), "image/jpeg")
         self.assertEqual(inline_type("a.mp4"), "video/mp4")

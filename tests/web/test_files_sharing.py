@@ -80,7 +80,7 @@ class DialogTests(SharingCase):
         self.assertEqual(set(await self.client.entries(self.photos)), {"sea.png"})
 
     async def test_only_the_owner_can_share(self) -> None:
-        """That also applies to the files in a shared folder."""
+        """A recipient can share neither a shared folder nor the files in it."""
         await self.share("share", user="bob")
         entries = await Client(self.bob).entries()
         for folder, name in ((ROOT, "photos"), (entries["photos"]["id"], "sea.png")):
@@ -186,7 +186,7 @@ class LinkTests(SharingCase):
         self.assertEqual(set(await self.client.entries(self.photos)), {"sea.png", "sea (2).png"})
 
     async def test_upload_is_refused(self) -> None:
-        """Without the right, and without the token of the page."""
+        """An upload by link needs the permission to upload and the token of the page."""
         link = await self.create_link()
         await self.visitor.get(link)
         answer = await self.visitor.send("POST", f"{link}/upload", self.form("x"), MULTIPART)

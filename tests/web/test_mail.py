@@ -1,4 +1,4 @@
-"""Webmail over a whole frontend: what is sent arrives once, what is shown is harmless."""
+"""Tests of webmail through a frontend: sending, reading, and safe display of messages."""
 
 from __future__ import annotations
 
@@ -229,7 +229,7 @@ class MailTests(MailCase):
         for to, problem in (
             ("zoe", "There is no active account with the address zoe@penncloud"),
             ("a@@b", "is not a mail address"),
-            # What IDNA makes of these is none: "a/c.org", and a name longer than any may be.
+            # IDNA turns these into invalid domains: "a/c.org", and a name that is too long.
             ("bob, x@℀.org", "is not a mail address"),
             ("bob, x@" + "ü." * 50 + "org", "is not a mail address"),
             ("", "Enter at least one recipient"),
@@ -301,7 +301,7 @@ class MailTests(MailCase):
         self.assertEqual(again["subject"], "Re: Plan")
 
     async def test_reply_to_all(self) -> None:
-        """It goes to the sender and the other recipients, once each."""
+        """The reply goes to the sender and the other recipients, once each."""
         path = await self.deliver(
             b"From: Ann <ann@x.org>\r\nTo: bob@penncloud, carl@x.org, Ann <ann@x.org>\r\n"
             b"Cc: Bob <BOB@penncloud>, dora@x.org\r\nSubject: s\r\n\r\nx"
@@ -503,7 +503,7 @@ class MailTests(MailCase):
         self.assertNotIn("allow-scripts", frame.header("content-security-policy") + page.text)
 
     async def test_remote_images(self) -> None:
-        """They are loaded once the user allows it, for one message or always for its sender."""
+        """Remote images load once the user allows them, for one message or always for its sender."""
         source = b"Content-Type: text/html\r\n\r\n<img src='http://shop.example/x.png'>"
         path = await self.deliver(b"From: Shop <News@shop.example>\r\n" + source)
         self.assertIn(f'src="{path}/html"', (await self.bob.get(path)).text)
@@ -532,7 +532,7 @@ class MailTests(MailCase):
         self.assertIn('<a href="https://meet.example/1"', page)
 
     async def test_quoted_text_is_folded(self) -> None:
-        """Only at the end, so that answers between the quoted lines stay visible."""
+        """Only a quote at the end is folded, so that answers between quoted lines stay visible."""
         for text, folded in (
             (
                 b"yes\r\n\r\nOn 2 May 2026, Ada\r\n<a@b.example> wrote:\r\n> question\r\n>\r\n",
@@ -654,7 +654,7 @@ class MailTests(MailCase):
             await self.bob.post("/mail/inbox/move", {"to": "trash", "uid": path.rpartition("/")[2]})
 
     async def test_all_attachments_at_once(self) -> None:
-        """They are downloaded as an archive, or saved to Files. Names that exist get a number."""
+        """Attachments are downloaded as an archive, or saved to Files with a number if the name exists."""
         part = b"--b\r\nContent-Type: text/plain; name=a.txt\r\n\r\n%s\r\n"
         path = await self.deliver(
             b"Subject: s\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n"

@@ -114,7 +114,7 @@ class DraftTests(MailCase):
         return {"token": token[1]}
 
     async def test_undone_message_is_a_draft_again(self) -> None:
-        """It is complete, and sent once if it is sent again."""
+        """The restored draft is complete, and sending it again delivers it once."""
         form = await self.new_form(
             to="bob", cc="c@x.org", bcc="Zoë <z@x.org>", subject="s", text="one\n\ntwo"
         )
@@ -136,7 +136,7 @@ class DraftTests(MailCase):
         self.assertEqual(await self.drafts(), [])
 
     async def test_sent_message_cannot_be_undone(self) -> None:
-        """Neither after it was sent, nor twice, nor by somebody else."""
+        """Undo fails after the message was sent, a second time, and for another user."""
         form = await self.new_form(to="bob", subject="s", text="x")
         undo = await self.undo_form(form)
         self.assertEqual((await self.bob.post("/mail/undo-send", undo)).status, 409)
@@ -160,7 +160,7 @@ class DraftTests(MailCase):
         self.assertEqual((again["subject"], again["text"]), ("s", "x"))
 
     async def test_attachments_are_uploaded_once(self) -> None:
-        """They stay when the draft is saved again, also if the browser has not received a response."""
+        """Attachments stay when a draft is saved again, even if the previous response was lost."""
         form = await self.new_form(to="bob", subject="s")
         files: Files = [("a.txt", "text/plain", b"AA"), ("b.bin", "image/png", bytes(range(256)))]
         for _ in range(2):
@@ -190,7 +190,7 @@ class DraftTests(MailCase):
             self.assertIn("Some attachments have been deleted", answer.text)
 
     async def test_draft_of_a_mail_program(self) -> None:
-        """Saving and sending it leaves no second draft."""
+        """Saving and sending a mail program's draft leaves no second draft."""
         for header in (b"Message-ID: <odd@phone>\r\n", b""):
             await self.deliver_only(header + b"To: alice\r\nSubject: s\r\n\r\nx", "drafts")
             page = (await self.bob.get("/mail/drafts")).text
@@ -203,7 +203,7 @@ class DraftTests(MailCase):
             self.assertEqual((await self.bob.get("/mail/drafts")).text.count("data-uid="), 0)
 
     async def test_sender(self) -> None:
-        """The user can choose between the own addresses, and no others."""
+        """Users can send only from their own addresses."""
         context = self.frontend.context
         self.assertNotIn('name="sender"', (await self.alice.get("/mail/compose")).text)
         groups = Groups(context.table, context.accounts)
@@ -246,7 +246,7 @@ class SuggestionTests(MailCase):
             self.assertEqual(await self.suggestions(text), [])
 
     async def test_suggestions_read_the_store_twice(self) -> None:
-        """Besides the session."""
+        """Suggestions need two reads, in addition to that of the session."""
         reads: list[bytes] = []
         for name in ("get", "scan"):
             method = getattr(type(self.frontend.table), name)

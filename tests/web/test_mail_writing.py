@@ -66,7 +66,7 @@ class WritingTests(MailCase):
         )
 
     async def test_image_in_the_text(self) -> None:
-        """It is part of the text, also when the draft is opened again and when the message is quoted."""
+        """An inline image stays in the text when the draft is reopened and when the message is quoted."""
         source = f'<div>See <img src="cid:{_IMAGE}"></div>'
         form = await self.form(to="bob", subject="s", html=source)
         answer = json.loads((await self.post("/mail/save", form, image=b"png")).text)
@@ -91,7 +91,7 @@ class WritingTests(MailCase):
         self.assertIn(f'data-name="{_IMAGE}"', reply)
 
     async def test_signature(self) -> None:
-        """It is below the new text and above the quoted message. Alone, it is not saved as a draft."""
+        """The signature is between the new text and the quote. A signature alone creates no draft."""
         signature = "Alice\nWonderland & Co."
         await self.alice.post("/mail/settings/signature", {"text": signature.replace("\n", "\r\n")})
         self.assertIn("Wonderland &amp; Co.", (await self.alice.get("/mail/settings")).text)

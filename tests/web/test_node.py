@@ -42,7 +42,7 @@ class FirstAdminTests(TestCase):
         assert account is not None
         self.assertTrue(account.default_password)
 
-    async def test_anywhere_else_a_password_is_asked_for(self) -> None:
+    async def test_public_cluster_requires_a_password(self) -> None:
         """If other machines can reach the cluster, the password has to be configured."""
         for cluster, config in (
             (Cluster(coordinators=["192.0.2.1:8600"]), Http(id="http-1")),

@@ -52,7 +52,7 @@ class RecoveryTests(FrontendTests):
         self.assertEqual((await self.ask("anna")).status, 429)
 
     async def test_wrong_input(self) -> None:
-        """The address needs the password, because its reader can take over the account."""
+        """Setting a recovery address needs the password, because it gives control of the account."""
         anna = await self.sign_up("anna")
         for address, password in (
             ("berta@penncloud", "wrong"),

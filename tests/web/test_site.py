@@ -117,7 +117,6 @@ class ConnectionTests(SynchronousTestCase):
         self.assertFalse(self.answers)
 
     def test_response_404_does_not_wait_for_the_body(self) -> None:
-        """It is sent before the body has arrived."""
         channel, transport = self.connect()
         channel.dataReceived(
             b"POST /nowhere HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\n"
@@ -143,7 +142,7 @@ class ConnectionTests(SynchronousTestCase):
             self.assertIn(b" %d " % status, transport.value()[:20], path)
 
     def test_invalid_utf_8_in_a_header(self) -> None:
-        """It is a client error."""
+        """Invalid UTF-8 in a header is a client error."""
         channel, transport = self.connect()
         channel.dataReceived(
             b"POST /login HTTP/1.1\r\nHost: localhost\r\nX-CSRF-Token: \xff\xfe\r\n"
@@ -152,7 +151,7 @@ class ConnectionTests(SynchronousTestCase):
         self.assertIn(b" 403 ", transport.value())
 
     def test_newer_codes_have_their_phrases(self) -> None:
-        """Twisted does not know them."""
+        """Status codes that Twisted does not know have reason phrases too."""
         channel, transport = self.connect()
         channel.dataReceived(b"GET / HTTP/1.1\r\nHost: elsewhere.example\r\n\r\n")
         self.assertIn(b"421 Misdirected Request", transport.value())
@@ -198,7 +197,7 @@ class ConnectionTests(SynchronousTestCase):
         self.answers[0].callback(b"too late")
 
     def test_shutdown_keeps_idle_connections(self) -> None:
-        """They can be used for one more request."""
+        """During a shutdown, idle connections can be used for one more request."""
         idle_channel, idle = self.connect()
         _, unused = self.connect()
         ending = Deferred.fromCoroutine(self.site.end(300, keep_idle=True))
@@ -215,7 +214,7 @@ class ConnectionTests(SynchronousTestCase):
         self.assertEqual(self.clock.getDelayedCalls(), [])
 
     def test_second_shutdown_is_only_faster(self) -> None:
-        """It can shorten the time limit, but not extend it."""
+        """A second shutdown can shorten the time limit, but not extend it."""
         channel, transport = self.connect()
         channel.dataReceived(GET)
         _, idle = self.connect()
@@ -245,7 +244,7 @@ class ConnectionTests(SynchronousTestCase):
         self.assertTrue(transport.aborted)
 
     def test_connection_is_closed_after_the_rest_of_a_refused_body(self) -> None:
-        """It is not aborted, so the client sees the response."""
+        """The connection is not aborted, so the client sees the response."""
         channel, transport = self.connect()
         channel.dataReceived(
             b"POST /login HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n"

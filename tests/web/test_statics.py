@@ -25,7 +25,7 @@ class StaticsTests(SynchronousTestCase):
             for name in names:
                 self.assertEqual(target, f"share/penncloud/{Path(name).parent.as_posix()}")
 
-    def test_everything_from_others_has_its_licence(self) -> None:
+    def test_vendored_files_have_licences(self) -> None:
         """Each folder of static/vendor/ has a licence beside it and a line in the list."""
         table = (static_dir() / "vendor/README.md").read_text("utf-8")
         folders = [path for path in (static_dir() / "vendor").iterdir() if path.is_dir()]
@@ -35,7 +35,7 @@ class StaticsTests(SynchronousTestCase):
             self.assertIn(f"| {folder.name} |", table)
 
     def test_address_changes_with_the_content(self) -> None:
-        """So browsers can cache files without expiry."""
+        """Hashed URLs let browsers cache files without expiry."""
         directory = Path(self.mktemp())
         directory.mkdir()
         (directory / "a.js").write_text("1")

@@ -71,7 +71,7 @@ class TusTests(FilesCase):
         await self.check_files(f=DATA, empty=b"")
 
     async def test_lost_connection(self) -> None:
-        """What arrived before is stored."""
+        """Data that arrived before the connection was lost is stored."""
         url = (await self.create(len(DATA))).header("location")
         head = [
             f"PATCH {url} HTTP/1.1",

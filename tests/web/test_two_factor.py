@@ -67,7 +67,7 @@ class TwoFactorPagesTests(FrontendTests):
         self.assertTrue(await self.is_logged_in(other))
 
     async def test_code_without_password(self) -> None:
-        """A code alone is worth nothing, and the login has to be completed within five minutes."""
+        """A code alone does not log in, and the login has to be completed within five minutes."""
         _, app, _ = await self.set_up()
         browser = self.frontend.browser()
         await browser.get("/login")
@@ -169,7 +169,7 @@ class TwoFactorPagesTests(FrontendTests):
             self.assertEqual(answer.status, status)
 
     async def test_administrator_resets_the_second_factor(self) -> None:
-        """An administrator can do this for other users only."""
+        """An administrator can reset the second factor of other users only."""
         await self.set_up()
         accounts = self.frontend.context.accounts
         await accounts.create("admin", PASSWORD, reserved_names=True)

@@ -78,7 +78,7 @@ class UserPagesTests(FrontendTests):
         self.assertEqual((await self.frontend.browser().log_in("anna", "other horse")).status, 303)
 
     async def test_rights(self) -> None:
-        """An administrator can name others, but cannot lock out themselves."""
+        """An administrator can appoint other administrators, but cannot lock out themselves."""
         admin, anna = await self.administrator(), self.frontend.browser()
         await self.post(admin, "/admin/add-user", name="anna", password="correct horse")
         await anna.log_in("anna")

@@ -214,7 +214,7 @@ class ReplacementTests(WorkerPoolCase):
         self.assertEqual(cluster.coordinators, ["127.0.0.1:8600", "127.0.0.1:8601"])
 
     def test_replaced_twice(self) -> None:
-        """At most one worker of each number can take its time."""
+        """At most one worker of each number may still be completing its requests."""
         self.start()
         for _ in range(2):
             self.pool.reload(ROLE)

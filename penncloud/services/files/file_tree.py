@@ -406,7 +406,7 @@ class FileTree(UploadTree):
         target: Folder | None,
         change: Callable[[Sequence[Item]], Awaitable[BatchResult]],
     ) -> BatchResult:
-        """Call `change` with as many items of one folder at a time as one mutation can have."""
+        """Call `change` for batches of items that are in one folder and fit into one mutation."""
         result = BatchResult()
         target_depth = 0 if target is None else target.depth
         for folder_id, group in groupby(dict.fromkeys(items), key=lambda item: item.folder):
@@ -428,7 +428,7 @@ class FileTree(UploadTree):
     async def _find_items(
         self, items: Sequence[Item]
     ) -> tuple[Folder, list[tuple[Item, Entry]], BatchResult]:
-        """Return the folder of the items, those that exist with the expected version, and other errors."""
+        """Return the folder, the items that exist with the expected version, and errors for the rest."""
         folder = await self.folder(items[0].folder)
         found: list[tuple[Item, Entry]] = []
         result = BatchResult()

@@ -72,7 +72,7 @@ def with_size(folder: Entry, counter: Cell | None) -> Entry:
 async def with_sizes(
     table: Table, row: bytes, folder_id: str, entries: Sequence[Entry]
 ) -> tuple[Entry, ...]:
-    """Return entries of a folder, in their order, with the sizes of those that are folders."""
+    """Return the entries of a folder in the same order, with the sizes of subfolders filled in."""
     folders = list(itertools.takewhile(lambda entry: entry.is_folder, entries))
     if not folders:
         return tuple(entries)

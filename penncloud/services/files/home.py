@@ -128,7 +128,7 @@ class _Place:
 
     @contextmanager
     def errors_as_seen(self) -> Iterator[None]:
-        """Replace the entries of exceptions by those that the user sees."""
+        """Re-raise errors that contain an entry with the user's view of that entry."""
         try:
             yield
         except (AlreadyStored, Changed, NameTaken) as error:

@@ -5,7 +5,7 @@
 A deleted folder keeps its contents: only its entry moves here. Nothing below it can change until it is
 restored, because its node says that it is in the trash. Deleted entries count in the user's quota.
 
-To delete a folder for good, its entry is replaced by `detached/ID`. Its contents are deleted in batches, now
+Deleting a folder permanently replaces its entry by `detached/ID`. Its contents are deleted in batches, now
 or by the next cleanup.
 """
 
@@ -58,7 +58,7 @@ from penncloud.store.table import (
 KEPT_S: Final = 30 * 86_400
 _TRASH: Final = b"trash/"
 _ID: Final = re.compile(r"\d{11}/[0-9a-z]{1,64}")
-# Entries deleted for good by one mutation, which may have 256 sub-operations.
+# Entries deleted permanently by one mutation, which may have 256 sub-operations.
 _DELETED_AT_ONCE: Final = 40
 # A cleanup deletes the contents of deleted folders in at most this many mutations.
 _MAX_CLEAN_UP_BATCHES: Final = 1000
@@ -172,7 +172,7 @@ class Trash:
         return msgspec.structs.replace(entry, version=result.version)
 
     async def delete_forever(self, trash_ids: Iterable[str]) -> None:
-        """Delete entries of the trash for good. Those that are no longer there are ignored."""
+        """Permanently delete entries of the trash. Missing entries are ignored."""
         columns = [_column(trash_id) for trash_id in trash_ids]
         for start in range(0, len(columns), _DELETED_AT_ONCE):
             cells = await gather(
@@ -182,15 +182,15 @@ class Trash:
             await self._delete([_decode(cell) for cell in cells if cell is not None])
 
     async def empty(self) -> None:
-        """Delete everything for good that is in the trash now."""
+        """Permanently delete everything that is in the trash now."""
         await self._delete_until(self._now())
 
     async def delete_expired(self) -> None:
-        """Delete entries for good that have been in the trash for `KEPT_S`."""
+        """Permanently delete entries that have been in the trash for `KEPT_S`."""
         await self._delete_until(self._now() - KEPT_S)
 
     async def delete_detached(self) -> None:
-        """Delete the contents of folders that were deleted for good."""
+        """Delete the contents of folders that were deleted permanently."""
         for _ in range(_MAX_CLEAN_UP_BATCHES):
             if not await self._delete_contents():
                 break
@@ -203,7 +203,7 @@ class Trash:
                 yield trashed.entry.size
 
     async def _delete_until(self, time: float) -> None:
-        """Delete entries for good that were deleted at this time or before."""
+        """Permanently delete entries that were deleted at this time or before."""
         start, stop = _TRASH, b"%b%011d/" % (_TRASH, int(time) + 1)
         while True:
             page = await self._table.scan(self._row, start, stop, limit=_DELETED_AT_ONCE)
@@ -213,7 +213,7 @@ class Trash:
             start = after(page.cells[-1].col)
 
     async def _delete(self, trashed: Sequence[TrashedEntry]) -> None:
-        """Delete entries for good, except those that are restored meanwhile."""
+        """Permanently delete entries, except those that are restored meanwhile."""
         for each in trashed:
             await self._delete_versions(each.entry)
         try:

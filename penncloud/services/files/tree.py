@@ -9,7 +9,7 @@ Row `files/NAME`
     trash/TIME/ID          a deleted file or folder, see `trash`
     version/ID/NUMBER      an earlier content of the file ID, see `versions`
     locks                  locks of WebDAV clients, see `locks`
-    detached/FOLDER        a folder whose contents have to be deleted for good
+    detached/FOLDER        a folder whose contents have to be deleted permanently
     grant/, link/, mount/  files and folders that are shared, see `shares`
     used, counted          size of everything stored here, see `services.quotas`
     recent/VERSION         a file that was uploaded, as in `uploaded/`; only the latest ones

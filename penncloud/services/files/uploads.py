@@ -298,7 +298,7 @@ class UploadTree(Tree):
         """Return the user's quota and what is used of it. If necessary, make space for `size_bytes`."""
         usage = await self._quotas.usage(self.user)
         if not usage.can_store(size_bytes):
-            # The contents of folders that were deleted for good count until they are deleted.
+            # The contents of folders that were deleted permanently count until they are deleted.
             await self.trash.delete_detached()
             usage = await self._quotas.usage(self.user)
         return usage

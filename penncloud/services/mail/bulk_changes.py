@@ -238,7 +238,7 @@ class BulkChanges:
 
 
 def _parts(change: BulkChange, messages: Iterable[tuple[str, int]]) -> list[_Part]:
-    """Return the messages by folder, except those that are not moved.
+    """Group the messages by folder, and omit messages to which the change does not apply.
 
     The user's own messages can be deleted, but not archived or marked as junk.
     """

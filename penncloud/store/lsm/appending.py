@@ -226,6 +226,6 @@ class Appender:
                 started.chainDeferred(append.done)
 
     def close(self) -> None:
-        """Accept no more appends, and refuse those that wait."""
+        """Refuse new and waiting appends."""
         self._closed = True
         self._refuse([], Failure(Overloaded("the engine is closing")))

@@ -118,7 +118,7 @@ class BackgroundWorker(ABC, Generic[_J]):
             self._clock.callLater(0, self._start)
 
     def close(self) -> Deferred[None]:
-        """Start no more jobs and refuse those that were requested. Fires when the current job has ended."""
+        """Refuse new and waiting jobs. Fires when the current job has ended."""
         self.is_closed = True
         requested, self._requested = self._requested, {}
         for waiter in (waiter for waiters in requested.values() for waiter in waiters):

@@ -126,7 +126,7 @@ class Peer:
         self.epoch, self.committed = ack.epoch, ack.committed
 
     def advance(self, version: int, last: int, now: float, late_s: float) -> None:
-        """It has stored all entries up to `version`. `last` is the last entry that can be sent to it."""
+        """Record that the peer has stored all entries up to `version`. Entries up to `last` can be sent."""
         if version > self.acked or version == last:
             self.stuck_since = None
         self.acked = max(self.acked, version)

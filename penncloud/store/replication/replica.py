@@ -248,7 +248,7 @@ class Replica:
             self.role.reconnected(peer)
 
     def stop(self) -> float:
-        """Leave the group. Return until when another primary can have a lease from this replica."""
+        """Leave the group. Return the time at which all leases granted by this replica have expired."""
         self.state.stop_following()
         return self.state.promised_until
 

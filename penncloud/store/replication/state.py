@@ -149,7 +149,7 @@ class ReplicaState:
             self.promise = None
 
     def revoke_lease(self) -> None:
-        """Let the primary ask this replica before it relies on a lease again."""
+        """Revoke the primary's lease, so that it must contact this replica to get a new one."""
         if self.promise is not None:
             self.promise.to.revoke(self.tablet, self.sealed)
 

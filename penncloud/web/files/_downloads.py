@@ -51,7 +51,7 @@ async def send_content(
         request.finish()
         return
     async with aclosing(home.read(entry, requested.start, requested.length)) as pieces:
-        # The headers are sent with the first piece, so an error before it has its own status.
+        # The headers are sent with the first piece, so an earlier error can still set the status.
         async for piece in pieces:
             await request.send(piece)
     request.finish()

@@ -45,7 +45,7 @@ class ShareRoutes:
     def mount(self, app: Application) -> None:
         ocs_route(app, f"{_URL}/shares")(self.show_all)
         ocs_route(app, f"{_URL}/shares", methods=["POST"])(self.create)
-        # Shares take effect at once, and nobody can share what belongs to others.
+        # Shares take effect at once, and only owners can share.
         for name in ("shares/pending", "shares/inherited", "deletedshares", "remote_shares"):
             ocs_route(app, f"{_URL}/{name}")(lambda _: [])
         ocs_route(app, f"{_URL}/shares/<number>")(self.show)

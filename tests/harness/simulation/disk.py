@@ -53,7 +53,7 @@ class SimulatedDisk(MemoryDisk):
         return self._crash_into(after)
 
     def fill(self) -> None:
-        """Leave no free space."""
+        """Use up all free space."""
         self.capacity_bytes -= self.free_bytes()
 
     def flip_random_bit(self, position: float) -> str:

@@ -166,7 +166,7 @@ class Host:
     def _kill_and_restart(self, back_in_s: float) -> None:
         self.kill(power=False, back_in_s=back_in_s)
 
-    # -- what may happen to it -------------------------------------------------------------------
+    # -- faults ----------------------------------------------------------------------------------
 
     def kill(self, power: bool, back_in_s: float | None = None) -> None:
         """Kill the program (SIGKILL), or with `power` switch off the whole host.

@@ -173,7 +173,7 @@ class ReplicationInvariants:
             if not member.uninitialized and base < split.version:
                 self._report(f"{name} starts tablet {tablet} at {base}, before {split}")
         if member.uninitialized or self._by_name[name].is_corrupted:
-            # A blank replica does not count as a member. On a corrupt disk the end of the log may look
+            # An uninitialized replica is not a member. On a corrupt disk the end of the log may look
             # like an unsynced write; the primary then sends the missing entries again.
             self._may_lack[name, tablet] = len(entries)
             return

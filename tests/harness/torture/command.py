@@ -138,7 +138,7 @@ def _directory(data: str | None) -> Path:
 
 @define
 class _Capabilities:
-    """What this machine allows. `nemeses` are the requested faults that are available."""
+    """Capabilities of this machine. `nemeses` are the requested faults that are available."""
 
     network: Network
     disks: TmpfsDisks | None

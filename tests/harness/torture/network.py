@@ -158,7 +158,7 @@ def _is_owner_running(name: str) -> bool:
 
 
 def _remove(name: str) -> None:
-    with contextlib.suppress(NamespacesUnavailable):  # Somebody else has removed it.
+    with contextlib.suppress(NamespacesUnavailable):  # Another process has removed it.
         _ip("netns", "del", name)
 
 

@@ -24,7 +24,7 @@ class ClockSkewTests(SynchronousTestCase):
             shown.append(self._later())
         self.assertEqual(shown, [1000.0, 4600.0, 700.0, 1000.0])
 
-    def test_nothing_new_is_no_jump(self) -> None:
+    def test_missing_offset_keeps_the_clock(self) -> None:
         """If the file is missing or empty, the last offset stays."""
         self.assertEqual(self._later(), 1000.0)
         set_clock(self.file, 5)

@@ -37,7 +37,7 @@ class NamespacesTests(SynchronousTestCase):
         self.addresses = {host: self.network.add(host) for host in ("a", "b", "c")}
 
     def _first_received(self, target: str, *sources: str) -> str:
-        """Let `sources` send to `target` in turn. Return the first whose packet arrives.
+        """Send a packet from each source to `target`. Return the first source whose packet arrives.
 
         A dropped packet is so detected by the arrival of a later one, not by a timeout.
         """

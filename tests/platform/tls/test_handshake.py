@@ -256,7 +256,7 @@ class HandshakeTests(TestCase):
             await attempt
 
     async def test_client_without_tls(self) -> None:
-        """The log has one line for it, without traceback."""
+        """A client without TLS causes one log line and no traceback."""
         endpoint = TCP4ClientEndpoint(reactor, "127.0.0.1", self.port)
         for words in (b"GET;a;b\r\n", b"\0\0\0\x04abcd", b"GET / HTTP/1.1\r\n\r\n"):
             client: Any = await connectProtocol(endpoint, _Client())

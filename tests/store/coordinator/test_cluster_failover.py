@@ -194,7 +194,7 @@ class FailoverTests(SynchronousTestCase):
         cluster.until(cluster.is_complete)
 
     def test_restarted_coordinators_wait_for_registered_servers(self) -> None:
-        """A primary that has not connected to them yet is not replaced."""
+        """A primary that has not connected to the restarted coordinators yet is not replaced."""
         cluster = self._cluster()
         before = {tablet.id: (tablet.primary, tablet.epoch) for tablet in cluster.view().tablets}
         self._cut(cluster, cluster.storages["storage-1"])
@@ -210,7 +210,7 @@ class FailoverTests(SynchronousTestCase):
         self.assertEqual(after, before)
 
     def test_partitioned_primary_is_replaced(self) -> None:
-        """Its later proposals are rejected."""
+        """Later proposals of the replaced primary are rejected."""
         cluster = self._cluster()
         primary = cluster.storage("storage-1")
         tablet = next(t for t in primary.assign.tablets if primary.serves(t))
@@ -241,7 +241,7 @@ class FailoverTests(SynchronousTestCase):
             cluster.world.network.cut_links |= {(host.name, other.name), (other.name, host.name)}
 
     def test_equal_proposals_to_several_coordinators(self) -> None:
-        """One is applied."""
+        """Only one of the equal proposals is applied."""
         cluster = self._cluster()
         primary = cluster.storage("storage-1")
         tablet = next(t for t in primary.assign.tablets if primary.serves(t))

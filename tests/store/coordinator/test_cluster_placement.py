@@ -48,7 +48,7 @@ class PlacementTests(SynchronousTestCase):
         cluster.until(lambda: set(primaries().values()) == {2} and len(primaries()) == 4, 300)
 
     def test_drain_and_remove(self) -> None:
-        """No tablet has fewer copies meanwhile."""
+        """No tablet has fewer copies while a server is drained."""
         cluster = self._cluster(storages=4, tablets=8)
         cluster.call_client(lambda directory: directory.drain_server("storage-2", True))
         fewest = 3

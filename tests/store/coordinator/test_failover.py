@@ -46,7 +46,7 @@ class NextConfigurationTests(SynchronousTestCase):
         self.record = msgspec.structs.replace(self.record, **change)
 
     def test_live_primary_stays(self) -> None:
-        """Even if it is suspected or other members are dead."""
+        """A live primary is not replaced, even if it is suspected or other members are dead."""
         self.liveness[ONE] = "suspected"
         self.liveness[TWO] = "dead"
         self.without_report = {THREE}

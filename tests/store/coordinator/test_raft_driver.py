@@ -208,7 +208,7 @@ class RaftDriverTests(SynchronousTestCase):
             self.successResultOf(barrier)
 
     def test_read_requests_differ_between_runs(self) -> None:
-        """So a delayed answer to an earlier run does not confirm a read of this one."""
+        """A delayed answer from before a restart must not confirm a new read."""
         requests: list[int] = []
         self.patch(RaftNode, "read", lambda _node, context: requests.append(context))
         for entropy in (b"1".__mul__, b"2".__mul__):

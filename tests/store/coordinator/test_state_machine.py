@@ -256,7 +256,7 @@ class CommandTests(SynchronousTestCase):
             self.assertEqual(each.snapshot(), subject.snapshot())
 
     def test_repeated_request_has_the_first_result(self) -> None:
-        """Even if it would be rejected now."""
+        """A retry gets the first result, even if the request would be rejected now."""
         subject = machine()
         gone = ForgetNode(9.0, "storage-2", True, {2: "storage-1"}, "request-1")
         for _ in range(2):

@@ -46,7 +46,7 @@ class TabletStateTests(SynchronousTestCase):
         self.assertEqual(self._states()[0], "damaged")
 
     def test_degraded(self) -> None:
-        """Not if there are fewer servers than copies."""
+        """A tablet is not degraded merely because the cluster has fewer servers than copies."""
         self._second_member()
         self.detector.leave("storage-2")
         self.assertEqual(self._states()[0], "degraded")

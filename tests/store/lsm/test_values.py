@@ -183,7 +183,7 @@ class ValueTests(SynchronousTestCase):
         self._check_scrub(is_flushed=True)
 
     def test_latest_values_are_scrubbed(self) -> None:
-        """Only the log and the memtable refer to them."""
+        """The scrub also verifies values that only the log and the memtable refer to."""
         self._check_scrub(is_flushed=False)
 
     def _check_scrub(self, is_flushed: bool) -> None:

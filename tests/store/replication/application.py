@@ -133,7 +133,7 @@ class Application:
         self.waiting.clear()
 
     def aborted(self, entries: Iterable[Entry]) -> None:
-        """These entries were refused. Clients repeat their requests."""
+        """Discard refused entries. Clients repeat their requests."""
         for entry in entries:
             assert isinstance(entry, Operation)
             self.waiting.pop((entry.version, entry.entry_epoch), None)

@@ -1,4 +1,4 @@
-"""The coordinators as one object, which keeps a tablet's configuration and changes it by compare-and-set.
+"""A model of the coordinators that stores a tablet's configuration and changes it by compare-and-set.
 
 It can be unreachable, its answers can be lost, and it can have old information about the replicas.
 """

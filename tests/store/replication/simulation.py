@@ -316,7 +316,7 @@ class Simulation:
                         self.work_with(host, name)
 
     def work_with(self, host: Host, other: str) -> None:
-        """Let a primary work after news about the host `other`."""
+        """Run a primary after the state of the host `other` has changed."""
         assert host.replica is not None
         if host.replica.leads_with(other):
             host.replica.tick(self.clock_of(host))
@@ -695,7 +695,7 @@ class Simulation:
     def receive_request(
         self, host: Host, client: Client, number: int, request: Request | None
     ) -> None:
-        """Execute a request. The client may have given it up."""
+        """Execute a request. The client may have stopped waiting for it."""
         if host.replica is None:
             return
         if self.now < host.stopped_until:

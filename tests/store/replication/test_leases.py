@@ -110,7 +110,7 @@ class LeaseTests(SynchronousTestCase):
         self.beat()
 
     def test_lost_revocation(self) -> None:
-        """The next heartbeat shows that one was lost, so the lease covers no tablets."""
+        """The next heartbeat shows that a revocation was lost, so the lease covers no tablets."""
         self.lose_revocation()
         self.assertFalse(self.may_read())
 

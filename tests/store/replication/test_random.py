@@ -64,11 +64,11 @@ class PropertyTests(SynchronousTestCase):
             simulation.run(1.0)
             kept = {entry.request for entry in simulation.checker.committed}
             disks = [host.disk for host in simulation.hosts.values()]
-            aside = {e.request for disk in disks for e in (*disk.quarantine, *disk.entries)}
+            on_disk = {e.request for disk in disks for e in (*disk.quarantine, *disk.entries)}
             for request in simulation.checker.answered_early:
                 if request not in kept:
                     lost += 1
-                    self.assertIn(request, aside, f"seed {seed}: request {request} vanished")
+                    self.assertIn(request, on_disk, f"seed {seed}: request {request} vanished")
         self.assertGreater(lost, 0, "no acknowledged write was lost")
 
     def test_abort(self) -> None:
@@ -97,65 +97,65 @@ class MutantTests(SynchronousTestCase):
         self.fail(f"{rule} was broken and not detected with {seeds} seeds")
 
     def test_dedup(self) -> None:
-        """Retries are executed again."""
+        """Broken rule: retries are executed again."""
         self.check_detected("dedup", 5)
 
     def test_seal(self) -> None:
-        """Members accept entries from a replaced primary."""
+        """Broken rule: members accept entries from a replaced primary."""
         self.check_detected("seal", 5)
 
     def test_ack_after_sync(self) -> None:
-        """Members acknowledge entries that are not on disk."""
+        """Broken rule: members acknowledge entries that are not on disk."""
         self.check_detected("ack-after-sync", 5)
 
     def test_every_member(self) -> None:
-        """A majority is enough to commit, so a member without the entry can become primary."""
+        """Broken rule: a majority is enough to commit, so a member without the entry can become primary."""
         self.check_detected("every-member", 5)
 
     def test_own_sync(self) -> None:
-        """The primary commits entries that are not on its own disk."""
+        """Broken rule: the primary commits entries that are not on its own disk."""
         self.check_detected("own-sync", 5)
 
     def test_promise(self) -> None:
-        """A new primary does not wait for the leases of the old one."""
+        """Broken rule: a new primary does not wait for the leases of the old one."""
         self.check_detected("promise", 20, 10.0, "stale_primary mend")
 
     def test_restart_wait(self) -> None:
-        """A restarted replica does not wait for leases that it may have granted."""
+        """Broken rule: a restarted replica does not wait for leases that it may have granted."""
         self.check_detected("restart-wait", 40, 10.0, "stale_primary mend")
 
     def test_lease(self) -> None:
-        """A primary answers reads without leases."""
+        """Broken rule: a primary answers reads without leases."""
         self.check_detected("lease", 5, 10.0, "stale_primary mend")
 
     def test_revocation(self) -> None:
-        """A replica that follows a new primary extends the lease of the old one."""
+        """Broken rule: a replica that follows a new primary extends the lease of the old one."""
         self.check_detected("revocation", 40, 10.0, "quiet_takeover mend")
 
     def test_lost_revocation(self) -> None:
-        """A primary does not notice that a revocation was lost."""
+        """Broken rule: a primary does not notice that a revocation was lost."""
         self.check_detected("lost-revocation", 100, 10.0, "quiet_takeover mend")
 
     def test_joint(self) -> None:
-        """Entries are committed without a learner while it becomes a member."""
+        """Broken rule: entries are committed without a learner while it becomes a member."""
         self.check_detected("joint", 20)
 
     def test_members_only(self) -> None:
-        """A replica that is no member becomes primary."""
+        """Broken rule: a replica that is no member becomes primary."""
         self.check_detected("members-only", 20)
 
     def test_compare_and_set(self) -> None:
-        """There are two configurations with the same epoch."""
+        """Broken rule: there are two configurations with the same epoch."""
         self.check_detected("compare-and-set", 20)
 
     def test_uninitialized_is_no_member(self) -> None:
-        """A replica that has lost its disk counts as member with an empty log."""
+        """Broken rule: a replica that has lost its disk counts as member with an empty log."""
         self.check_detected(
             "uninitialized-is-no-member", 40, 15.0, "wipe wipe crash crash stop start"
         )
 
     def test_decide_on_prepared(self) -> None:
-        """A CPUT ignores uncommitted values."""
+        """Broken rule: a CPUT ignores uncommitted values."""
         self.check_detected("decide-on-prepared", 20)
 
 

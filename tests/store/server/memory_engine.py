@@ -140,7 +140,7 @@ class MemoryEngine:
         done.callback(entries)
 
     def fail(self, error: Exception) -> None:
-        """Let the oldest append fail."""
+        """Fail the oldest append."""
         _, done = self.waiting.pop(0)
         done.errback(error)
 

@@ -53,7 +53,7 @@ TABLET = 1
 
 @define
 class _Server:
-    """What the coordinator knows about a server."""
+    """The coordinator's record of a server."""
 
     connection: RpcProtocol
     incarnation: int

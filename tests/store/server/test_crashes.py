@@ -104,7 +104,7 @@ class Server:
         self.machine.settle(1.0)
 
     def check_primary(self) -> None:
-        """Like the coordinators, make a replica primary again that has given up and recovered."""
+        """Make a replica primary again after it has stepped down and recovered, as coordinators do."""
         self.server.maintenance.run(self.clock.seconds())
         self.machine.settle(1.0)
         if any(tip.declined == self.epoch for tip in self.server.replicas.changes(0).changed):

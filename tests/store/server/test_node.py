@@ -199,11 +199,11 @@ class NodeTests(TestCase):
         await self.check_loss(lambda path: True)
 
     async def test_lost_engine_files(self) -> None:
-        """The same if only the files of the engine were lost."""
+        """A tablet is refused if the files of the engine were lost."""
         await self.check_loss(lambda path: path.name == "lsm")
 
     async def test_lost_metadata(self) -> None:
-        """The same if only the metadata of the replicas was lost."""
+        """A tablet is refused if the replica metadata was lost."""
         await self.check_loss(lambda path: path.name == "replicas")
 
     async def test_damaged_metadata(self) -> None:

@@ -224,8 +224,8 @@ class WritePathTests(ServersTestCase):
         servers.hosts[name].start()
         servers.until(lambda: TABLET in servers.node(name).replicas.drivers)
         servers.hosts[name].disk.slowdown = 100.0
-        lane = servers.driver(name).write_queue
-        servers.until(lambda: lane.is_storing and bool(lane.waiting[0].entries))
+        queue = servers.driver(name).write_queue
+        servers.until(lambda: queue.is_storing and bool(queue.waiting[0].entries))
         servers.coordinator.is_silent = True
         return servers, name
 
@@ -430,7 +430,7 @@ class WatchTests(ServersTestCase):
 
 class DiskTests(ServersTestCase):
     def test_full_disk_of_a_secondary(self) -> None:
-        """It is removed, and joins again when there is space."""
+        """A secondary with a full disk is removed, and joins again when there is space."""
         servers = self.serve(memtable_bytes=64 * 1024)
         primary = servers.primary()
         other = next(name for name in servers.hosts if name != primary)

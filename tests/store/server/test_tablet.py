@@ -447,7 +447,7 @@ class LimitTests(TabletTestCase):
 
 class ScanTests(TabletTestCase):
     def test_scans(self) -> None:
-        """Ranges, direction, limit and truncated values."""
+        """Scans respect range, direction and limit, and can truncate values."""
         for col in (b"a", b"b", b"c"):
             self.put(col, col * 3)
         self.mutate(Put(R, b"bb", b""))

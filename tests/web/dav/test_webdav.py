@@ -44,7 +44,7 @@ class LoginTests(DavCase):
         self.assertEqual(answer.header("ms-author-via"), "DAV")
 
     async def test_session_of_a_browser_is_not_accepted(self) -> None:
-        """Otherwise pages of other sites could use it."""
+        """If WebDAV accepted session cookies, pages of other sites could send requests with them."""
         del self.browser.headers["Authorization"]
         await self.browser.log_in("ann")
         await self.check(200, "GET", "/files/")
@@ -300,7 +300,7 @@ class LockTests(DavCase):
         await self.check(412, "LOCK", "/dav/x", If=token)
 
     async def test_unused_name(self) -> None:
-        """An empty file is created, and others cannot create one with that name."""
+        """Locking an unused name creates an empty file, so that others cannot take the name."""
         token = await self.lock("/dav/x")
         self.assertEqual((await self.check(200, "GET", "/dav/x")).body, b"")
         await self.check(423, "PUT", "/dav/x", b"1")
@@ -317,7 +317,7 @@ class LockTests(DavCase):
         await self.check(423, "DELETE", "/dav/a")
 
     async def test_locked_file_in_a_folder(self) -> None:
-        """The folder cannot be deleted, but others files in it can."""
+        """The folder cannot be deleted, but other files in it can."""
         await self.check(201, "MKCOL", "/dav/a")
         await self.check(201, "PUT", "/dav/a/x", b"1")
         await self.check(201, "PUT", "/dav/a/y", b"1")
@@ -403,7 +403,7 @@ class SharedFolderTests(DavCase):
         await self.check(403, "LOCK", "/dav/team/plan", LOCK.format("exclusive").encode())
 
     async def test_viewers_cannot_remove_locks(self) -> None:
-        """They see the tokens of all locks."""
+        """A lock token is not enough to unlock, because viewers can see all tokens."""
         body = LOCK.format("exclusive").encode()
         token = (await self.check(200, "LOCK", "/dav/work/team/plan", body)).header("lock-token")
         await self.share(can_edit=False)

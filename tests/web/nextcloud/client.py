@@ -1,4 +1,4 @@
-"""Requests of Nextcloud's phone and desktop apps, as their sources have them."""
+"""Requests of Nextcloud's phone and desktop apps, taken from their source code."""
 
 from __future__ import annotations
 

@@ -98,7 +98,7 @@ class Device:
         )
 
     def sync(self) -> None:
-        """Synchronize until there is nothing left to do, also what has failed before."""
+        """Synchronize until there is nothing left to do, and retry files that have failed."""
         self._forget_errors()
         status = self.start().wait(_TIMEOUT_S)
         assert status == 0, (status, (self.directory / "log").read_text()[-5000:])

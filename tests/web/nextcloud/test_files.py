@@ -11,7 +11,7 @@ _UPLOAD = "/remote.php/dav/uploads/ann/upload-1"
 
 class PropertyTests(ClientCase):
     async def test_etag_of_the_root_changes_with_everything_below(self) -> None:
-        """Clients look for changes only if it is another one."""
+        """Clients look for changes only if the ETag of the root has changed."""
         await self.check(201, "MKCOL", f"{FILES}/folder")
         etags = {await self.text(f"{FILES}/", "d:getetag")}
         await self.put("folder/file", b"1")
@@ -22,7 +22,7 @@ class PropertyTests(ClientCase):
         self.assertIn(await self.text(f"{FILES}/", "d:getetag"), etags)
 
     async def test_ids_survive_renames(self) -> None:
-        """So that clients rename their copies instead of downloading them again."""
+        """Stable ids let clients rename their copies instead of downloading them again."""
         answer = await self.put("old", b"x")
         file_id = await self.text(f"{FILES}/old", "oc:id")
         self.assertEqual(answer.header("oc-fileid"), file_id)
@@ -80,7 +80,7 @@ class ChunkTests(ClientCase):
         return answer.header("oc-fileid")
 
     async def test_interrupted_upload_continues(self) -> None:
-        """As the Android app does it: it counts the bytes of the chunks that the server has."""
+        """The Android app resumes by adding up the sizes of the chunks on the server."""
         await self.check(201, "MKCOL", _UPLOAD)
         await self.check(201, "PUT", f"{_UPLOAD}/000002", b"def")
         await self.check(201, "PUT", f"{_UPLOAD}/000001", b"abc")
@@ -156,7 +156,7 @@ class TrashTests(ClientCase):
         self.assertEqual(len(await self.list(trash, "oc:id")), 1)
 
     async def test_deleted_folder_with_ampersand(self) -> None:
-        """URLs can have it unencoded, XML cannot."""
+        """An ampersand can be unencoded in a URL, but must be escaped in XML."""
         await self.check(201, "MKCOL", f"{FILES}/folder")
         await self.put("folder/a&b/file", b"abc", x_nc_webdav_auto_mkcol="1")
         await self.check(204, "DELETE", f"{FILES}/folder")

@@ -118,7 +118,7 @@ class LoginTests(ClientCase):
         self.assertEqual((await self.ocs("GET", "cloud/user"))["id"], "ann")
 
     async def test_client_with_the_password_of_the_account(self) -> None:
-        """It can exchange it for an app password, but not get more of these with one."""
+        """The account password can be exchanged for an app password, but an app password cannot."""
         self.log_in("ann", "correct horse")
         found = await self.ocs("GET", "core/getapppassword")
         self.log_in("ann", found["apppassword"])

@@ -15,7 +15,7 @@ class ServerInfoTests(ClientCase):
     cluster = Cluster(quota_gb=1.0)
 
     async def test_detection(self) -> None:
-        """Clients do this before they have a password."""
+        """Clients detect the server before they have a password."""
         del self.browser.headers["Authorization"]
         status = json.loads((await self.check(200, "GET", "/status.php")).body)
         self.assertEqual(status["productname"], "PennCloud")
@@ -25,7 +25,7 @@ class ServerInfoTests(ClientCase):
         self.assertEqual(capabilities["dav"]["chunking"], "1.0")
 
     async def test_xml(self) -> None:
-        """The format without `format=json`."""
+        """Without `format=json`, responses are XML."""
         answer = await self.check(200, "GET", "/ocs/v1.php/cloud/user")
         self.assertIn("application/xml", answer.header("content-type"))
         document = ElementTree.fromstring(answer.body)
@@ -44,12 +44,12 @@ class ServerInfoTests(ClientCase):
         self.assertEqual((await self.ocs_status("GET", "apps/unknown/x", "v1"))[0], 404)
 
     async def test_apps(self) -> None:
-        """The menu of the desktop client."""
+        """The server lists the apps for the menu of the desktop client."""
         apps = await self.ocs("GET", "core/navigation/apps", absolute="true")
         self.assertIn(f"{self.frontend.url}/files", [app["href"] for app in apps])
 
     async def test_preview(self) -> None:
-        """Also of a photo in a folder that another user shares."""
+        """Photos have previews, also in a folder that another user shares."""
         context = self.frontend.context
         await context.accounts.create("bob", "correct horse")
         files = Files(context.table, context.environment)

@@ -15,7 +15,7 @@ class ShareTests(ClientCase):
         await self.put("folder/file", b"abc")
 
     async def test_link(self) -> None:
-        """It works without an account, and its password and expiry can be changed."""
+        """A link works without an account, and its password and expiry can be changed."""
         share = await self.ocs("POST", _SHARES, path="/folder/file", shareType=3)
         visitor = self.frontend.browser()
         page = share["url"].removeprefix(self.frontend.url)
@@ -57,7 +57,7 @@ class ShareTests(ClientCase):
         self.assertEqual((received["uid_owner"], received["path"]), ("ann", "/folder"))
 
     async def test_errors(self) -> None:
-        """Clients show the messages."""
+        """Errors have messages that clients can show."""
         cases: tuple[tuple[dict[str, Any], int], ...] = (
             ({"path": "/missing", "shareType": 3}, 404),
             ({"path": "/folder", "shareType": 0, "shareWith": "nobody"}, 403),

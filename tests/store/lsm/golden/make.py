@@ -19,7 +19,7 @@ from tests.store.lsm.machine import SMALL, Machine, delete, put
 
 
 def golden_machine() -> Machine:
-    """A machine that has used everything that leaves a trace in a file."""
+    """Return a machine whose files use every feature of the format."""
     machine = Machine(7, evolve(SMALL, segment_bytes=600))
     machine.open()
     middle = HASH_SPACE // 2
@@ -52,7 +52,7 @@ def golden_machine() -> Machine:
 
 
 def contents(machine: Machine) -> list[dict[str, object]]:
-    """All cells, as JSON can hold them."""
+    """Return all cells in a form that can be written as JSON."""
     machine.disk = machine.disk.crash()
     machine.engine = machine._engine()
     found = machine.open()
