@@ -174,9 +174,9 @@ class Ours:
         from penncloud.platform.real_disk import RealDisk
         from penncloud.store.lsm.engine import Engine
         from penncloud.store.lsm.entry import Entry, PutEffect
-        from penncloud.store.lsm.keys import row_hash
         from penncloud.store.lsm.merge_process import ProcessMerger
         from penncloud.store.lsm.options import EngineOptions
+        from penncloud.store.placement.tablets import row_hash
 
         async def none(*_ignored: Any, **_kwargs: Any) -> Any:
             raise AssertionError("the engine needs no pool")

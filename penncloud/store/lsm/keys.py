@@ -24,11 +24,6 @@ MAX_NAME_BYTES: Final = 16 * 1024
 ABOVE_ALL: Final = b"\xff" * 2**16
 
 
-def row_hash(row: bytes) -> int:
-    """Return the hash of a row, in [0, HASH_SPACE)."""
-    return mmh3.hash(row, 0, signed=False)
-
-
 def pack(row: bytes, col: bytes) -> bytes:
     """Return the key of a cell."""
     head = mmh3.hash(row, 0, False).to_bytes(4, "big")

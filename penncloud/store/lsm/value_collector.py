@@ -44,8 +44,6 @@ class ValueCollector:
         self._closed = False
         self._retry_at = 0.0
         self._idle: list[Deferred[None]] = []
-        # Since the start.
-        self.freed_bytes = 0
 
     def check(self) -> None:
         """Start a round if there is enough unused space."""
@@ -95,18 +93,15 @@ class ValueCollector:
 
     async def _collect(self, removable: list[int], sparse: list[int]) -> None:
         for number in removable:
-            self.freed_bytes += self._store.values.allocated_bytes(number)
             self._store.values.remove(number)
         if not sparse:
             return
         used = await self._find_used(sparse)
         for number, ranges in used.items():
             path = self._store.values.path(number)
-            before = self._store.values.allocated_bytes(number)
             await self._store.disk.punch_holes(
                 path, _between(ranges, self._store.disk.size_bytes(path))
             )
-            self.freed_bytes += before - self._store.values.allocated_bytes(number)
 
     async def _find_used(self, files: list[int]) -> dict[int, list[tuple[int, int]]]:
         """Return the ranges of the values in `files` to which tables refer.

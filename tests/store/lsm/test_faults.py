@@ -20,8 +20,9 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.errors import DiskError, DiskFailed, DiskFull
 from penncloud.store.lsm.entry import Effect, PutEffect
 from penncloud.store.lsm.errors import StoreDamaged, TableDamaged, TabletDamaged
-from penncloud.store.lsm.keys import HASH_SPACE, row_hash
+from penncloud.store.lsm.keys import HASH_SPACE
 from penncloud.store.lsm.store import LOG, MANIFEST, TABLES, VALUES
+from penncloud.store.placement.tablets import row_hash
 from tests.harness.memory_disk import Fault
 from tests.store.lsm.machine import SMALL, Machine, Stuck, delete, put
 

@@ -11,11 +11,10 @@ from penncloud.store.lsm.keys import (
     hash_key,
     hash_of,
     pack,
-    row_hash,
     row_interval,
     unpack,
 )
-from penncloud.store.placement import tablets
+from penncloud.store.placement.tablets import row_hash
 
 # Names with many bytes that affect escaping.
 _names = st.lists(st.sampled_from([b"\0", b"\1", b"\2", b"\xff", b"a"]), max_size=5).map(b"".join)
@@ -52,7 +51,7 @@ class KeyTests(SynchronousTestCase):
     @given(st.binary(max_size=30))
     def test_same_hash_as_the_tablet_map(self, row: bytes) -> None:
         """The tablet map uses the same hash."""
-        self.assertEqual(row_hash(row), tablets.row_hash(row))
+        self.assertEqual(hash_of(pack(row, b"")), row_hash(row))
 
     def test_invalid_key(self) -> None:
         """`unpack` raises ValueError for invalid keys."""

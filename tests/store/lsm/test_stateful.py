@@ -22,8 +22,9 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.store.lsm.engine import TabletRecovery
 from penncloud.store.lsm.entry import DeleteEffect, Effect, PutEffect
-from penncloud.store.lsm.keys import HASH_SPACE, row_hash
+from penncloud.store.lsm.keys import HASH_SPACE
 from penncloud.store.lsm.snapshot import Snapshot
+from penncloud.store.placement.tablets import row_hash
 from tests.store.lsm.machine import SMALL, Machine
 
 Cells = dict[tuple[bytes, bytes], tuple[int, bytes]]
