@@ -18,12 +18,27 @@ apt_install() {
         apt-get install -y -qq --no-install-recommends "$@" >/dev/null </dev/null
 }
 
+# Prints the interpreter for .venv: $PYTHON if it is set, otherwise the distribution's or the one on the PATH.
+# Distributions optimize their builds: Debian's is a third faster than a default build of pyenv.
+find_python() {
+    local candidate
+    for candidate in "${PYTHON:-/usr/bin/python3}" "${PYTHON:-python3}"; do
+        if "$candidate" -c 'import sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
+            printf '%s\n' "$candidate"
+            return
+        fi
+    done
+    say "PennCloud needs Python 3.11 or newer as ${PYTHON:-python3}"
+    return 1
+}
+
+# make_venv PYTHON: creates .venv with pip.
 make_venv() {
-    if python3 -c 'import ensurepip, venv' 2>/dev/null || apt_install python3-venv; then
-        python3 -m venv "$venv"
-    elif python3 -c 'import venv, pip' 2>/dev/null; then
-        # Without python3-venv, Debian's pip can still install into another environment.
-        python3 -m venv --without-pip "$venv"
+    if "$1" -c 'import ensurepip' 2>/dev/null || apt_install python3-venv; then
+        "$1" -m venv "$venv"
+    elif python3 -c 'import pip' 2>/dev/null; then
+        # Without python3-venv, pip can still install into another environment.
+        "$1" -m venv --without-pip "$venv"
         python3 -m pip --disable-pip-version-check --quiet --python "$venv/bin/python" install pip
     else
         say "python3-venv is missing: run apt install python3-venv"
@@ -33,20 +48,17 @@ make_venv() {
 
 # ensure_venv [EXTRAS]: installs PennCloud (editable) with extras, such as test,dev, in .venv.
 ensure_venv() {
-    local extras=${1:-} stamp="$venv/penncloud.stamp" key line
-    python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || {
-        say "PennCloud needs Python 3.11 or newer as python3"
-        return 1
-    }
+    local extras=${1:-} stamp="$venv/penncloud.stamp" python key line
+    python=$(find_python)
     exec 8>"$root/.venv.lock"
     flock 8
-    key=$( (printf '%s\n' "$root"; python3 -V; cat "$root/pyproject.toml" "$root/setup.py") | sha256sum | cut -c1-32)
+    key=$( (printf '%s\n' "$root"; "$python" -V; cat "$root/pyproject.toml" "$root/setup.py") | sha256sum | cut -c1-32)
     line="$key [$extras]"
     if ! grep -qxF "$line" "$stamp" 2>/dev/null; then
         if [ ! -x "$venv/bin/python" ] || ! "$venv/bin/python" -m pip --version >/dev/null 2>&1; then
             say "creating $venv"
             rm -rf "$venv"
-            make_venv
+            make_venv "$python"
         fi
         say "installing PennCloud${extras:+ with $extras} in $venv (this can take a minute)"
         "$venv/bin/python" -m pip --disable-pip-version-check --quiet install \
@@ -60,5 +72,7 @@ ensure_venv() {
         } | sort -u >"$stamp.new"
         mv "$stamp.new" "$stamp"
     fi
+    # With PYTHONDONTWRITEBYTECODE, which many containers set, each process would compile all modules again.
+    "$venv/bin/python" -m compileall -q "$root/penncloud" ${extras:+"$root/tests"}
     exec 8>&-
 }
