@@ -3,6 +3,9 @@
 A request goes to the primary of the row's tablet. If that fails, it is sent again until the deadline, to
 the new primary if there is one. All attempts of a mutation have the same request id, so it is executed
 once.
+
+A server replies in the order of the requests. So reads, mutations and the chunks of blobs have separate
+connections: a read does not wait for the disk, and a page does not wait for an upload.
 """
 
 from __future__ import annotations
@@ -30,6 +33,7 @@ from penncloud.store.client.request_ids import SessionPool
 from penncloud.store.client.watches import Watches
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.store.table import (
+    BLOB_ROWS,
     Cell,
     Page,
     Subscription,
@@ -63,7 +67,7 @@ SLOW_REQUEST_S: Final = 0.5
 CHECK_INTERVAL_S: Final = 0.1
 # Time for another server to take over a tablet whose files are damaged at the primary.
 DAMAGED_TIMEOUT_S: Final = 3.0
-# Connections per server: a large value delays only the requests behind it on the same connection.
+# Connections for each server and kind of request. The second one is used while the first one is stalled.
 CONNECTIONS: Final = 2
 
 
@@ -75,7 +79,15 @@ class _Attempt:
     address: str
     started_at: float
     reply: Deferred[Reply]
-    has_moved: bool = False
+    # Why the client has stopped waiting for the reply.
+    error: Exception | None = None
+
+    def abandon(self, error: Exception) -> None:
+        self.error = error
+        self.reply.cancel()
+
+    def time_out(self) -> None:
+        self.abandon(DeferredTimeout())
 
 
 class ClusterTable(MutationMethods):
@@ -86,7 +98,7 @@ class ClusterTable(MutationMethods):
         self._reactor = environment.reactor
         self._locator = TabletLocator(environment, cluster.coordinators)
         self._sessions = SessionPool(environment.entropy(12).hex().encode())
-        self._connections: dict[str, list[ServerConnection]] = {}
+        self._connections: dict[tuple[str, bool, bool], list[ServerConnection]] = {}
         self._watches = Watches(environment, self._locator)
         # A dict as an ordered set.
         self._attempts: dict[_Attempt, None] = {}
@@ -182,12 +194,17 @@ class ClusterTable(MutationMethods):
         session = self._sessions.acquire()
         try:
             parts = (encode_request(session.next_id()), *encode_parts(request))
-            return await self._request(request.row, parts, deadline_s)
+            return await self._request(request.row, parts, deadline_s, is_mutation=True)
         finally:
             self._sessions.release(session)
 
     async def _request(
-        self, target: bytes | int, parts: tuple[bytes, ...], deadline_s: float | None
+        self,
+        target: bytes | int,
+        parts: tuple[bytes, ...],
+        deadline_s: float | None,
+        *,
+        is_mutation: bool = False,
     ) -> Reply:
         """Send an encoded request until there is a final reply. Raises Unavailable at the deadline.
 
@@ -204,11 +221,9 @@ class ClusterTable(MutationMethods):
             remaining_s = deadline - self._reactor.seconds()
             if remaining_s <= 0:
                 raise Unavailable(f"{reason} within {timeout_s:g} s")
-            attempt = Deferred.fromCoroutine(self._attempt(target, parts))
-            attempt.addTimeout(remaining_s, self._reactor)
             pause_s = 0.0
             try:
-                reply = await attempt
+                reply = await self._attempt(target, parts, deadline, is_mutation)
             except DeferredTimeout:
                 continue
             except (Disconnected, RpcBusy, Unavailable) as error:
@@ -233,33 +248,46 @@ class ClusterTable(MutationMethods):
             await deferLater(self._reactor, min(pause_s, remaining_s))
         raise Unavailable("the client has been stopped")
 
-    async def _attempt(self, target: bytes | int, parts: tuple[bytes, ...]) -> Reply:
-        address = await self._locator.primary(target)
+    async def _attempt(
+        self, target: bytes | int, parts: tuple[bytes, ...], deadline: float, is_mutation: bool
+    ) -> Reply:
+        """Send a request once. Raises DeferredTimeout, Disconnected, RpcBusy, Unavailable."""
+        reactor = self._reactor
+        address = self._locator.last_known_primary(target) if self._locator.is_valid else ""
+        if not address:
+            locating = Deferred.fromCoroutine(self._locator.primary(target))
+            address = await locating.addTimeout(max(deadline - reactor.seconds(), 0), reactor)
         if self._is_stopped:
             raise Unavailable("the client has been stopped")
-        reply = self._connection(address).request(*parts)
-        attempt = _Attempt(target, address, self._reactor.seconds(), reply)
+        now = reactor.seconds()
+        reply = self._connection(address, target, is_mutation).request(*parts)
+        attempt = _Attempt(target, address, now, reply)
         self._attempts[attempt] = None
         if not self._primary_check.running:
             self._primary_check.start(CHECK_INTERVAL_S, now=False)
+        # `addTimeout` takes several times as long.
+        timeout = reactor.callLater(max(deadline - now, 0), attempt.time_out)
         try:
             return await reply
-        except CancelledError:
-            if attempt.has_moved:
-                raise Disconnected(f"{address} does not reply and is no longer primary") from None
-            raise
+        except CancelledError as cancelled:
+            raise attempt.error or cancelled from None
         finally:
             del self._attempts[attempt]
+            if timeout.active():
+                timeout.cancel()
 
-    def _connection(self, address: str) -> ServerConnection:
-        """Return the connection with the fewest requests in flight."""
-        connections = self._connections.get(address)
+    def _connection(self, address: str, target: bytes | int, is_mutation: bool) -> ServerConnection:
+        """Return the connection for a request. Requests of one kind share it, and thus system calls."""
+        kind = address, is_mutation, isinstance(target, bytes) and target.startswith(BLOB_ROWS)
+        connections = self._connections.get(kind)
         if connections is None:
-            connections = self._connections[address] = [
+            connections = self._connections[kind] = [
                 ServerConnection(self._environment, address, ("storage",))
                 for _ in range(CONNECTIONS)
             ]
-        return min(connections, key=attrgetter("load"))
+        if connections[0].is_stalled:
+            return min(connections, key=attrgetter("load"))
+        return connections[0]
 
     async def _check_primaries(self) -> None:
         """Cancel slow attempts at servers that are no longer primary.
@@ -279,8 +307,8 @@ class ClusterTable(MutationMethods):
         for attempt in slow:
             address = self._locator.last_known_primary(attempt.target)
             if attempt in self._attempts and address not in ("", attempt.address):
-                attempt.has_moved = True
-                attempt.reply.cancel()
+                reason = f"{attempt.address} does not reply and is no longer primary"
+                attempt.abandon(Disconnected(reason))
 
 
 def _retry_reason(reply: Reply) -> str:

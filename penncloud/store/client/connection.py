@@ -26,6 +26,8 @@ from penncloud.store.wire.replies import ReplyDecoder
 CONNECT_TIMEOUT_S: Final = 2.0
 # The connection is aborted if a reply is due and the server sends nothing for this long.
 SILENCE_TIMEOUT_S: Final = 5.0
+# The connection counts as stalled after so much of that time.
+STALLED_S: Final = 0.1
 # Sent requests without a reply. Servers read at least this many ahead.
 MAX_IN_FLIGHT: Final = 128
 MAX_QUEUED: Final = 4096
@@ -67,6 +69,14 @@ class ServerConnection:
     def load(self) -> int:
         """The number of requests without a reply."""
         return len(self._queue) + len(self._in_flight)
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether a new request would wait for long, for example behind one whose tablet is unavailable."""
+        if self._silence_timeout is None:
+            return False
+        silent_since = self._silence_timeout.getTime() - SILENCE_TIMEOUT_S
+        return bool(self._queue or self._reactor.seconds() - silent_since > STALLED_S)
 
     def request(self, *parts: bytes) -> Deferred[Reply]:
         """Send an encoded request, with its prefixes such as RQID, and fire with its reply.

@@ -36,7 +36,7 @@ class TabletLocator:
         # Sorted by priority.
         self._coordinators: dict[str, ServerConnection] = {}
         self._map: TabletMap | None = None
-        self._is_valid = False
+        self.is_valid = False
         self._fetched_at = float("-inf")
         self._fetch: Deferred[None] | None = None
         self._waiters: list[Deferred[None]] = []
@@ -64,7 +64,7 @@ class TabletLocator:
 
         Raises Unavailable if no coordinator has ever answered.
         """
-        if not self._is_valid:
+        if not self.is_valid:
             await self._refresh()
         if self._map is None:
             raise Unavailable("no coordinator answers")
@@ -72,7 +72,7 @@ class TabletLocator:
 
     async def primary(self, target: bytes | int) -> str:
         """Return the address of the server that is primary for a row or tablet id. Raises Unavailable."""
-        if not self._is_valid:
+        if not self.is_valid:
             await self._refresh()
         address = self.last_known_primary(target)
         if not address:
@@ -93,7 +93,7 @@ class TabletLocator:
     def invalidate(self, older_than_s: float = 0.0) -> None:
         """Fetch the map again before its next use, if the last fetch is at least so long ago."""
         if self._reactor.seconds() - self._fetched_at >= older_than_s:
-            self._is_valid = False
+            self.is_valid = False
 
     def _refresh(self) -> Deferred[None]:
         """Fetch the map, and fire when that has succeeded or failed. Concurrent callers share one fetch."""
@@ -140,5 +140,5 @@ class TabletLocator:
         tablets = [Tablet(t.tablet, t.lo, t.hi, t.epoch, t.address, ()) for t in reply.tablets]
         if self._map is None or reply.version >= self._map.version:
             self._map = TabletMap(reply.version, tablets)
-            self._is_valid = True
+            self.is_valid = True
         return True

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from twisted.internet import reactor
-from twisted.internet.defer import Deferred
+from twisted.internet.defer import CancelledError, Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform import tracing
@@ -15,7 +15,7 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.store.client import cluster_table
 from penncloud.store.client.cluster_table import ClusterTable
-from penncloud.store.client.connection import SILENCE_TIMEOUT_S
+from penncloud.store.client.connection import SILENCE_TIMEOUT_S, STALLED_S
 from penncloud.store.table import InvalidRequest, StorageFailed, StorageFull, Table, Unavailable
 from penncloud.store.wire.messages import (
     Busy,
@@ -231,6 +231,31 @@ class RetryTests(_ServerTestCase):
             self.assertEqual(cell.value, b"%d" % i)
         self.assertLessEqual(len(self.server.connections), 3)
         self.assertEqual(sum(isinstance(seen, Put) for seen in self.server.seen), 500)
+
+    def start_unanswered_puts(self, table: ClusterTable, row: bytes) -> None:
+        """Start several writes of a row. The server answers only requests for other rows."""
+        self.server.script = lambda request: SILENT if getattr(request, "row", b"") == row else None
+        for _ in range(4):
+            put = Deferred.fromCoroutine(table.put(row, b"c", b"v"))
+            put.addErrback(lambda failure: failure.trap(CancelledError))
+            self.addCleanup(put.cancel)
+
+    async def test_read_does_not_wait_for_mutations(self) -> None:
+        table = self.serve()
+        self.start_unanswered_puts(table, b"slow")
+        self.assertIsNone(await table.get(b"r", b"c", deadline_s=SILENCE_TIMEOUT_S - 1))
+
+    async def test_mutation_does_not_wait_for_blobs(self) -> None:
+        table = self.serve()
+        self.start_unanswered_puts(table, b"blob/1/0")
+        self.assertEqual(await table.put(b"r", b"c", b"v", deadline_s=SILENCE_TIMEOUT_S - 1), 1)
+
+    async def test_stalled_connection_is_avoided(self) -> None:
+        table = self.serve()
+        await table.put(b"r", b"c", b"v")
+        self.start_unanswered_puts(table, b"slow")
+        await raised(Unavailable, table.get(b"slow", b"c", deadline_s=2 * STALLED_S))
+        self.assertEqual(await table.put(b"r", b"c", b"v", deadline_s=SILENCE_TIMEOUT_S - 1), 2)
 
     async def test_watch_after_lost_connection(self) -> None:
         """A watch is established again after its connection was lost, and the callback is called."""
