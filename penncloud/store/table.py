@@ -368,7 +368,7 @@ def check_mutation(row: bytes, operations: Sequence[SubOperation]) -> None:
             abs(operation.amount) <= MAX_COUNTER and abs(operation.maximum) <= MAX_COUNTER
         ):
             raise InvalidRequest(f"a counter must be between -{MAX_COUNTER} and {MAX_COUNTER}")
-        if isinstance(operation, PutCell | AppendCell | IfValue):
+        if isinstance(operation, (PutCell, AppendCell, IfValue)):
             size = len(operation.value)
             if size > MAX_VALUE_BYTES:
                 raise InvalidRequest(f"a value can have at most {MAX_VALUE_BYTES} bytes")

@@ -27,9 +27,7 @@ ABOVE_ALL: Final = b"\xff" * 2**16
 def pack(row: bytes, col: bytes) -> bytes:
     """Return the key of a cell."""
     head = mmh3.hash(row, 0, False).to_bytes(4, "big")
-    if b"\0" in row:
-        row = row.replace(b"\0", b"\0\xff")
-    return head + row + _ROW_END + col
+    return head + row.replace(b"\0", b"\0\xff") + _ROW_END + col
 
 
 def unpack(key: bytes) -> tuple[bytes, bytes]:
@@ -38,8 +36,7 @@ def unpack(key: bytes) -> tuple[bytes, bytes]:
     # In the row, FF follows each 00, so the first 00 01 is its end.
     if end < 0:
         raise ValueError(f"invalid key: {key!r}")
-    row = key[4:end]
-    return (row.replace(b"\0\xff", b"\0") if b"\0" in row else row), key[end + 2 :]
+    return key[4:end].replace(b"\0\xff", b"\0"), key[end + 2 :]
 
 
 def row_interval(row: bytes, start: bytes, stop: bytes) -> tuple[bytes, bytes]:

@@ -7,12 +7,17 @@ have arrived, and continues when they are there. So nothing is parsed twice, how
 from __future__ import annotations
 
 from collections.abc import Generator
-from typing import Any, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from penncloud.store.wire.limits import MAX_HEADER_BYTES
 from penncloud.store.wire.messages import Malformed
 
 _T = TypeVar("_T")
+
+# Smaller pieces of a value go to the buffer, because each piece needs additional memory.
+_MIN_PIECE_BYTES: Final = 4096
+# Data is added to the buffer in steps, because it may contain the beginning of a large value.
+_STEP_BYTES: Final = 32 * 1024
 
 Parser = Generator[None, None, _T]
 
@@ -33,6 +38,9 @@ class Decoder(Generic[_T]):
         self._buffer = bytearray()
         self._start = 0  # of the data in the buffer that has not been parsed
         self._needed_bytes = 1
+        # An incomplete value bypasses the buffer, so that it is copied only once.
+        self._value_pieces: list[bytearray | memoryview] = []
+        self._missing_value_bytes = 0
         self._output: list[_T | Malformed] = []
         self._has_failed = False
         self._is_between_messages = False
@@ -46,19 +54,16 @@ class Decoder(Generic[_T]):
         """
         if self._has_failed:
             return []
-        if self._is_between_messages:
-            end = self._parse_fast(data, self._output)
-            if end:
-                data = data[end:]
-        if data:
-            self._resume(data)
+        start = self._parse_fast(data, self._output) if self._is_between_messages else 0
+        if start < len(data):
+            self._parse_rest(memoryview(data)[start:])
         output, self._output = self._output, []
         return output
 
     @property
     def buffered_bytes(self) -> int:
         """The size of the incomplete message in the buffer."""
-        return len(self._buffer) - self._start
+        return len(self._buffer) - self._start + sum(map(len, self._value_pieces))
 
     def _parse_fast(self, data: bytes, output: list[_T | Malformed]) -> int:
         """Decode simple messages at the beginning of `data`, and return their end."""
@@ -68,7 +73,18 @@ class Decoder(Generic[_T]):
         """Parse a message. Raises FramingError."""
         raise NotImplementedError
 
-    def _resume(self, data: bytes) -> None:
+    def _parse_rest(self, data: memoryview) -> None:
+        while data and not self._has_failed:
+            size = min(len(data), self._missing_value_bytes)
+            if size >= _MIN_PIECE_BYTES and not self._buffer:
+                self._value_pieces.append(data[:size])
+                self._needed_bytes = self._missing_value_bytes = self._missing_value_bytes - size
+            else:
+                size = _STEP_BYTES
+                self._resume(data[:size])
+            data = data[size:]
+
+    def _resume(self, data: memoryview) -> None:
         self._buffer += data
         if len(self._buffer) - self._start < self._needed_bytes:
             return
@@ -134,9 +150,16 @@ class Decoder(Generic[_T]):
         return fields
 
     def _read_bytes(self, size: int) -> Parser[bytes]:
-        yield from self._wait_for(size)
+        missing_bytes = self._start + size - len(self._buffer)
+        if missing_bytes > 0:
+            self._value_pieces.append(self._buffer[self._start :])
+            self._start = len(self._buffer)
+            self._needed_bytes = self._missing_value_bytes = missing_bytes
+            yield
+            size, self._missing_value_bytes, self._needed_bytes = self._missing_value_bytes, 0, 1
         with memoryview(self._buffer) as buffer:
-            value = bytes(buffer[self._start : self._start + size])
+            value = b"".join((*self._value_pieces, buffer[self._start : self._start + size]))
+        self._value_pieces.clear()
         self._start += size
         return value
 

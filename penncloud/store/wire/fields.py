@@ -8,6 +8,7 @@ from typing import Final
 from penncloud.store.wire.limits import MAX_COUNTER
 
 _UNSAFE: Final = re.compile(rb"[^\x20-\x24\x26-\x3a\x3c-\x7e]")
+_SAFE: Final = _UNSAFE.sub(b"", bytes(range(256)))
 _ESCAPE: Final = re.compile(rb"%([0-9A-Fa-f]{2})?")
 _NUMBER: Final = re.compile(rb"[0-9]{1,19}\Z")
 _SIGNED_NUMBER: Final = re.compile(rb"-?[0-9]{1,19}\Z")
@@ -19,6 +20,8 @@ class InvalidField(ValueError):
 
 def quote(name: bytes) -> bytes:
     """Replace bytes outside printable ASCII, `;` and `%` by `%XX`."""
+    if not name.translate(None, _SAFE):  # much faster than a regular expression
+        return name
     return _UNSAFE.sub(lambda match: b"%%%02X" % match.group()[0], name)
 
 

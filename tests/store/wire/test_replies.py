@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from io import BytesIO
+from random import Random
+
+from hypothesis import given
+from hypothesis.strategies import lists, sampled_from
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.store.wire.limits import MAX_SCAN_CELLS, MAX_TEXT_BYTES, MAX_VALUE_BYTES
@@ -53,6 +58,15 @@ class ExampleTests(SynchronousTestCase):
         self.check(b"+CELLS;2;1\r\nr;c%25;1;10;2;\r\n\r\nr;d;2;0;0;\r\n", Cells(cells, True))
         tablets = (TabletLine(1, 0, 9, 4, "h:1"), TabletLine(2, 9, 12, 5, ""))
         self.check(b"+MAP;3;2\r\n1;0;9;4;h:1\r\n2;9;12;5;\r\n", Tablets(3, tablets))
+
+    @given(lists(sampled_from([1, 2, 4095, 4096, 49_988, 50_000]), min_size=1))
+    def test_large_values_in_pieces(self, sizes: list[int]) -> None:
+        replies = [Value(1, Random(seed).randbytes(100_000)) for seed in range(2)]
+        stream = BytesIO(b"".join(map(encode_reply, replies)))
+        decoder = ReplyDecoder()
+        pieces = [*map(stream.read, sizes), stream.read()]
+        self.assertEqual([each for piece in pieces for each in decoder.feed(piece)], replies)
+        self.assertEqual(decoder.buffered_bytes, 0)
 
     def test_text_of_errors(self) -> None:
         """The text of an error is one line of limited length."""
