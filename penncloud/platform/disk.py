@@ -54,6 +54,10 @@ class ReadFile(Protocol):
         """Read `size` bytes, or fewer at the end of the file. Raises DiskError."""
         ...
 
+    def evict(self, offset: int, size: int) -> None:
+        """Advise the system to remove a part of the file from its page cache."""
+        ...
+
     def close(self) -> None: ...
 
 

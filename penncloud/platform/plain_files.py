@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+from contextlib import suppress
 from typing import Final
 
 from penncloud.platform.errors import DiskError, DiskFull
@@ -33,6 +34,10 @@ class PlainReadFile:
             return os.pread(self._fd, size, offset)
         except OSError as error:
             raise DiskError(f"{self._path}: cannot read: {error.strerror}") from error
+
+    def evict(self, offset: int, size: int) -> None:
+        with suppress(OSError):  # It is only advice.
+            os.posix_fadvise(self._fd, offset, size, os.POSIX_FADV_DONTNEED)
 
     def close(self) -> None:
         os.close(self._fd)

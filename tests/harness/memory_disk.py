@@ -189,6 +189,9 @@ class _MemoryReadFile:
             return bytes(self._inode.data[offset : offset + size])
         return self._inode.content()[offset : offset + size]
 
+    def evict(self, offset: int, size: int) -> None:
+        self._disk.evicted_bytes += size
+
     def close(self) -> None:
         pass
 
@@ -207,6 +210,7 @@ class MemoryDisk:
         capacity_bytes: int = 2**40,
     ) -> None:
         self.operations = 0
+        self.evicted_bytes = 0
         self.faults: dict[int, Fault] = {}
         # Number of the first operation that has no effect, because the power failed.
         self.unplug_at: int | None = None

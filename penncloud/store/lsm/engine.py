@@ -339,6 +339,10 @@ class Engine:
         """Return entries with values in place of references. Raises TableDamaged if one is missing."""
         return tuple(with_values(entry, self._store.values.read) for entry in entries)
 
+    def evict_values(self, entries: Sequence[Entry]) -> None:
+        """Remove the large values of entries that `append` has returned from the page cache."""
+        self._store.values.evict(entries)
+
     async def void(self, tablet: int, version: int) -> None:
         """Durably remove the uncommitted entries of a tablet after `version`.
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from struct import Struct
 from typing import Final
 
@@ -66,6 +67,15 @@ class ValueReader:
             return self._file(number).pread(offset, size_bytes) if size_bytes else b""
         except (FileNotFoundError, DiskError) as error:
             raise TableDamaged(self.path(number), offset, str(error)) from error
+
+    def evict(self, entries: Sequence[Entry]) -> None:
+        """Remove the large values of entries from the page cache."""
+        for entry in entries:
+            for effect in entry.effects:
+                if type(effect) is PutReference:
+                    number, offset, size, _ = REFERENCE.unpack(effect.reference)
+                    with suppress(FileNotFoundError, DiskError):  # The next read reports it.
+                        self._file(number).evict(offset, size)
 
     def _file(self, number: int) -> ReadFile:
         file = self._open.get(number)

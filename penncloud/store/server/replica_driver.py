@@ -410,6 +410,9 @@ class ReplicaDriver:
     def replace_entries(self, entries: Sequence[Entry]) -> None:
         self._has_references = True
         self.replica.replace_entries(entries)
+        if self.replica.primary is None:
+            # Only the primary reads the values. Here they would displace useful data from the cache.
+            self._context.engine.evict_values(entries)
 
     def disk_full(self) -> None:
         if self.uninitialized:

@@ -549,6 +549,15 @@ class LowSpaceTests(ServersTestCase):
         servers.ready()
 
 
+class PageCacheTests(ServersTestCase):
+    def test_only_the_primary_caches_large_values(self) -> None:
+        servers = self.serve()
+        primary = servers.primary()
+        self.assertIsInstance(servers.request(primary, Put(R, b"c", b"v" * 500_000)), Ok)
+        for name, host in servers.hosts.items():
+            self.assertEqual(host.disk.evicted_bytes, 0 if name == primary else 500_000)
+
+
 class SingleServerTests(ServersTestCase):
     def test_restart(self) -> None:
         servers = self.serve(count=1)
