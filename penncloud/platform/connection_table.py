@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable
-from ipaddress import IPv6Address, ip_address, ip_network
+from ipaddress import IPv6Address, ip_network
 from typing import Generic, TypeVar
 
 from attrs import define, field
@@ -16,11 +16,11 @@ def client_key(address: str) -> str:
 
     Providers assign at least a /64 network to each customer (RFC 6177).
     """
-    try:
-        parsed = ip_address(address)
-    except ValueError:
+    if ":" not in address:
         return address
-    if not isinstance(parsed, IPv6Address):
+    try:
+        parsed = IPv6Address(address)
+    except ValueError:
         return address
     return str(parsed.ipv4_mapped or ip_network((parsed, 64), strict=False))
 

@@ -16,7 +16,7 @@ from penncloud.platform import tracing
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import gather
+from penncloud.services.concurrency import both, gather
 from penncloud.services.mail.addresses import Address
 from penncloud.services.mail.bodies import BodyWriter
 from penncloud.services.mail.folders import INBOX, JUNK
@@ -200,9 +200,12 @@ class IncomingMessage:
             if not self._headers.is_finished:
                 await self._store(self._headers.finish())
                 self._begin_sender_check()
-            scanning = Deferred.fromCoroutine(self._scan())
-            verdict = await self._finish_sender_check()
-            spam_verdict = await scanning
+            if delivery.rspamd is None:
+                verdict, spam_verdict = await self._finish_sender_check(), SpamVerdict()
+            else:
+                verdict, spam_verdict = await both(
+                    self._finish_sender_check(), self._scan(delivery.rspamd)
+                )
             # An error in one of the following writes does not mean that nothing was stored.
             self._may_be_delivered = True
             await self._writer.finish(
@@ -225,8 +228,8 @@ class IncomingMessage:
                 client=self._envelope.client,
                 count=len(users),
             )
-            # The client does not wait for them.
-            Deferred.fromCoroutine(delivery.outbox.send_vacation_replies(vacations, new_entry))
+            if vacations:  # The client does not wait for the replies.
+                Deferred.fromCoroutine(delivery.outbox.send_vacation_replies(vacations, new_entry))
 
     async def _finish_sender_check(self) -> SenderVerdict:
         if self._sender_check is None:
@@ -238,11 +241,9 @@ class IncomingMessage:
             self.log.failure("{id}: cannot check the sender", id=self.id)
             return SenderVerdict(b"")
 
-    async def _scan(self) -> SpamVerdict:
-        """Raises Refusal if the message is spam."""
-        rspamd, envelope = self._delivery.rspamd, self._envelope
-        if rspamd is None:
-            return SpamVerdict()
+    async def _scan(self, rspamd: Rspamd) -> SpamVerdict:
+        """Ask the spam filter. Raises Refusal if the message is spam."""
+        envelope = self._envelope
         return await rspamd.scan(
             bytes(self._head),
             is_complete=len(self._head) == self._writer.size,

@@ -57,10 +57,10 @@ class SenderVerdict:
 
         It can differ from the checked one if the header section is malformed.
         """
+        if not self.verified_domain:
+            return False
         shown = parse_address_list(shown_sender, 1)
-        return bool(self.verified_domain and shown) and (
-            _domain_of(shown[0]) == self.verified_domain
-        )
+        return bool(shown) and _domain_of(shown[0]) == self.verified_domain
 
 
 @frozen

@@ -259,16 +259,15 @@ class SmtpSession(LineReceiver, TimeoutMixin):
     def _run(self, work: Coroutine[Deferred[Any], Any, None]) -> None:
         """Run a coroutine. Further input is buffered until it ends."""
         self.is_busy = True
-        Deferred.fromCoroutine(work).addErrback(self._failed).addBoth(self._finished)
+        Deferred.fromCoroutine(work).addBoth(self._finished)
         if self.is_busy and self._response is None:
             self.paused = True
             self.setTimeout(None)
 
-    def _failed(self, failure: Failure) -> None:
-        self.log.failure("command of {client} failed", failure, client=self.client)
-        self.close("4.3.0 Internal error")
-
-    def _finished(self, _: object) -> None:
+    def _finished(self, failure: Failure | None) -> None:
+        if failure is not None:
+            self.log.failure("command of {client} failed", failure, client=self.client)
+            self.close("4.3.0 Internal error")
         self.is_busy = False
         if self.is_closing:
             self._discard_message()

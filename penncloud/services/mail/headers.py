@@ -29,6 +29,9 @@ MAX_PARAMETERS = 64
 _FIELD = re.compile(rb"(?!--)([!-9;-~]+)[ \t]*:(.*)", re.S)
 _WHOLE_FIELD = re.compile(rb"([!-9;-~]+)[ \t]*:[^\n]*\n?(?:[ \t][^\n]*\n?)*")
 _ENCODED_WORD = re.compile(r"=\?([!-)+-<>@-~]{1,60})(?:\*[^?]{0,60})?\?([bBqQ])\?([^?\s]*)\?=")
+_PARAMETER = re.compile(
+    r'\s*([^\s=;"]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"?|([^;]*))[^;]*;?|[^;]*;?', re.S
+)
 _MESSAGE_ID = re.compile(r"<[^<>\s\x00-\x1f\x7f-\x9f]{1,900}>")
 # Codecs that are not character sets or take quadratic time.
 _REFUSED_CHARSETS = frozenset({"idna", "punycode", "unicode-escape", "raw-unicode-escape", "utf-7"})
@@ -160,6 +163,8 @@ def decode_text(value: bytes) -> str:
     """Decode an unstructured field (RFC 2047). Control characters and bidi overrides are removed."""
     limit = MAX_VALUE_CHARS * 4
     text = decode_bytes(value[:limit], "", is_cut=len(value) > limit)[:MAX_VALUE_CHARS]
+    if "=?" not in text:
+        return clean_text(text)
     pieces: list[str] = []
     pending: tuple[str, bytes] | None = None  # encoded words of one charset may split a character
     at = 0
@@ -201,7 +206,7 @@ def clean_text(text: str) -> str:
             if char in "\t\r\n" or unicodedata.category(char) not in ("Cc", "Cs", "Co")
         )
         text = re.sub("[\u202a-\u202e\u2066-\u2069\u200e\u200f\u061c\ufeff]", "", text)
-    return re.sub(r" {2,}", " ", text).strip()
+    return (re.sub(r" {2,}", " ", text) if "  " in text else text).strip()
 
 
 def parse_parameters(value: bytes) -> tuple[str, Mapping[str, str]]:
@@ -233,11 +238,8 @@ def raw_parameters(value: bytes) -> list[tuple[str, str]]:
 def _pairs(text: str) -> list[tuple[str, str]]:
     found: list[tuple[str, str]] = []
     at = 0
-    pattern = re.compile(
-        r'\s*([^\s=;"]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"?|([^;]*))[^;]*;?|[^;]*;?', re.S
-    )
     while at < len(text) and len(found) < MAX_PARAMETERS:
-        match = pattern.match(text, at)
+        match = _PARAMETER.match(text, at)
         if match is None or match.end() == at:
             break
         at = match.end()

@@ -283,7 +283,7 @@ def _leaf(number: int, entity: _Entity, end: int) -> Part:
         charset=entity.parameters.get("charset", ""),
         encoding=encoding,
         disposition=disposition if disposition in ("attachment", "inline") else "",
-        filename=clean_name(decode_text(name.encode("utf-8", "replace"))),
+        filename=clean_name(decode_text(name.encode("utf-8", "replace"))) if name else "",
         content_id=headers.text("content-id").strip("<>"),
         header_start=entity.header_start,
         start=entity.start,

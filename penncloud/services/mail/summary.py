@@ -125,13 +125,15 @@ def _sent(date: str) -> float | None:
 
 
 def _snippet(head: bytes, structure: mime.Structure) -> str:
-    words: list[str] = []
+    """Return the beginning of the text, without quoted lines."""
+    snippet = ""
     for part in structure.texts("text/plain"):
         text = mime.text(head, part, _SNIPPET_SOURCE_CHARS)[0]
         if part.content_type == "text/html":
             text = html.as_text(text)
-        words += " ".join(line for line in text.split("\n") if not line.startswith(">")).split()
-        snippet = " ".join(words)
-        if len(snippet) > _SNIPPET_CHARS:
-            return snippet[: _SNIPPET_CHARS - 1] + "…"
-    return " ".join(words)
+        for line in text.split("\n"):
+            if not line.startswith(">") and (words := line.split()):
+                snippet = " ".join((snippet, *words)).lstrip()
+                if len(snippet) > _SNIPPET_CHARS:
+                    return snippet[: _SNIPPET_CHARS - 1] + "…"
+    return snippet
