@@ -34,6 +34,7 @@ from penncloud.platform import tracing
 from penncloud.platform.connection_table import ConnectionTable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.flow_control import use_large_buffers
 from penncloud.platform.http_server import ClientChannel, ClientSite
 from penncloud.store.client.directory import NodeInfo
 
@@ -48,6 +49,7 @@ _SAFE_METHODS: Final = frozenset((b"GET", b"HEAD", b"OPTIONS", b"PROPFIND"))
 # If the connection were closed at once, the client might not receive the response.
 _MAX_DISCARDED_BYTES: Final = 16 * 1024 * 1024
 _MAX_DISCARD_S: Final = 5.0
+_LARGE_TRANSFER_BYTES: Final = 16 * 1024 * 1024
 
 
 class NoResponse(PennCloudError):
@@ -140,6 +142,7 @@ class _ResponseBody(Protocol):
         self.is_whole: Deferred[bool] = Deferred()
 
     def dataReceived(self, data: bytes) -> None:
+        self._request.count_forwarded(len(data))
         self._request.write(data)
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
@@ -172,6 +175,8 @@ class ProxyRequest(Request):
         self._forwarding: Deferred[None] | None = None
         self._is_received = False
         self._is_finish_pending = False
+        self._frontend_transport: Any = None
+        self._forwarded_bytes = 0
         self._discarded_bytes = 0
         self._discard_deadline: IDelayedCall | None = None
 
@@ -207,6 +212,7 @@ class ProxyRequest(Request):
             if self._discarded_bytes > _MAX_DISCARDED_BYTES:
                 self._abort()
         elif self._body is not None:
+            self.count_forwarded(len(data))
             self._body.data_received(data)
 
     def requestReceived(self, command: bytes, path: bytes, version: bytes) -> None:
@@ -275,6 +281,7 @@ class ProxyRequest(Request):
             raise
         except Exception as error:  # Endpoints fail in many ways, all before anything was sent.
             raise NoResponse(f"cannot connect: {error}", can_retry=True) from error
+        self._frontend_transport = connection.transport
         headers = request_headers(
             self.requestHeaders,
             Client(str(getattr(self.getClientAddress(), "host", "")), bool(self.isSecure())),
@@ -369,6 +376,13 @@ class ProxyRequest(Request):
         if self._discard_deadline is not None and self._discard_deadline.active():
             self._discard_deadline.cancel()
         self._discard_deadline = None
+
+    def count_forwarded(self, size_bytes: int) -> None:
+        """Count a part of a body. Only large transfers get large buffers, to save memory."""
+        before, self._forwarded_bytes = self._forwarded_bytes, self._forwarded_bytes + size_bytes
+        if before < _LARGE_TRANSFER_BYTES <= self._forwarded_bytes and self.channel is not None:
+            use_large_buffers(self.channel.transport)
+            use_large_buffers(self._frontend_transport)
 
     def pause_client(self) -> None:
         """Stop reading from the client."""

@@ -2,9 +2,24 @@
 
 from __future__ import annotations
 
+from typing import Any, Final
+
 from twisted.internet.defer import Deferred
 from twisted.internet.interfaces import IPushProducer
+from twisted.protocols.policies import ProtocolWrapper
 from zope.interface import implementer
+
+LARGE_BUFFER_BYTES: Final = 512 * 1024
+
+
+def use_large_buffers(transport: Any) -> None:
+    """Let a connection read, buffer and write up to LARGE_BUFFER_BYTES at once.
+
+    Twisted's defaults, 64 and 128 KiB, take more processor time for large transfers.
+    """
+    while isinstance(transport, ProtocolWrapper):  # TLS
+        transport = transport.transport
+    transport.bufferSize = transport.SEND_LIMIT = LARGE_BUFFER_BYTES
 
 
 @implementer(IPushProducer)

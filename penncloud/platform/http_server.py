@@ -12,6 +12,7 @@ from twisted.web.http import HTTPChannel, Request
 from twisted.web.server import Site
 
 from penncloud.platform.connection_table import ConnectionTable
+from penncloud.platform.flow_control import use_large_buffers
 
 # Seconds without a byte from the client after which a connection is closed.
 IDLE_S: Final = 60
@@ -21,8 +22,6 @@ _HEADERS_S: Final = 20.0
 # because the system's buffers accept more data only after the client has received about a megabyte.
 _SEND_S: Final = 300.0
 _SEND_BYTES_PER_S: Final = 2048
-# Maximum for reading from a load balancer at once.
-_BALANCER_READ_BYTES: Final = 256 * 1024
 # Digits of a Content-Length: more than any limit on a body needs, and less than int() refuses.
 _LENGTH_DIGITS: Final = 18
 
@@ -124,8 +123,7 @@ class ClientChannel(HTTPChannel):
         slow client seems to read nothing for minutes.
         """
         self._is_balancer = True
-        # Twisted's default, 64 KiB, takes more processor time for uploads.
-        self.transport.bufferSize = _BALANCER_READ_BYTES
+        use_large_buffers(self.transport)
         self._stop_send_deadline()
         self.site.connections.remove(self)
 
@@ -218,7 +216,7 @@ class ClientChannel(HTTPChannel):
 
     def _allow_time_to_send(self, size_bytes: int) -> None:
         if not self._waitingForTransport:
-            # Of earlier writes the transport has at most 64 KiB left, for which _SEND_S is enough.
+            # Of earlier writes the transport has at most 512 KiB left, for which _SEND_S is enough.
             self._unsent_bytes = 0
         self._unsent_bytes += size_bytes
         if self._send_deadline is not None:

@@ -17,7 +17,7 @@ from twisted.internet.defer import Deferred
 from penncloud.platform.errors import PennCloudError
 from penncloud.web.errors import BodyTooLarge, ClientGone, TooManyBodies, TooSlow
 
-# Unread bytes at which the connection is paused. One read from the socket (up to 256 KiB) can be added.
+# Unread bytes at which the connection is paused. One read from the socket (up to 512 KiB) can be added.
 HIGH_WATER: Final = 256 * 1024
 # Minimum rate: so many bytes in so many seconds of waiting for the client. That is 2 KiB/s, less than
 # each of several parallel uploads gets on the slowest lines, and allows pauses of a minute.

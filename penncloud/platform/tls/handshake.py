@@ -28,6 +28,7 @@ from twisted.python.failure import Failure
 from zope.interface import directlyProvides, implementer, providedBy
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.flow_control import use_large_buffers
 from penncloud.platform.rejection_log import RejectionLog
 from penncloud.platform.tls.contexts import ssl_reason
 from penncloud.platform.tls.credentials import (
@@ -46,9 +47,6 @@ _CLOSE_TIMEOUT_S: Final = 5.0
 # Connections are checked at different times, so that those of one server are not all closed at
 # once.
 _PHASES: Final = 64
-# Maximum for reading from and writing to the socket at once. Twisted's defaults, 64 and 128 KiB, take more
-# processor time for large values.
-_IO_BYTES: Final = 256 * 1024
 # A TLS record begins with its type, version and length (RFC 8446, 5.1).
 _RECORD_HEADER_BYTES: Final = 5
 _RECORD_STARTS: Final = (b"\x14\x03", b"\x15\x03", b"\x16\x03", b"\x17\x03")
@@ -108,7 +106,7 @@ class _TlsTransport(BufferingTLSTransport):
         ends = transport.getHost(), transport.getPeer()
         hosts = {getattr(end, "host", end) for end in ends}
         self.is_local = len(hosts) == 1
-        transport.bufferSize = transport.SEND_LIMIT = _IO_BYTES
+        use_large_buffers(transport)
         super().makeConnection(transport)
 
     def dataReceived(self, data: bytes) -> None:
