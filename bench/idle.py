@@ -19,9 +19,13 @@ import sys
 import tempfile
 import time
 from collections import defaultdict
+from itertools import repeat
 from pathlib import Path
 
 from attrs import frozen
+
+from bench.files import MB
+from tests.processes.user import User
 
 _START_TIMEOUT_S = 600
 # Ports of the cluster: one for each server, and one for mail.
@@ -40,6 +44,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.idle", description=__doc__)
     add = parser.add_argument
     add("--tablets", default="1,1000", help="numbers of tablets, one cluster for each")
+    add("--megabytes", type=int, default=0, help="size of a file that is uploaded first")
     add("--seconds", type=float, default=20.0, help="duration of each measurement")
     add("--settle", type=float, default=15.0, help="seconds between the start and the measurement")
     add("--base-port", type=int, default=26_200, help="first of 30 free ports")
@@ -70,6 +75,8 @@ def _measure(arguments: argparse.Namespace, tablets: int) -> dict[str, tuple[flo
                 *(f"--set={setting}" for setting in settings),
             )
             _wait_until_complete(data, tablets)
+            if arguments.megabytes:
+                _upload(arguments.base_port, arguments.megabytes)
             time.sleep(arguments.settle)
             servers = _pids(data)
             before, began = _usage(servers), time.monotonic()
@@ -81,6 +88,12 @@ def _measure(arguments: argparse.Namespace, tablets: int) -> dict[str, tuple[flo
         name: ((after[name].cpu_s - before[name].cpu_s) / elapsed_s * 100, after[name].pss_mb)
         for name in servers
     }
+
+
+def _upload(port: int, megabytes: int) -> None:
+    user = User(f"http://localhost:{port}", "lena")
+    user.sign_up("correct horse battery")
+    user.upload_stream("file", megabytes * MB, repeat(os.urandom(MB), megabytes))
 
 
 def _penncloud(data: Path, *arguments: str) -> str:
