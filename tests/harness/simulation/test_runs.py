@@ -111,11 +111,11 @@ class SeedTests(SimulationCase):
 
     def test_async(self) -> None:
         """Confirmed writes that are lost in async mode are in quarantine."""
-        result = self.simulate("async", 21)
+        result = self.simulate("async", 28)
         self.assertEqual(result.violations, [])
         self.assertGreater(result.counts["confirmed writes lost"], 0)
         self.patch(scenario_module, "quarantined_files", lambda _disk: [])
-        self.assertIn("in no quarantine", " ".join(self.simulate("async", 21).violations))
+        self.assertIn("in no quarantine", " ".join(self.simulate("async", 28).violations))
 
     def test_write_after_timeout(self) -> None:
         """A write whose client timed out may be executed after the final writes."""
