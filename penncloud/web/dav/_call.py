@@ -67,13 +67,14 @@ class Call:
         return Target(path, folder, await self.home.find(folder.id, path[-1]))
 
     async def locks_for(self, path: Path) -> Sequence[Lock]:
-        """Return the locks that can cover a path, as they were when the request began."""
+        """Return the locks that can cover a path, which are read once after each `check_if_header`."""
         if path[:1] not in self._locks:
             self._locks[path[:1]] = await (await self.home.locks(path)).all()
         return self._locks[path[:1]]
 
     async def check_if_header(self) -> None:
         """Raise WebError (412) if the header If is false. Without lists it is true."""
+        self._locks.clear()
         lists = self.if_header.lists
         for each in lists:
             if await self._is_true(each):

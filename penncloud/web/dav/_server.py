@@ -282,6 +282,8 @@ class WebDav:
         if content is not None:
             checksum.update(content)
             checksum.check()
+            # The file or its locks can have changed while the content arrived.
+            await call.check_if_header()
             return await self.store(
                 call,
                 lambda target, **options: call.home.create_file(

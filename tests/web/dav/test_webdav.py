@@ -5,12 +5,18 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 from xml.etree import ElementTree
 
+from twisted.internet import reactor
+from twisted.internet.defer import DeferredQueue
+from twisted.protocols.basic import LineReceiver
+
 from penncloud.platform.config import Cluster, Http
+from penncloud.rpc.endpoints import client_endpoint, connect
 from penncloud.services.files import Files
 from tests.harness.memory_table import MemoryTable
+from tests.waiting import PATIENCE_S
 from tests.web.dav.client import DAV, DavCase, properties
 
 ODD_NAMES = ("a b", ";%#?&=+", "100%25", "日本語.txt", "<b>&\"'", "..x", "x...", "C:\\x", "\ufffe")
@@ -269,6 +275,19 @@ class PropertyTests(DavCase):
         await self.check(400, "PROPPATCH", "/dav/x", proppatch(nested))
 
 
+class _RawClient(LineReceiver):
+    """Collects the status codes of the responses on a connection."""
+
+    transport: Any
+
+    def __init__(self) -> None:
+        self.statuses: DeferredQueue[int] = DeferredQueue()
+
+    def lineReceived(self, line: bytes) -> None:
+        if line.startswith(b"HTTP/"):
+            self.statuses.put(int(line.split()[1]))
+
+
 class LockTests(DavCase):
     async def lock(self, path: str, scope: str = "exclusive", **headers: str) -> str:
         """Lock a file or folder and return the header If for this lock."""
@@ -287,6 +306,33 @@ class LockTests(DavCase):
         await self.check(204, "PUT", "/dav/x", b"2", If=token)
         await self.check(204, "UNLOCK", "/dav/x", lock_token=token.strip("()"))
         await self.check(204, "DELETE", "/dav/x")
+
+    async def begin_put(self, path: str, condition: str) -> _RawClient:
+        """Send the headers of a PUT of one byte, and wait until the server asks for the body."""
+        port = urlsplit(self.browser.base).port or 0
+        client = await connect(client_endpoint(reactor, "127.0.0.1", port, PATIENCE_S), _RawClient)
+        self.addCleanup(client.transport.abortConnection)
+        client.transport.write(
+            f"PUT {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\nIf: {condition}\r\n"
+            f"Authorization: {self.browser.headers['Authorization']}\r\n"
+            "Expect: 100-continue\r\n\r\n".encode()
+        )
+        self.assertEqual(await client.statuses.get(), 100)
+        return client
+
+    async def test_lock_during_a_small_upload(self) -> None:
+        etag = (await self.check(201, "PUT", "/dav/x", b"1")).header("etag")
+        client = await self.begin_put("/dav/x", f"([{etag}])")
+        await self.lock("/dav/x")
+        client.transport.write(b"2")
+        self.assertEqual(await client.statuses.get(), 423)
+
+    async def test_change_during_a_small_upload(self) -> None:
+        etag = (await self.check(201, "PUT", "/dav/x", b"1")).header("etag")
+        client = await self.begin_put("/dav/x", f"([{etag}])")
+        await self.check(204, "PUT", "/dav/x", b"3")
+        client.transport.write(b"2")
+        self.assertEqual(await client.statuses.get(), 412)
 
     async def test_lock_expires(self) -> None:
         """Clients that crash do not keep files locked. Others renew their lock."""
