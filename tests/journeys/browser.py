@@ -142,22 +142,28 @@ def _axe_source() -> str:
 
 
 class Chromium:
-    """Browser process."""
+    """Browser processes. Chromium's headless shell is preferred, because it is twice as fast."""
 
     def __init__(self, executable: str) -> None:
         self._playwright = sync_playwright().start()
-        self._browser: Browser = self._playwright.chromium.launch(
-            executable_path=executable, args=_FLAGS
-        )
+        self._executable = executable
+        self._browsers: dict[str, Browser] = {}  # by executable
 
-    def visitor(self, name: str, **options: Any) -> Visitor:
+    def visitor(self, name: str, *, needs_full_browser: bool = False, **options: Any) -> Visitor:
         """Open a new window. `options` are those of Browser.new_context."""
+        shell = None if needs_full_browser else shutil.which("chromium-headless-shell")
+        path = shell or self._executable
+        if path not in self._browsers:
+            self._browsers[path] = self._playwright.chromium.launch(
+                executable_path=path, args=_FLAGS
+            )
         size = {"width": DESKTOP[0], "height": DESKTOP[1]}
         settings: dict[str, Any] = {"viewport": size, "color_scheme": "light", **options}
-        return Visitor(name, self._browser.new_context(**settings))
+        return Visitor(name, self._browsers[path].new_context(**settings))
 
     def close(self) -> None:
-        self._browser.close()
+        for browser in self._browsers.values():
+            browser.close()
         self._playwright.stop()
 
 

@@ -18,6 +18,9 @@ ADMIN_PASSWORD: Final = "password"
 class Journey(SynchronousTestCase):
     """Browser test on the shared cluster."""
 
+    # Chromium's headless shell lacks some features, such as notifications.
+    needs_full_browser = False
+
     def setUp(self) -> None:
         chromium = find_chromium()
         if chromium is None:
@@ -33,7 +36,9 @@ class Journey(SynchronousTestCase):
     def new_visitor(self, name: str) -> Visitor:
         """Return a visitor with a new browser profile, whose pages are checked at the end of the
         test."""
-        visitor = SHARED.browser.visitor(name, accept_downloads=True)
+        visitor = SHARED.browser.visitor(
+            name, needs_full_browser=self.needs_full_browser, accept_downloads=True
+        )
         self.addCleanup(visitor.close)
         self.addCleanup(visitor.check)
         return visitor

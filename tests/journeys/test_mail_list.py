@@ -140,6 +140,7 @@ class MailListJourney(MailCase):
         expect(page.get_by_role("button", name="Select all 120 messages")).to_be_visible()
 
     def test_one_tab_notifies_of_new_mail(self) -> None:
+        self.needs_full_browser = True
         yara = self.new_user("yara")
         notified: list[str] = []
         yara.context.grant_permissions(["notifications"])
