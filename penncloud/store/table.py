@@ -125,8 +125,8 @@ __all__ = [
 # written once. So an implementation can store them elsewhere, for example as objects in S3.
 BLOB_ROWS: Final = b"blob/"
 BLOB_COLUMN: Final = b"data"
-# The cluster's row for backups, which do not contain it: `id` is a random id, and `bucket` exists if the
-# blobs are in S3.
+# The cluster's row for backups, which do not contain it: `id` is a random id, `restored` is the time of the
+# last restore, and `bucket` exists if the blobs are in S3.
 BACKUP_ROW: Final = b"backup/cluster"
 BUCKET_MARK: Final = b"bucket"
 

@@ -33,6 +33,7 @@ from penncloud.store.client.snapshot import SnapshotLost, TabletSnapshot
 from penncloud.store.client.table_directory import ROW as SERVERS
 from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap, even_ranges, row_hash
 from penncloud.store.server.backup_messages import SnapshotCell
+from penncloud.store.table import BACKUP_ROW
 from tests.harness.memory_table import MemoryTable
 
 VALUES = [b"", b"small", b"x" * (MIN_PACKED_BYTES - 1), b"y" * MIN_PACKED_BYTES, b"z" * 100_000]
@@ -148,10 +149,19 @@ class BackupTestCase(SynchronousTestCase):
             (row, col): value
             for row, cells in table.rows().items()
             for col, (_, value) in cells.items()
+            if (row, col) != (BACKUP_ROW, b"restored")
         }
 
 
 class CreateTests(BackupTestCase):
+    def test_other_users_cannot_read_backups(self) -> None:
+        self.addCleanup(os.umask, os.umask(0o022))
+        repository = Repository(Path(self.mktemp()))
+        repository.open_to_write()
+        self.addCleanup(repository.close)
+        for name in ("backups", "packs"):
+            self.assertEqual((repository.root / name).stat().st_mode & 0o777, 0o700)
+
     def test_second_backup_reads_only_new_values(self) -> None:
         """Each backup is complete."""
         self.fill()

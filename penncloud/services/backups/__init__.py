@@ -12,7 +12,13 @@ from penncloud.services.backups.repository import (
     NoSuchBackup,
     Repository,
 )
-from penncloud.services.backups.restore import NotEmpty, Target, VerificationFailed, restore_backup
+from penncloud.services.backups.restore import (
+    NotEmpty,
+    Target,
+    VerificationFailed,
+    get_restore_id,
+    restore_backup,
+)
 
 __all__ = [
     "BackupDamaged",
@@ -24,5 +30,6 @@ __all__ = [
     "VerificationFailed",
     "create_backup",
     "get_cluster_id",
+    "get_restore_id",
     "restore_backup",
 ]

@@ -136,8 +136,8 @@ class Repository:
             self.check()
         self._lock = DirectoryLock(str(self.root))
         try:
-            (self.root / "backups").mkdir(exist_ok=True)
-            (self.root / "packs").mkdir(exist_ok=True)
+            (self.root / "backups").mkdir(mode=0o700, exist_ok=True)
+            (self.root / "packs").mkdir(mode=0o700, exist_ok=True)
             if not (self.root / "FORMAT").exists():
                 _write_atomically(self.root / "FORMAT", _FORMAT.encode())
         except OSError as error:

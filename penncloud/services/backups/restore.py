@@ -26,9 +26,11 @@ from penncloud.services.mail.mailbox import invalidate_uids
 from penncloud.services.mail.mailbox_cells import MAILBOX_ROWS
 from penncloud.store.client.snapshot import Snapshot
 from penncloud.store.placement.tablets import Tablet, TabletMap, row_hash
-from penncloud.store.table import DeleteCell, PutCell, SubOperation, Table
+from penncloud.store.table import BACKUP_ROW, DeleteCell, PutCell, SubOperation, Table
 from penncloud.store.wire.limits import MAX_MUTATIONS, MAX_VALUE_BYTES
 
+# Cell with the time at which the last restore began.
+_RESTORED: Final = (BACKUP_ROW, b"restored")
 _CONCURRENT_MUTATIONS: Final = 16
 _MUTATION_BYTES: Final = 1024 * 1024
 # While versions are advanced: tablets at the same time, and mutations of each.
@@ -72,7 +74,11 @@ async def restore_backup(
     VerificationFailed and Unavailable the cluster contains a part of the backup. Restoring again with
     `replace` starts from the beginning.
     """
-    await _delete_contents(target, replace)
+    if not replace:
+        await _check_empty(target)
+    # Before all other changes, because an interrupted restore has deleted files, too.
+    await target.table.put(*_RESTORED, b"%f" % target.now(), deadline_s=_DEADLINE_S)
+    await _delete_contents(target)
     writer = _BatchWriter(target)
     for saved in manifest.tablets:
         for cell in repository.cells(manifest.name, saved.id):
@@ -91,20 +97,32 @@ async def restore_backup(
         await invalidate_uids(target.table, row, target.now())
 
 
-async def _delete_contents(target: Target, replace: bool) -> None:
+async def get_restore_id(table: Table) -> str:
+    """Return a text that changes with every restore and is never empty. Raises Unavailable."""
+    cell = await table.get(*_RESTORED)
+    return "0" if cell is None else cell.value.decode()
+
+
+async def _check_empty(target: Target) -> None:
+    snapshot = await target.take_snapshot()
+    try:
+        for tablet in snapshot.tablets:
+            async for page in snapshot.cells(tablet, 0):
+                if any(map(is_saved, page)):
+                    raise NotEmpty("the cluster is not empty; use --replace to delete its contents")
+    finally:
+        await snapshot.close()
+
+
+async def _delete_contents(target: Target) -> None:
     writer = _BatchWriter(target)
     snapshot = await target.take_snapshot()
     try:
         for tablet in snapshot.tablets:
             async for page in snapshot.cells(tablet, 0):
                 for cell in page:
-                    if not is_saved(cell):
-                        continue
-                    if not replace:
-                        raise NotEmpty(
-                            "the cluster is not empty; use --replace to delete its contents"
-                        )
-                    await writer.add(cell.row, DeleteCell(cell.col))
+                    if is_saved(cell):
+                        await writer.add(cell.row, DeleteCell(cell.col))
     finally:
         await writer.finish()
         await snapshot.close()

@@ -13,6 +13,7 @@ from typing import Final, cast
 
 from attrs import frozen
 
+from penncloud.services.backups import get_restore_id
 from penncloud.services.files import ROOT, Entry, Home, NameTaken, NoSuchEntry
 from penncloud.web.context import WebContext
 from penncloud.web.dav import (
@@ -33,6 +34,7 @@ from penncloud.web.request import WebRequest
 OC: Final = "{http://owncloud.org/ns}"
 NC: Final = "{http://nextcloud.org/ns}"
 _SHARE_TYPES: Final = f"{OC}share-types"
+_FINGERPRINT: Final = f"{OC}data-fingerprint"
 UNLIMITED: Final = "-3"
 # Values of share types.
 WITH_USER: Final = 0
@@ -41,10 +43,14 @@ BY_LINK: Final = 3
 
 @frozen
 class ClientContext(Context):
-    """`share_types`: how files and folders are shared, by id. Empty unless it was requested."""
+    """`share_types`: how files and folders are shared, by id.
+
+    `share_types` and `restore_id` are empty unless they were requested.
+    """
 
     user: str = ""
     share_types: Mapping[str, Sequence[int]] = {}
+    restore_id: str = ""
 
 
 def permissions(entry: Entry) -> str:
@@ -98,7 +104,7 @@ CLIENT_PROPERTIES: Final[Mapping[str, Property]] = {
     f"{OC}owner-display-name": _property(_owner),
     _SHARE_TYPES: _property(_share_types),
     # Changes when the server was restored from a backup, so that clients do not delete newer files.
-    f"{OC}data-fingerprint": _property(lambda *_: ""),
+    _FINGERPRINT: _property(lambda _, context: context.restore_id),
     f"{NC}is-encrypted": _property(lambda *_: "0"),
     f"{NC}mount-type": _property(lambda entry, _: "shared" if entry.owner else ""),
     f"{NC}is-mount-root": _property(lambda entry, _: "true" if entry.owner else "false"),
@@ -126,6 +132,7 @@ class SyncedFiles(WebDav):
 
     def __init__(self, context: WebContext) -> None:
         super().__init__(context, context.files, CLIENT_PROPERTIES)
+        self._table = context.table
 
     def add_headers(self, request: WebRequest, entry: Entry) -> None:
         super().add_headers(request, entry)
@@ -149,6 +156,7 @@ class SyncedFiles(WebDav):
                 types[entry_id].append(WITH_USER)
             for entry_id in {link.entry_id for link in await shares.links()}:
                 types[entry_id].append(BY_LINK)
+        restore_id = await get_restore_id(self._table) if _FINGERPRINT in query.names else ""
         return ClientContext(
-            basic.root, basic.now, basic.locks, basic.usage, user=user, share_types=types
+            basic.root, basic.now, basic.locks, basic.usage, user, types, restore_id
         )

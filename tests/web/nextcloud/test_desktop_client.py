@@ -79,6 +79,25 @@ class DesktopClientTests(SynchronousTestCase):
         self.assertEqual(len(contents), 2)
         self.assertIn(b"and by the second", contents.values())
 
+    def test_restored_backup(self) -> None:
+        """Devices keep the files and contents that are newer than the backup, and upload them again."""
+        backups = str(Path(self.mktemp()).absolute())
+        self.first.write("unchanged", b"")
+        self.first.write("report.txt", b"original")
+        self.first.sync()
+        self.cluster.penncloud("backup", backups)
+        self.first.write("report.txt", b"changed later")
+        self.first.write("folder/new.txt", b"added later")
+        self.first.sync()
+        self.cluster.penncloud("restore", backups, "--stop-frontends", "--replace")
+        wait_until(
+            lambda: self.first.start().wait(PATIENCE_S) == 0, "no frontend has started", PATIENCE_S
+        )
+        self.sync()
+        contents = self.second.contents()
+        self.assertEqual(contents.get("folder/new.txt"), b"added later")
+        self.assertIn(b"changed later", contents.values())
+
     def test_failures_of_frontends(self) -> None:
         """Frontends fail while both devices synchronize. Afterwards, both have all changes.
 
