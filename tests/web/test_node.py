@@ -76,6 +76,12 @@ class FirstAdminTests(TestCase):
         await self.ensure(LOCAL, Http(id="http-1", host="0.0.0.0"))
         self.assertIsNotNone(await self.accounts.verify("admin", "correct horse"))
 
+    async def test_administrator_with_another_name(self) -> None:
+        """No account is added to a restored cloud whose administrator has another name."""
+        await self.accounts.create("chair", "correct horse", administrator=True)
+        await self.ensure(LOCAL, Http(id="http-1"))
+        self.assertFalse(await self.accounts.exists("admin"))
+
     def test_store_is_awaited(self) -> None:
         """The account is created when the store becomes available."""
         self.table.unavailable = True
