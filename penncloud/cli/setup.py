@@ -14,7 +14,7 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Callable
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
 from penncloud.cli._cluster import with_table
@@ -23,20 +23,22 @@ from penncloud.cli.mail import records_as_text, service_urls, smtp_section
 from penncloud.cli.user import read_password
 from penncloud.deploy.configuration import (
     current_value,
+    is_single,
     parse_setting,
     public_url,
     read_cluster,
     read_topology,
+    remove_admin_password,
 )
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.systemd_units import SINGLE, unit_name
+from penncloud.deploy.systemd_units import SINGLE, is_single_enabled, plan_single, unit_name
 from penncloud.deploy.topology import is_port_free
 from penncloud.platform.config import Cluster
 from penncloud.platform.dns import DnsClient, LookupFailed, configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
-from penncloud.services.accounts import ADMIN, Accounts, is_valid_name
+from penncloud.services.accounts import ADMIN, Accounts, NameTaken, is_valid_name
 from penncloud.services.certificate_orders import OrderFailed
 from penncloud.services.certificate_renewal import CertificateRenewal
 from penncloud.services.mail.addresses import BadAddress, ascii_domain
@@ -46,7 +48,6 @@ from penncloud.services.passwords import BadPassword, check_password
 from penncloud.store.table import Table
 
 _UNIT: Final = unit_name(SINGLE)
-_UNIT_FILE: Final = Path("/etc/systemd/system", _UNIT)
 # The load balancer and the servers for mail use the standard ports. Only they can be reached from outside.
 _PORTS: Final = (25, 80, 143, 443, 465, 587, 993)
 # At least two labels (RFC 1123, section 2.1). The last one is not a number, as in an IP address.
@@ -102,6 +103,12 @@ def run(arguments: argparse.Namespace) -> int:
     is_new = not layout.configuration("http-1").exists()
     if not is_new:
         _check_domain(layout, before, domain)
+    needs_service = (
+        _can_use_systemd() and (is_new or is_single(layout)) and not is_single_enabled(layout.root)
+    )
+    if needs_service:
+        # Report directories that a service cannot use before anything is asked or written.
+        plan_single(PurePosixPath(layout.root), _PORTS, PurePosixPath(sys.executable).parent)
     hostname, email = arguments.hostname, arguments.email
     default_hostname = f"cloud.{domain}"
     if hostname:
@@ -120,44 +127,55 @@ def run(arguments: argparse.Namespace) -> int:
     password = _read_new_password(name) if name else ""
 
     settings = list(arguments.set)
+    if current_value(layout, [parse_setting(text) for text in settings], "http", "sign_up") is None:
+        # Otherwise, everyone on the internet could send mail from the domain and read the chat.
+        settings.append("http.sign_up=invitation")
     if is_new:
         settings.append(f"http.admin_name={name}")
     if hostname:
         settings += [f"cluster.acme_names={hostname}", f"smtp.hostname={hostname}"]
     if email:
         settings.append(f"cluster.acme_email={email}")
-    if domain != before.domain or not all(_is_set(layout, text) for text in settings):
+    is_configured = domain == before.domain and all(_is_set(layout, text) for text in settings)
+    if needs_service or not is_configured:
         options = [f"--domain={domain}", *(f"--set={text}" for text in settings)]
         _configure(layout, [*_OPTIONS, *options], password if is_new else None)
     elif not _is_running(layout):
         _start(layout)
 
     async def finish(table: Table, environment: Environment) -> int:
-        if name and not is_new:  # the frontend creates the administrator of a new cloud
-            await _create_administrator(Accounts(table, environment), name, password)
+        accounts = Accounts(table, environment)
+        if name:
+            await _create_administrator(accounts, name, password)
+        if await accounts.administrators():
+            remove_admin_password(layout)
         return await _check(table, environment, cluster_options)
 
     cluster_options = argparse.Namespace(
         data=arguments.data, coordinators=None, config=None, tls_dir=None, timeout=60.0
     )
     code = with_table(cluster_options, finish)
+    _print_next_steps(layout, domain, is_complete=code == DONE)
+    return code
+
+
+def _print_next_steps(layout: Layout, domain: str, *, is_complete: bool) -> None:
     topology = read_topology(layout)
     assert topology is not None
     print(f"\nThe cloud is at {public_url(layout, topology)}")
     data = _data_option(layout)
-    if not _is_service(layout):
+    if not is_single_enabled(layout.root):
         print(
             f"It runs in the background as the user {getpass.getuser()}, until the machine is restarted."
             f"\nStart it again: penncloud up --detach {data}\nStop it: penncloud down {data}"
         )
-    if code != DONE:
+    if not is_complete:
         print(f"When you have corrected the problems above: penncloud setup {domain} {data}")
     else:
         print(
-            "Everything is set up. Next, add users and make backups:"
-            f"\npenncloud user add NAME {data}\npenncloud backup DIRECTORY {data}"
+            "Everything is set up. Next, invite users and make backups:"
+            f"\npenncloud user invite {data}\npenncloud backup DIRECTORY {data}"
         )
-    return code
 
 
 def _data_option(layout: Layout) -> str:
@@ -238,8 +256,10 @@ def _configure(layout: Layout, options: list[str], first_password: str | None) -
 
     `first_password` is that of the account `admin` of a new cloud.
     """
+    if is_single_enabled(layout.root):
+        _run(["systemctl", "disable", "--now", "--quiet", _UNIT])  # `install` enables it again
     if _is_running(layout):
-        _stop(layout)
+        _penncloud("down", f"--data={layout.root}")
     used = [str(port) for port in _PORTS if not is_port_free("0.0.0.0", port)]
     if used:
         raise ConfigurationError(
@@ -250,24 +270,17 @@ def _configure(layout: Layout, options: list[str], first_password: str | None) -
         _penncloud(*up)
     else:
         _penncloud(*up, "--admin-password-stdin", stdin=first_password)
-    if os.geteuid() == 0 and Path("/run/systemd/system").is_dir():
+    if _can_use_systemd():
         _penncloud("down", f"--data={layout.root}")
         _penncloud("install", f"--single={layout.root}")
         _start(layout)
 
 
 def _start(layout: Layout) -> None:
-    if _is_service(layout):
+    if is_single_enabled(layout.root):
         _run(["systemctl", "start", _UNIT])
     else:
         _penncloud("up", "--detach", f"--data={layout.root}")
-
-
-def _stop(layout: Layout) -> None:
-    if _is_service(layout):
-        _run(["systemctl", "stop", _UNIT])
-    else:
-        _penncloud("down", f"--data={layout.root}")
 
 
 def _is_running(layout: Layout) -> bool:
@@ -280,9 +293,8 @@ def _is_running(layout: Layout) -> bool:
     return False
 
 
-def _is_service(layout: Layout) -> bool:
-    """Return whether systemd runs the cloud in this directory."""
-    return _UNIT_FILE.exists() and f" --data {layout.root}\n" in _UNIT_FILE.read_text()
+def _can_use_systemd() -> bool:
+    return os.geteuid() == 0 and Path("/run/systemd/system").is_dir()
 
 
 def _penncloud(*arguments: str, stdin: str = "") -> None:
@@ -303,9 +315,13 @@ class SetupFailed(PennCloudError):
 
 
 async def _create_administrator(accounts: Accounts, name: str, password: str) -> None:
-    if not await accounts.exists(name):
-        await accounts.create(name, password)
-        await accounts.set_administrator(name, True)
+    try:
+        await accounts.create(name, password, reserved_names=True, administrator=name != ADMIN)
+    except NameTaken:
+        # The account exists after an earlier run, or if the frontend of a new cloud has just created it.
+        if not await accounts.exists(name):
+            raise
+    else:
         print(f"Created the administrator {name}")
 
 

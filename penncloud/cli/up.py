@@ -25,6 +25,7 @@ from penncloud.deploy.configuration import Setting, is_single, parse_setting
 from penncloud.deploy.fork_client import ForkServer
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.local_cluster import Launcher, LocalCluster, last_lines, lock_directory
+from penncloud.deploy.systemd_units import is_single_enabled
 from penncloud.deploy.topology import (
     DEFAULT_BASE_PORT,
     DEFAULT_COUNTS,
@@ -139,6 +140,12 @@ def add_to(commands: Any) -> None:
 def run(arguments: argparse.Namespace) -> int:
     settings = [parse_setting(text) for text in arguments.set]
     layout = Layout.at(arguments.data)
+    if is_single_enabled(layout.root):
+        # The user of the service could not read the files that this process would create.
+        raise ConfigurationError(
+            f"systemd runs the cloud in {layout.root}: use `systemctl start penncloud-single`. To run it"
+            " without systemd, first run `systemctl disable --now penncloud-single`"
+        )
     if arguments.single is None:
         arguments.single = is_single(layout)
     password = admin_password(arguments, layout)

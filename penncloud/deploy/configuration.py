@@ -7,6 +7,7 @@ every start. All other keys keep the values that the administrator has set.
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -133,6 +134,15 @@ def remove_obsolete_keys(layout: Layout) -> None:
         }
         if current != document:
             replace_file(path, to_toml(current).encode(), 0o600)
+
+
+def remove_admin_password(layout: Layout) -> None:
+    """Remove the first administrator's password from the files. They keep their owner."""
+    for path in layout.etc.glob("http-*.toml"):
+        document, status = read_toml(str(path)), path.stat()
+        if document.get("http", {}).pop("admin_password", ""):
+            replace_file(path, to_toml(document).encode(), 0o600)
+            os.lchown(path, status.st_uid, status.st_gid)
 
 
 def is_single(layout: Layout) -> bool:

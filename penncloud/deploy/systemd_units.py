@@ -8,7 +8,7 @@ units of an installation in /opt/penncloud.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
 from attrs import frozen
@@ -150,6 +150,12 @@ def unit_name(role: str) -> str:
     if role not in (*SERVICES, SINGLE):
         raise ConfigurationError(f"unknown role {role!r}: use one of {', '.join(SERVICES)}")
     return f"penncloud-{role}.service"
+
+
+def is_single_enabled(directory: Path) -> bool:
+    """Return whether systemd starts the cloud in this data directory with the machine."""
+    link = Path(_UNIT_DIRECTORY, f"{TARGET}.wants", unit_name(SINGLE))
+    return link.exists() and f" --data {directory}\n" in link.read_text()
 
 
 def service(role: str, paths: Paths, ports: Sequence[int] = ()) -> str:

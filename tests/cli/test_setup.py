@@ -12,7 +12,7 @@ from typing import Any
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli import _main, setup
-from penncloud.deploy.configuration import write_configuration
+from penncloud.deploy.configuration import parse_setting, write_configuration
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import Options, plan_topology
 from tests.deploy.test_topology import all_free
@@ -24,19 +24,21 @@ class Terminal(io.StringIO):
 
 
 class SetupTests(SynchronousTestCase):
-    """`penncloud setup` up to the first command that it runs, which fails."""
+    """`penncloud setup` without the commands that it runs. By default, the first one fails."""
 
     def setUp(self) -> None:
         self.layout = Layout.at(self.mktemp())
         self.commands: list[list[str]] = []
         self.input = ""
+        self.exit_code = 1
         self.patch(subprocess, "run", self.run_command)
         self.patch(setup, "is_port_free", all_free)
+        self.patch(setup, "_can_use_systemd", lambda: False)
 
     def run_command(self, command: list[str], **options: Any) -> subprocess.CompletedProcess[str]:
         self.commands.append(command)
         self.input = options["input"]
-        return subprocess.CompletedProcess(command, 1)
+        return subprocess.CompletedProcess(command, self.exit_code)
 
     def setup_cloud(self, *arguments: str, stdin: io.StringIO | None = None) -> str:
         """Return the output with the errors. By default, stdin has a password."""
@@ -82,6 +84,35 @@ class SetupTests(SynchronousTestCase):
         self.assertIn("--admin-password-stdin", up)
         self.assertIn("--set=http.admin_name=chair", up)
         self.assertEqual(self.input, "correct horse\n")
+
+    def test_sign_up_needs_an_invitation(self) -> None:
+        """Strangers cannot create accounts, unless the administrator allows it."""
+        self.setup_cloud("club.example")
+        self.setup_cloud("club.example", "--set=http.sign_up=open")
+        self.assertEqual(
+            [[each for each in up if "http.sign_up" in each] for up in self.commands],
+            [["--set=http.sign_up=invitation"], ["--set=http.sign_up=open"]],
+        )
+
+    def test_installation_in_a_home_directory(self) -> None:
+        """Nothing is started if systemd cannot run the program, as after `pipx install`."""
+        self.patch(setup, "_can_use_systemd", lambda: True)
+        self.patch(sys, "executable", "/root/.local/pipx/venvs/penncloud/bin/python")
+        self.assertIn("install PennCloud in /opt/penncloud", self.setup_cloud("club.example"))
+        self.assertEqual(self.commands, [])
+
+    def test_retry_after_a_failed_installation(self) -> None:
+        """The next run installs the service, although the configuration is complete."""
+        self.layout.create()
+        topology = plan_topology(Options(domain="club.example", single=True), None, all_free)
+        settings = ["cluster.acme_names=cloud.club.example", "http.sign_up=invitation"]
+        write_configuration(self.layout, topology, [parse_setting(each) for each in settings])
+        self.patch(setup, "_can_use_systemd", lambda: True)
+        self.patch(setup, "plan_single", lambda *_: None)  # The tests may be in a home directory.
+        self.patch(setup, "with_table", lambda *_: 1)
+        self.exit_code = 0
+        self.setup_cloud("club.example")
+        self.assertIn("install", [command[3] for command in self.commands])
 
     def test_invalid_answers(self) -> None:
         """Only the question with the invalid answer is asked again."""

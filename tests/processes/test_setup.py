@@ -62,6 +62,7 @@ class SetupTests(SynchronousTestCase):
         self.addCleanup(self.machine.call, self.cluster.stop)
         self.assertIn("Certificate: ok", output)
         self.assertIn("The cloud is at https://cloud.example.org/", output)
+        self.assertNotIn(PASSWORD, self.cluster.layout.configuration("http-1").read_text())
         data = f"--data {self.cluster.layout.root}"
         self.assertIn(f"\nStop it: penncloud down {data}\n", output)
         self.assertIn(f"problems above: penncloud setup example.org {data}\n", output)

@@ -114,6 +114,8 @@ class SystemdTests(SynchronousTestCase):
         machine.run("systemctl", "stop", "penncloud.target")
         self.wait_until(lambda: self.state("single") == "inactive", "the cloud is stopped")
         self.assertEqual(machine.show("penncloud-single", "Result"), "success")
+        # The service could not read the files that root would create.
+        self.assertIn("systemctl start penncloud-single", machine.run(*up, expect=2).stderr)
 
     def check_journal(self) -> None:
         """Log entries are JSON objects, and the journal has their priority."""
