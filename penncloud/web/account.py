@@ -55,7 +55,7 @@ class _AccountPages:
 
     async def log_in(self, request: WebRequest) -> bytes:
         form = request.form()
-        name = form.text("name", "").strip().lower()
+        name = self._context.local_delivery.user_name(form.text("name", "").strip().lower())
         target = local_path(form.text("next", "/"))
         try:
             account = await verify_password(self._context, request, name, form.text("password", ""))

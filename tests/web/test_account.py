@@ -110,6 +110,11 @@ class AccountPagesTests(FrontendTests):
         fields = {"name": "anna", "password": password, "again": password}
         return await browser.post("/signup", fields)
 
+    async def test_login_with_the_mail_address(self) -> None:
+        await self.frontend.browser().sign_up("anna")
+        for name, status in (("Anna@penncloud", 303), ("anna@other.example", 403)):
+            self.assertEqual((await self.frontend.browser().log_in(name)).status, status)
+
     async def test_login_redirects_to_the_requested_page(self) -> None:
         """The login redirects to the requested page, but never to another site."""
         await self.frontend.browser().sign_up("anna")

@@ -51,6 +51,13 @@ class RecoveryTests(FrontendTests):
             self.assertEqual((await self.ask("anna")).status, 200)
         self.assertEqual((await self.ask("anna")).status, 429)
 
+    async def test_mail_address_as_name(self) -> None:
+        """The user's mail address names the same account, so it has the same limit."""
+        await self.sign_up("anna")
+        for _ in range(5):
+            await self.ask("anna@penncloud")
+        self.assertEqual((await self.ask("anna")).status, 429)
+
     async def test_wrong_input(self) -> None:
         """Setting a recovery address needs the password, because it gives control of the account."""
         anna = await self.sign_up("anna")

@@ -76,7 +76,7 @@ class LocalDelivery:
             return False
 
     def user_name(self, login: str) -> str:
-        """Return the username for a login by a mail program, which may use the address."""
+        """Return the username for a login, which may be the user's mail address."""
         try:
             address = parse_address(login)
         except BadAddress:
