@@ -36,6 +36,8 @@ ACCOUNT: Final = b"account"
 # Interval at which servers look for a newer certificate, and for the first one.
 _UPDATE_INTERVAL_S: Final = 60.0
 _FIRST_UPDATE_INTERVAL_S: Final = 5.0
+# Just after the start, the pauses are shorter, because clients get a self-signed certificate meanwhile.
+_MIN_UPDATE_INTERVAL_S: Final = 0.1
 
 
 class PublicCertificate(msgspec.Struct, frozen=True):
@@ -127,6 +129,7 @@ class CertificateUpdates:
 
     async def _run(self, certificate: ReplaceableCertificate) -> None:
         current: PublicCertificate | None = None
+        retry_s = _MIN_UPDATE_INTERVAL_S
         while True:
             try:
                 latest = await self._fetch()
@@ -138,5 +141,6 @@ class CertificateUpdates:
                     )
             except PennCloudError as error:
                 self.log.info("cannot get the certificate: {error}", error=str(error))
-            interval_s = _FIRST_UPDATE_INTERVAL_S if current is None else _UPDATE_INTERVAL_S
+            interval_s = retry_s if current is None else _UPDATE_INTERVAL_S
+            retry_s = min(retry_s * 1.25, _FIRST_UPDATE_INTERVAL_S)
             await deferLater(self._environment.reactor, interval_s)
