@@ -43,13 +43,13 @@ CELLS_PER_PAGE: Final = 50
 ENTRIES_PER_PAGE: Final = 50
 
 _ROLES: Final = {
-    "lb": "load balancer",
-    "http": "frontend",
-    "smtp": "mail server",
+    "lb": "Load balancer",
+    "http": "Frontend",
+    "smtp": "Mail server",
     "imap": "IMAP server",
-    "coordinator": "coordinator",
-    "storage": "storage server",
-    "agent": "agent",
+    "coordinator": "Coordinator",
+    "storage": "Storage server",
+    "agent": "Agent",
 }
 # Colour and text.
 _STATES: Final = {

@@ -85,6 +85,12 @@ class AdminPagesTests(TestCase):
             [does for id_, does in actions if id_ == "http-2"], ["restart", "stop", "disable"]
         )
 
+    async def test_abbreviation_in_a_role(self) -> None:
+        imap = NodeInfo("imap", "imap-1", "127.0.0.1", 1143, 15, "live")
+        self.frontend.directory.current = ClusterView([imap], [], [])
+        browser = await self.admin()
+        self.assertIn("IMAP server", (await browser.get("/admin")).text)
+
     async def test_degraded_tablets(self) -> None:
         """The page shows the number of degraded tablets, and joining and leaving replicas."""
         browser = await self.admin()
