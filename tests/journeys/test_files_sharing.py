@@ -55,6 +55,14 @@ class SharingJourney(Journey):
             page.get_by_label("Access of max").select_option("view")
         expect(page.get_by_label("Access of max")).to_have_value("view")
         self.check_page(linda)
+        # Max sees the button only in folders that he can change.
+        upload = max_.page.get_by_role("button", name="Upload", exact=True)
+        max_.page.reload()
+        expect(upload).to_be_hidden()
+        max_.page.get_by_role("navigation", name="Folders").get_by_role("link").click()
+        expect(upload).to_be_visible()
+        max_.page.locator('tr[data-name="Regatta"] .name a').click()
+        expect(upload).to_be_hidden()
         max_.page.goto(self.origin(max_) + "/file/recent")
         expect(max_.page.get_by_role("link", name="start.txt")).to_be_visible()
 

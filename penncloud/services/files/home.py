@@ -209,6 +209,10 @@ class Home:
         seen = [(place.seen_id(each), name) for each, name in path[below:]]
         return Folder(folder_id, ((place.seen_id(place.shared), mounted.name), *seen))
 
+    async def can_edit(self, folder_id: str) -> bool:
+        """Return whether the user may change the contents of a folder."""
+        return (await self._place(folder_id)).can_edit
+
     async def resolve(self, names: Sequence[str]) -> Folder | Entry:
         """Return the folder or file at a path from the root."""
         if not names:

@@ -78,12 +78,14 @@ class Actions:
         trashed = query.all("trashed")
         try:
             entries, next_cursor = await self._list(request, home, folder, cursor, PAGE_ENTRIES)
+            is_read_only = not await home.can_edit(folder.id)
         except FilesError as error:
             return error_response(request, error)
         return self._context.page(
             request,
             "files/folder.html",
             folder=folder,
+            is_read_only=is_read_only,
             crumbs=breadcrumbs(folder),
             entries=entries,
             cursor=next_cursor,
@@ -132,12 +134,14 @@ class Actions:
             entries, cursor = await self._list(
                 request, home, folder, query.text("cursor", ""), limit
             )
+            is_read_only = not await home.can_edit(folder.id)
         except FilesError as error:
             return error_response(request, error)
         return json_response(
             request,
             {
                 "folder": folder.id,
+                "is_read_only": is_read_only,
                 "crumbs": [
                     {"name": name, "url": url, "id": each}
                     for (name, url), each in zip(

@@ -98,6 +98,7 @@ export class Listing extends EventTarget {
         return null;
       }
       this.folder = folder;
+      this.root.toggleAttribute("data-read-only", page.is_read_only);
       this.cursor = page.cursor;
       this.show(page.entries.map((entry) => this.row(entry)));
       this.lastClicked = null;
