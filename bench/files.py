@@ -36,8 +36,6 @@ from tests.processes.user import RequestFailed, User
 MB = 1_000_000
 BLOCK_BYTES = 1024 * 1024
 TIMEOUT_S = 600.0
-# The storage servers have finished when they have written nothing for this long.
-QUIET_S = 3.0
 MAX_SETTLE_S = 120.0
 
 _NGINX = """
@@ -71,6 +69,7 @@ def main() -> None:
     )
     add = parser.add_argument
     add("--megabytes", type=int, default=1000, help="size of the file (default: 1000)")
+    add("--settle", type=float, default=3.0, help="seconds without writes that end a measurement")
     add("--directory", default=tempfile.gettempdir(), help="data directory, on the disk to measure")
     add("--set", action="append", default=[], help="setting for `penncloud up`, SECTION.KEY=VALUE")
     arguments = parser.parse_args()
@@ -89,7 +88,7 @@ def main() -> None:
         settings = [f"--set={text}" for text in arguments.set]
         try:
             _penncloud("up", "--detach", *ports, *settings, layout=layout)
-            upload, download = _measure(layout, file, checksum)
+            upload, download = _measure(layout, file, checksum, arguments.settle)
         finally:
             _penncloud("down", layout=layout)
     _print(size, upload, download, disk, nginx)
@@ -137,7 +136,7 @@ def _nginx_s(directory: Path, checksum: int) -> float:
     nginx = subprocess.Popen([program, "-c", str(configuration), "-e", f"{directory}/nginx.log"])
     try:
         user = User(f"http://127.0.0.1:{port}", "")
-        deadline = time.monotonic() + 10
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             try:
                 return _download(user, "/file", checksum)
@@ -171,12 +170,14 @@ class Transfer:
     peak_memory: dict[str, int]
 
 
-def _measure(layout: Layout, path: Path, checksum: int) -> tuple[Transfer, Transfer]:
+def _measure(
+    layout: Layout, path: Path, checksum: int, quiet_s: float
+) -> tuple[Transfer, Transfer]:
     document = cluster_file.read(layout)
     assert document is not None
     user = User(f"http://localhost:{document.lb[0].port}", "lena", timeout_s=TIMEOUT_S)
     user.sign_up("correct horse battery")
-    _settle(document)
+    _settle(document, quiet_s)
 
     def upload() -> float:
         started = time.monotonic()
@@ -186,8 +187,8 @@ def _measure(layout: Layout, path: Path, checksum: int) -> tuple[Transfer, Trans
         return time.monotonic() - started
 
     return (
-        _transfer(document, upload),
-        _transfer(document, lambda: _download(user, "/files/file", checksum)),
+        _transfer(document, quiet_s, upload),
+        _transfer(document, quiet_s, lambda: _download(user, "/files/file", checksum)),
     )
 
 
@@ -205,13 +206,13 @@ def _download(user: User, path: str, checksum: int) -> float:
     return duration_s
 
 
-def _transfer(document: ClusterFile, run: object) -> Transfer:
+def _transfer(document: ClusterFile, quiet_s: float, run: object) -> Transfer:
     assert callable(run)
     for pid in _processes(document):
         Path(f"/proc/{pid}/clear_refs").write_text("5")
     before = usage(document)
     seconds = run()
-    after = _settle(document)
+    after = _settle(document, quiet_s)
     peak: dict[str, int] = {}
     for pid, server in _processes(document).items():
         role = server.partition("-")[0]
@@ -221,12 +222,12 @@ def _transfer(document: ClusterFile, run: object) -> Transfer:
     )
 
 
-def _settle(document: ClusterFile) -> Usage:
+def _settle(document: ClusterFile, quiet_s: float) -> Usage:
     """Wait until the storage servers write no more. Return the usage at their last write."""
     deadline = time.monotonic() + MAX_SETTLE_S
     last = usage(document)
     changed = time.monotonic()
-    while time.monotonic() < min(changed + QUIET_S, deadline):
+    while time.monotonic() < min(changed + quiet_s, deadline):
         time.sleep(0.2)
         present = usage(document)
         if present.written_bytes != last.written_bytes:

@@ -17,6 +17,7 @@ import os
 import pwd
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -31,10 +32,10 @@ from bench.kv.systems import free_ports
 from penncloud.deploy.cluster_file import ClusterFile
 from tests.processes.cluster import RunningCluster
 from tests.processes.user import User
+from tests.waiting import wait_until
 
 SESSIONS = 16
 MESSAGE_BYTES = 4096
-PAGES = 1000
 BROWSERS = 8
 PASSWORD = "correct-horse-battery"
 TIMEOUT_S = 600.0
@@ -114,6 +115,7 @@ def main() -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--messages", type=int, default=3000, help="default: 3000")
+    parser.add_argument("--pages", type=int, default=1000, help="inbox pages (default: 1000)")
     arguments = parser.parse_args()
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
@@ -121,7 +123,7 @@ def main() -> None:
         path = Path(name)
         path.chmod(0o755)
         rows = [("", "PennCloud", "Postfix, Dovecot")]
-        ours = _measure_penncloud(path / "cluster", arguments.messages)
+        ours = _measure_penncloud(path / "cluster", arguments.messages, arguments.pages)
         theirs = _measure_references(path, arguments.messages)
         for label, one, other in zip(_LABELS, ours[:-1], theirs, strict=True):
             rows.append((label, f"{one:,.0f}", f"{other:,.0f}"))
@@ -138,7 +140,7 @@ _LABELS = (
 )
 
 
-def _measure_penncloud(directory: Path, messages: int) -> list[float]:
+def _measure_penncloud(directory: Path, messages: int, pages: int) -> list[float]:
     # One tablet is the default of PennCloud, but not of the tests.
     options = ["--domain=penncloud", "--set=coordinator.initial_tablets=1"]
     cluster = RunningCluster(str(directory), options)
@@ -146,28 +148,28 @@ def _measure_penncloud(directory: Path, messages: int) -> list[float]:
         cluster.start()
         cluster.penncloud("user", "add", "ada", stdin=f"{PASSWORD}\n".encode())
         delivery = _send(cluster.document.smtp[0].port, messages)
-        reading = _read(cluster.document.imap[0].port)
-        pages = _inbox_pages(cluster.document)
+        reading = _read(cluster.document.imap[0].port, messages)
+        page_rate = _inbox_pages(cluster.document, pages)
     finally:
         cluster.kill_all()
-    return [messages / delivery, *reading, pages]
+    return [messages / delivery, *reading, page_rate]
 
 
-def _inbox_pages(document: ClusterFile) -> float:
+def _inbox_pages(document: ClusterFile, pages: int) -> float:
     """Return how many pages the http servers send per second of their processor time."""
     user = User(f"http://localhost:{document.http[0].port}", "ada")
     user.log_in(PASSWORD)
 
-    def load(pages: int) -> None:
+    def load(count: int) -> None:
         browser = User(user.url, user.name, dict(user.cookies))
-        for _ in range(pages):
+        for _ in range(count):
             browser.get("/mail")
 
     with ThreadPoolExecutor(BROWSERS) as pool:
-        list(pool.map(load, [PAGES // BROWSERS // 10] * BROWSERS))
+        list(pool.map(load, [pages // BROWSERS // 10] * BROWSERS))
         before = usage(document).cpu_s["http"]
-        list(pool.map(load, [PAGES // BROWSERS] * BROWSERS))
-    return PAGES / (usage(document).cpu_s["http"] - before)
+        list(pool.map(load, [pages // BROWSERS] * BROWSERS))
+    return pages / (usage(document).cpu_s["http"] - before)
 
 
 def _measure_references(path: Path, messages: int) -> list[float]:
@@ -187,7 +189,7 @@ def _measure_references(path: Path, messages: int) -> list[float]:
 
         delivery = _seconds(deliver)
     with _dovecot(path) as port:
-        reading = _read(port)
+        reading = _read(port, messages)
     return [messages / delivery, *reading]
 
 
@@ -208,7 +210,7 @@ def _seconds(work: Callable[[], object]) -> float:
     return time.monotonic() - started
 
 
-def _read(port: int) -> list[float]:
+def _read(port: int, messages: int) -> list[float]:
     """Return the times for reading header fields and for searching, in milliseconds."""
     with imaplib.IMAP4("127.0.0.1", port) as client:
         client.login("ada", PASSWORD)
@@ -217,7 +219,7 @@ def _read(port: int) -> list[float]:
             "(UID FLAGS RFC822.SIZE BODY.PEEK[HEADER.FIELDS (FROM TO SUBJECT DATE MESSAGE-ID)])"
         )
         steps: list[Callable[[], object]] = [
-            lambda: client.fetch("1:1000", fields),
+            lambda: client.fetch(f"1:{min(messages, 1000)}", fields),
             lambda: client.search(None, "SUBJECT", "nothing"),
             lambda: client.search(None, "BODY", "nothing"),
         ]
@@ -255,12 +257,17 @@ def _dovecot(path: Path) -> Iterator[int]:
         _DOVECOT.format(path=path, port=port, password=PASSWORD, uid=user.pw_uid, gid=user.pw_gid)
     )
     dovecot = subprocess.Popen(["dovecot", "-F", "-c", str(file)])
-    time.sleep(1)
     try:
+        wait_until(lambda: _is_listening(port), "Dovecot does not start", TIMEOUT_S)
         yield port
     finally:
         dovecot.terminate()
         dovecot.wait()
+
+
+def _is_listening(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 if __name__ == "__main__":

@@ -39,18 +39,16 @@ from tests.processes.user import User
 
 MB: Final = 1_000_000
 BLOCK_BYTES: Final = 1024 * 1024
-SMALL_FILES: Final = 1000
 SMALL_BYTES: Final = 10_000
-LISTED_FILES: Final = 10_000
 LISTINGS: Final = 5
 CONNECTIONS: Final = 8
 PASSWORD: Final = "correct horse battery"
 _LABELS: Final = (
     "upload of a large file, MB/s",
     "download of a large file, MB/s",
-    f"upload of {SMALL_FILES:,} files of 10 kB with rclone, s",
+    "upload of {files.small_count:,} files of 10 kB with rclone, s",
     f"files uploaded per second with {CONNECTIONS} connections",
-    f"PROPFIND of {LISTED_FILES:,} files, ms",
+    "PROPFIND of {files.listed_count:,} files, ms",
 )
 
 
@@ -63,11 +61,19 @@ def main() -> None:
     parser.add_argument(
         "--megabytes", type=int, default=1000, help="size of the large file (default: 1000)"
     )
+    parser.add_argument(
+        "--files",
+        type=int,
+        default=1000,
+        help="number of small files (default: 1000); ten times as many are listed",
+    )
     arguments = parser.parse_args()
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     with tempfile.TemporaryDirectory(prefix="penncloud-bench-") as name:
-        files = TestFiles(Path(name), arguments.megabytes * MB)
+        files = TestFiles(
+            Path(name), arguments.megabytes * MB, arguments.files, 10 * arguments.files
+        )
         files.create()
         with _rclone_server(files.path / "served") as url:
             theirs = _measure(Client(url, files))
@@ -80,7 +86,7 @@ def main() -> None:
             cluster.kill_all()
     print("| | PennCloud | rclone serve webdav |\n|---|---|---|")
     for label, one, other in zip(_LABELS, ours, theirs, strict=True):
-        print(f"| {label} | {one:,.3g} | {other:,.3g} |")
+        print(f"| {label.format(files=files)} | {one:,.3g} | {other:,.3g} |")
 
 
 @frozen
@@ -89,6 +95,8 @@ class TestFiles:
 
     path: Path
     large_bytes: int
+    small_count: int
+    listed_count: int
 
     def create(self) -> None:
         noise = random.Random(1)
@@ -98,7 +106,7 @@ class TestFiles:
             for start in range(0, self.large_bytes, BLOCK_BYTES):
                 file.write(block[: self.large_bytes - start])
         (self.path / "small").mkdir()
-        for number in range(SMALL_FILES):
+        for number in range(self.small_count):
             (self.path / "small" / f"{number} report.txt").write_bytes(noise.randbytes(SMALL_BYTES))
 
 
@@ -122,7 +130,9 @@ class Client:
     def create_listed_files(self) -> float:
         """Create the folder "listed" with files of one byte. Return the seconds."""
         self._request(self._connect(), "MKCOL", "listed")
-        numbers = [range(first, LISTED_FILES, CONNECTIONS) for first in range(CONNECTIONS)]
+        numbers = [
+            range(first, self.files.listed_count, CONNECTIONS) for first in range(CONNECTIONS)
+        ]
 
         def upload(numbers: range) -> None:
             connection = self._connect()
@@ -137,7 +147,7 @@ class Client:
 
         def send() -> None:
             listing = self._request(self._connect(), "PROPFIND", "listed", Depth="1")
-            if listing.count(b".txt</") < LISTED_FILES:
+            if listing.count(b".txt</") < self.files.listed_count:
                 raise SystemExit(f"{self.url}: files are missing in the list")
 
         return _seconds(send)
@@ -171,7 +181,7 @@ def _measure(client: Client) -> list[float]:
     upload = client.upload("large")
     download = client.download("large")
     small = client.upload("small")
-    rate = LISTED_FILES / client.create_listed_files()
+    rate = client.files.listed_count / client.create_listed_files()
     listing = statistics.median(client.list_files() for _ in range(LISTINGS))
     megabytes = client.files.large_bytes / MB
     return [megabytes / upload, megabytes / download, small, rate, 1000 * listing]
