@@ -52,6 +52,9 @@ class QueueTests(SynchronousTestCase):
         self.assertEqual(["on hold" in line for line in lines[1:]], [True, False])
         self.assertEqual(self.mail("retry", "--all"), (0, ["1 message due now"]))
         self.assertEqual(self.mail("release", "--all"), (0, ["1 message released"]))
+        self.mail("hold", self.second)
+        self.assertEqual(self.mail("release", self.second), (0, ["1 message released"]))
+        self.assertEqual(self.mail("retry", self.second), (0, ["1 message due now"]))
         self.assertEqual([item.is_held for item in self.items()], [False, False])
 
     def test_delete(self) -> None:

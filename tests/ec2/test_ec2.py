@@ -425,6 +425,7 @@ class DeployTests(Ec2TestCase):
         self.assertIn("PennCloud is ready at http://", output)
         self.assertEqual(self.run_main("deploy", "--wheel", str(self.wheel), stdin="short\n")[0], 2)
         self.assertEqual(self.run_main("deploy", "--wheel", str(self.file), stdin="x" * 9)[0], 2)
+        self.assertEqual(self.run_main("upgrade", "--wheel", str(self.wheel))[0], 0)
         self.assertEqual(self.run_main("status")[0], 0)
         self.assertEqual(self.run_main("destroy", stdin="another\n")[0], 2)
         self.assertEqual(len(self.machines()), 5)

@@ -1,7 +1,8 @@
 """A container that runs systemd, made of namespaces and the files of this machine.
 
 Files are written to memory. /opt/penncloud/bin has `twistd` and `penncloud` of this checkout. The container
-uses the network of this machine. Requires root and systemd, see `missing_requirement()`.
+uses the network of this machine, or none with `private_network`. Requires root and systemd, see
+`missing_requirement()`.
 """
 
 from __future__ import annotations
@@ -88,7 +89,7 @@ def missing_requirement() -> str:
 class SystemdMachine:
     """A container, which is started by the constructor."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, private_network: bool = False) -> None:
         self._directory = Path(tempfile.mkdtemp(prefix="penncloud-machine-"))
         base = Path(sys.base_prefix)
         python = f"/opt/python/bin/python{sys.version_info[0]}.{sys.version_info[1]}"
@@ -98,6 +99,8 @@ class SystemdMachine:
         self._cgroup = self._make_cgroup()
         script = f'echo $$ > "{self._cgroup}/cgroup.procs"; exec unshare "$@"'
         namespaces = ["-m", "-p", "-f", "-u", "-i", "-C", "--kill-child", "--mount-proc"]
+        if private_network:
+            namespaces.append("-n")
         packages = Path(twisted.__file__).parents[1]
         with Path(f"{self._directory}.log").open("wb") as log:
             self._process = subprocess.Popen(
@@ -142,7 +145,7 @@ class SystemdMachine:
         self, *command: str, expect: int | None = 0, timeout_s: float = 90
     ) -> subprocess.CompletedProcess[str]:
         """Run a command as root."""
-        enter = ["nsenter", "-t", str(self._init), "-m", "-p", "-u", "-i", "-C", "-r", "-w"]
+        enter = ["nsenter", "-t", str(self._init), "-m", "-p", "-u", "-i", "-n", "-C", "-r", "-w"]
         clean = ["env", "-i", "PATH=/opt/penncloud/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C"]
         done = subprocess.run(
             [*enter, *clean, *command],

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import runpy
+import shlex
 import sys
 from argparse import ArgumentParser
 from collections.abc import Sequence
@@ -14,10 +15,24 @@ from unittest.mock import patch
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.documents import commands
+from tests.documentation.commands import commands
 
 _ROOT = Path(__file__).parents[2]
 _LINK = re.compile(r"\]\(([^)#:\s]+)(?:#[^)]*)?\)")
+# Python modules of the programs that have options.
+_MODULES = {
+    "penncloud": ["penncloud.cli"],
+    "scripts/up": ["penncloud.cli", "up"],
+    "scripts/simulate": ["tests.harness.simulation"],
+    "scripts/torture": ["tests.harness.torture"],
+}
+_OWN_COMMAND = re.compile(r"(?:\S*/bin/)?(?:python -m |(?=penncloud |scripts/|\.ci/))([^|]*)")
+_PLACEHOLDERS = {"GB": "1"}
+
+
+def _module_and_arguments(command: str) -> list[str]:
+    program, *arguments = (_PLACEHOLDERS.get(each, each) for each in shlex.split(command))
+    return [*_MODULES.get(program, [program]), *arguments]
 
 
 class _Parsed(Exception):
@@ -70,9 +85,10 @@ class DocumentTests(SynchronousTestCase):
         documents = {*_ROOT.glob("*.md"), *(_ROOT / "docs").rglob("*.md")}
         documents.remove(_ROOT / "CHANGELOG.md")  # names removed commands, too
         found = [
-            (path.name, command, is_complete)
+            (path.name, _module_and_arguments(own[1]), is_complete)
             for path in documents
             for command, is_complete in commands(path.read_text())
+            if (own := _OWN_COMMAND.match(command))
         ]
         self.assertGreater(len(found), 50)
         for document, (program, *arguments), is_complete in found:

@@ -1,0 +1,51 @@
+# Prepares the container of test_commands.py, and enters a copy of the checkout. Sourced by the other scripts.
+if ! grep -qsz '^container=unshare$' /proc/1/environ || [ ! -d /opt/checkout ]; then
+    echo "this script deletes system files: run it only with scripts/test tests.documentation" >&2
+    exit 1
+fi
+set -eu
+exec </dev/null >&2
+export HOME=/root LC_ALL=C.UTF-8 PATH=/usr/local/bin:/usr/sbin:/usr/bin
+
+for each in /opt/checkout /opt/packages /opt/python; do mount -o remount,bind,ro $each; done
+rm -rf /opt/penncloud /etc/penncloud /var/lib/penncloud /etc/systemd/system/penncloud* /usr/local/bin/* \
+    /backup /etc/resolv.conf
+ip link set lo up
+echo "127.0.0.1 localhost cloud.example.org $(hostname)" >/etc/hosts
+echo "nameserver 127.0.0.1" >/etc/resolv.conf
+
+# pip has no network access. Instead, every Python environment sees the packages that the tests use.
+mkdir /opt/dependencies
+ln -s /opt/packages/* /opt/dependencies
+rm -f /opt/dependencies/{*penncloud*,pip,pip-*}
+echo 'import sys; sys.path.insert(0, "/opt/dependencies")' | tee /etc/python3.*/sitecustomize.py >/dev/null
+printf '[global]\nno-index = yes\nno-build-isolation = no\n' >/etc/pip.conf # "no" turns the isolation off
+
+mkdir ~/penncloud
+cd ~/penncloud
+cp -a /opt/checkout/{bench,docs,etc,penncloud,scripts,static,tests,twisted} .
+cp -a /opt/checkout/{LICENSE,MANIFEST.in,README.md,pyproject.toml,setup.py} .
+
+# Background jobs would keep the output open.
+trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
+
+password="correct horse battery"
+
+# eventually COMMAND...: waits until a command that checks a condition succeeds.
+eventually() {
+    local deadline=$((SECONDS + PATIENCE_S))
+    until "$@"; do
+        [ $SECONDS -lt $deadline ] || return 1
+        sleep 0.1
+    done
+}
+
+# The default timeouts can be too short on a busy machine.
+penncloud() {
+    case "$*" in
+    ca* | down* | install* | raft* | setup* | *--timeout*) command penncloud "$@" ;;
+    *) command penncloud "$@" --timeout="$PATIENCE_S" ;;
+    esac
+}
+
+set -x

@@ -1,0 +1,126 @@
+"""Executes the commands of README.md and docs/.
+
+The scripts in this directory contain the commands as the documents have them, in an order in which they
+work. They may replace `EXAMPLE_VALUES` and append arguments. Each script runs in a container without
+network access, so that it can use the paths and ports of the documents.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+import sys
+from pathlib import Path
+
+from twisted.python.reflect import namedAny
+from twisted.trial.unittest import SkipTest, SynchronousTestCase
+
+from tests.documentation.commands import commands, shell_lines
+from tests.processes.systemd_machine import ROOT, SystemdMachine, missing_requirement
+from tests.waiting import PATIENCE_S
+
+EXAMPLE_VALUES = re.compile(
+    r"\b(APP-PASSWORD|GB|HOST:PORT|ID|NAME|ROLE|SECTION\.KEY=VALUE|USER|VERSION"
+    r"|https://cloud\.example\.org|imap\.example\.com|ada@example\.com|10\.0\.0\.4:8600"
+    r"|20260131T020000Z|7c9e21f04b5d8a63)\b"
+)
+# These programs take minutes or hours with the documented arguments, which test_documents.py only parses.
+LONG_RUNNING = re.compile(r"python -m bench\.\w+|scripts/simulate")
+
+# The keys of both tables are regular expressions for whole commands.
+EXECUTED_BY = {
+    r"mount -t davfs \S+ \S+": "tests.web.dav.test_programs.ProgramTests.test_davfs2",
+    r"penncloud lsm( quarantine)?": "tests.cli.test_lsm.LsmCommandTests.test_quarantine",
+    r"penncloud mail (dns|dkim rotate)": "tests.processes.test_setup.SetupTests.test_new_machine",
+    r"penncloud mail (hold|release|retry) ID\.\.\.": "tests.cli.test_mail.QueueTests.test_hold_and_release",
+    r"penncloud mail delete ID\.\.\.": "tests.cli.test_mail.QueueTests.test_delete",
+    r"penncloud node (add|(drain|remove) storage-2)": (
+        "tests.processes.test_growth.GrowthTests.test_add_and_remove_storage_server"
+    ),
+    r"(penncloud )?node (stop|start|restart)( ID)?": (
+        "tests.processes.test_single.SingleTests.test_one_process"
+    ),
+    r"penncloud up --set store\.url=\S+": "tests.processes.test_engines.PostgresTests.test_administration",
+    # With moto instead of AWS, and without SSH.
+    r"(python -m scripts\.ec2 --cluster \S+ )?(plan|launch|destroy|(deploy|upgrade) --wheel( \S+)?)": (
+        "tests.ec2.test_ec2.DeployTests.test_commands"
+    ),
+    r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks",
+    r"scripts/torture( .*)?": "tests.processes.test_torture.TortureTests.test_short_run",
+}
+NOT_EXECUTED = {
+    r"apt install .*": "needs the network",
+    r"pip install -e '\.\[bench\]'": "needs the network, because no test uses these packages",
+    r"scripts/test( .*)?|\.ci/run": "runs these tests",
+    r"scripts/check-install": "downloads Debian and runs tests",
+    r"wapiti .*": "scans for a minute, and Debian 12 does not have version 3.2",
+    r"kill -9|nc -N|scripts/ec2": "only names a program",
+    r"add header|no action|rewrite subject|soft reject": "not a command: an action of rspamd",
+    r"appendfsync always|async logs": "not a command",
+}
+
+
+def is_accounted_for(command: str) -> bool:
+    """Return whether a command is in one of the scripts or tables."""
+    if any(re.fullmatch(pattern, command) for pattern in EXECUTED_BY | NOT_EXECUTED):
+        return True
+    if program := LONG_RUNNING.match(command):
+        command = program[0]
+    pattern = r"\S+".join(map(re.escape, EXAMPLE_VALUES.split(command)[::2]))
+    return any(
+        re.fullmatch(rf"(eventually |without_dns )?{pattern}( .*)?", line)
+        for script in Path(__file__).parent.glob("[a-z]*.sh")
+        for line in shell_lines(script.read_text())
+    )
+
+
+class CompletenessTests(SynchronousTestCase):
+    def test_all_commands(self) -> None:
+        """Every documented command is executed, or there is a reason why not."""
+        documents = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
+        found = {command for path in documents for command, _ in commands(path.read_text())}
+        self.assertGreater(len(found), 100)
+        missing = sorted(command for command in found if not is_accounted_for(command))
+        self.assertFalse(missing, f"add to a script or table in tests/documentation: {missing}")
+
+    def test_new_commands(self) -> None:
+        """Unknown programs and new options are noticed in all kinds of code."""
+        text = (
+            "Set `a = 1`, run `one\n-x`.\n\n    two && three\n\n```\npenncloud down \\\n -x\n```\n"
+        )
+        missing = {command for command, _ in commands(text) if not is_accounted_for(command)}
+        self.assertEqual(missing, {"one -x", "two", "three", "penncloud down -x"})
+
+    def test_other_tests_exist(self) -> None:
+        for name in EXECUTED_BY.values():
+            self.assertTrue(callable(namedAny(name)), name)
+
+
+class ScriptTests(SynchronousTestCase):
+    def run_script(self, name: str, *programs: str) -> None:
+        """Run a script, which needs `programs`. It fails at the first command that fails."""
+        if missing := missing_requirement():
+            raise SkipTest(missing)
+        if not Path(f"/etc/python3.{sys.version_info.minor}/sitecustomize.py").exists():
+            raise SkipTest("requires the Python version of Debian or Ubuntu")
+        for program in ("ip", *programs):
+            if shutil.which(program) is None:
+                raise SkipTest(f"{program} is not installed")
+        machine = SystemdMachine(private_network=True)
+        self.addCleanup(machine.destroy)
+        script = f"/opt/checkout/tests/documentation/{name}"
+        machine.run("env", f"PATIENCE_S={PATIENCE_S}", "bash", script, timeout_s=10 * PATIENCE_S)
+
+    def test_local_cluster(self) -> None:
+        self.run_script(
+            "local_cluster.sh", "curl", "nextcloudcmd", "openssl", "rclone", "rsync", "slowhttptest"
+        )
+
+    def test_server(self) -> None:
+        self.run_script("server.sh", "curl")
+
+    def test_pipx(self) -> None:
+        self.run_script("pipx.sh", "pipx")
+
+    def test_benchmarks(self) -> None:
+        self.run_script("benchmarks.sh", "dovecot", "nginx", "postfix", "rclone")
