@@ -59,23 +59,32 @@ class DeliveryBatches:
         return await delivery.result
 
     async def _add_waiting(self, mailbox: Mailbox) -> None:
-        while waiting := self._waiting[mailbox.name]:
-            # Equal messages must not be in the same batch, because only the first one may be added.
-            first: dict[str, _Delivery] = {}
-            for delivery in waiting[:MAX_ADDED]:
-                first.setdefault(delivery.new_entry.token, delivery)
-            batch = list(first.values())
-            self._waiting[mailbox.name] = [each for each in waiting if each not in batch]
+        while self._waiting[mailbox.name]:
+            batch: list[_Delivery] = []
             try:
-                await self._add_batch(mailbox, batch)
+                # Messages that arrive during this read join the batch.
+                settings = await read_settings(self._table, mailbox.name)
+                batch = self._take_batch(mailbox.name)
+                await self._add_batch(mailbox, batch, settings)
             except Exception as error:  # noqa: BLE001 - the senders handle it
-                for each in batch:
+                for each in batch or self._take_batch(mailbox.name):
                     if not each.result.called:
                         each.result.errback(error)
         del self._waiting[mailbox.name]
 
-    async def _add_batch(self, mailbox: Mailbox, batch: list[_Delivery]) -> None:
-        settings = await read_settings(self._table, mailbox.name)
+    def _take_batch(self, user: str) -> list[_Delivery]:
+        waiting = self._waiting[user]
+        # Equal messages must not be in the same batch, because only the first one may be added.
+        first: dict[str, _Delivery] = {}
+        for delivery in waiting[:MAX_ADDED]:
+            first.setdefault(delivery.new_entry.token, delivery)
+        batch = list(first.values())
+        self._waiting[user] = [each for each in waiting if each not in batch]
+        return batch
+
+    async def _add_batch(
+        self, mailbox: Mailbox, batch: list[_Delivery], settings: MailSettings
+    ) -> None:
         if len(batch) > 1:
             new_entries = [(each.folder(settings), each.new_entry) for each in batch]
             try:
