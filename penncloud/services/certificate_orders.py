@@ -76,8 +76,15 @@ async def order_certificate(
     except messages.Error as error:
         raise OrderFailed(f"{authority}: {error.detail or error}") from error
     except (errors.Error, EncodingError, RequestException, ValueError) as error:
-        raise OrderFailed(f"{authority}: {error or type(error).__name__}") from error
+        raise OrderFailed(f"{authority}: {_root_cause(error)}") from error
     return str(order.fullchain_pem)
+
+
+def _root_cause(error: BaseException) -> str:
+    """Return the text of the error that has caused this one, such as "Connection refused"."""
+    while cause := error.__cause__ or error.__context__:
+        error = cause
+    return getattr(error, "strerror", None) or str(error) or type(error).__name__
 
 
 def _log_in(authority: str, account_key: str, email: str) -> ClientV2:

@@ -78,6 +78,12 @@ class PublicCertificateTests(TestCase):
         self.assertEqual(sorted(results), [False, True])
         await deferToThread(wait_until, is_trusted, "the old certificate is used", PATIENCE_S)
 
+    async def test_unreachable_authority(self) -> None:
+        self.pebble.stop()
+        with self.assertRaises(OrderFailed) as raised:
+            await self.renewal.renew()
+        self.assertEqual(str(raised.exception), f"{self.pebble.url}: Connection refused")
+
     async def test_name_that_does_not_lead_to_the_cloud(self) -> None:
         """The error names the host. The order is retried after a pause, or when an administrator asks."""
         with self.assertRaisesRegex(OrderFailed, r"cloud\.example\.org: .*refused"):
