@@ -13,7 +13,8 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
@@ -139,7 +140,8 @@ def run(arguments: argparse.Namespace) -> int:
     is_configured = domain == before.domain and all(_is_set(layout, text) for text in settings)
     if needs_service or not is_configured:
         options = [f"--domain={domain}", *(f"--set={text}" for text in settings)]
-        _configure(layout, [*_OPTIONS, *options], password if is_new else None)
+        with _service_disabled(layout):
+            _configure(layout, [*_OPTIONS, *options], password if is_new else None)
     elif not _is_running(layout):
         _start(layout)
 
@@ -251,13 +253,28 @@ def _is_set(layout: Layout, text: str) -> bool:
 # -- servers -----------------------------------------------------------------------------------------
 
 
+@contextmanager
+def _service_disabled(layout: Layout) -> Iterator[None]:
+    """Stop and disable the cloud's service, if it has one. Warn if the block does not enable it again."""
+    was_enabled = is_single_enabled(layout.root)
+    if was_enabled:
+        _run(["systemctl", "disable", "--now", "--quiet", _UNIT])
+    try:
+        yield
+    finally:
+        if was_enabled and not is_single_enabled(layout.root):
+            print(
+                "The cloud is stopped and does not start with the machine. Correct the problem and run"
+                " `penncloud setup` again.",
+                file=sys.stderr,
+            )
+
+
 def _configure(layout: Layout, options: list[str], first_password: str | None) -> None:
     """Write the configuration by starting the cloud with `penncloud up`, and let systemd run it, if possible.
 
     `first_password` is that of the account `admin` of a new cloud.
     """
-    if is_single_enabled(layout.root):
-        _run(["systemctl", "disable", "--now", "--quiet", _UNIT])  # `install` enables it again
     if _is_running(layout):
         _penncloud("down", f"--data={layout.root}")
     used = [str(port) for port in _PORTS if not is_port_free("0.0.0.0", port)]

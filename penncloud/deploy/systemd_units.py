@@ -7,6 +7,7 @@ units of an installation in /opt/penncloud.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
@@ -155,7 +156,8 @@ def unit_name(role: str) -> str:
 def is_single_enabled(directory: Path) -> bool:
     """Return whether systemd starts the cloud in this data directory with the machine."""
     link = Path(_UNIT_DIRECTORY, f"{TARGET}.wants", unit_name(SINGLE))
-    return link.exists() and f" --data {directory}\n" in link.read_text()
+    found = re.search(r" --data (.+)", link.read_text()) if link.exists() else None
+    return found is not None and Path(found[1]).resolve() == directory.resolve()
 
 
 def service(role: str, paths: Paths, ports: Sequence[int] = ()) -> str:

@@ -23,6 +23,7 @@ penncloud status
 # Accounts and mail
 penncloud user invite
 penncloud user quota ada --set 1
+penncloud user reset ada
 penncloud user reset-two-factor ada
 penncloud group create sales
 penncloud group add sales grace

@@ -21,7 +21,16 @@ cd dist
 
 # One small machine
 without_dns penncloud setup example.org <<<"$password"
+penncloud setup example.org --set http.port=1 2>&1 | grep 'The cloud is stopped'
 without_dns penncloud setup example.org --set cluster.other_domains=example.net
+penncloud up --detach --data /var/log/../lib/penncloud 2>&1 | grep 'systemd runs the cloud'
+
+# Two machines. This one is also the spare: rsync's remote shell only drops the host name.
+export RSYNC_RSH="sh -c 'exec \"\$@\"'"
+penncloud backup /backup --data /var/lib/penncloud
+rsync -aH /backup /var/lib/penncloud/etc spare:/srv/penncloud/
+penncloud backup /srv/penncloud/backup --verify all
+penncloud restore /srv/penncloud/backup --stop-frontends --replace --data /var/lib/penncloud
 systemctl disable --now penncloud-single
 rm -r /var/lib/penncloud
 

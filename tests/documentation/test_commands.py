@@ -117,7 +117,7 @@ class ScriptTests(SynchronousTestCase):
         )
 
     def test_server(self) -> None:
-        self.run_script("server.sh", "curl")
+        self.run_script("server.sh", "curl", "rsync")
 
     def test_pipx(self) -> None:
         self.run_script("pipx.sh", "pipx")
