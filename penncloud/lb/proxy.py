@@ -49,6 +49,7 @@ _SAFE_METHODS: Final = frozenset((b"GET", b"HEAD", b"OPTIONS", b"PROPFIND"))
 # If the connection were closed at once, the client might not receive the response.
 _MAX_DISCARDED_BYTES: Final = 16 * 1024 * 1024
 _MAX_DISCARD_S: Final = 5.0
+# Connections get large buffers only after so many bytes of one request, to save memory.
 _LARGE_TRANSFER_BYTES: Final = 16 * 1024 * 1024
 
 
@@ -142,7 +143,7 @@ class _ResponseBody(Protocol):
         self.is_whole: Deferred[bool] = Deferred()
 
     def dataReceived(self, data: bytes) -> None:
-        self._request.count_forwarded(len(data))
+        self._request.adjust_buffers(len(data))
         self._request.write(data)
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
@@ -212,7 +213,7 @@ class ProxyRequest(Request):
             if self._discarded_bytes > _MAX_DISCARDED_BYTES:
                 self._abort()
         elif self._body is not None:
-            self.count_forwarded(len(data))
+            self.adjust_buffers(len(data))
             self._body.data_received(data)
 
     def requestReceived(self, command: bytes, path: bytes, version: bytes) -> None:
@@ -377,8 +378,8 @@ class ProxyRequest(Request):
             self._discard_deadline.cancel()
         self._discard_deadline = None
 
-    def count_forwarded(self, size_bytes: int) -> None:
-        """Count a part of a body. Only large transfers get large buffers, to save memory."""
+    def adjust_buffers(self, size_bytes: int) -> None:
+        """Count forwarded bytes, and enlarge the buffers of both connections for a large transfer."""
         before, self._forwarded_bytes = self._forwarded_bytes, self._forwarded_bytes + size_bytes
         if before < _LARGE_TRANSFER_BYTES <= self._forwarded_bytes and self.channel is not None:
             use_large_buffers(self.channel.transport)

@@ -1,4 +1,4 @@
-"""Flow control: lets a writer wait while the other end of a connection does not read."""
+"""Flow control: sizes of buffers, and waiting while the other end of a connection does not read."""
 
 from __future__ import annotations
 

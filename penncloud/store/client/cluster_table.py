@@ -5,7 +5,7 @@ the new primary if there is one. All attempts of a mutation have the same reques
 once.
 
 A server replies in the order of the requests. So reads, mutations and the chunks of blobs have separate
-connections: a read does not wait for the disk, and a page does not wait for an upload.
+connections: a read does not wait for the disk, and a web page does not wait for an upload.
 """
 
 from __future__ import annotations
@@ -98,6 +98,7 @@ class ClusterTable(MutationMethods):
         self._reactor = environment.reactor
         self._locator = TabletLocator(environment, cluster.coordinators)
         self._sessions = SessionPool(environment.entropy(12).hex().encode())
+        # By address, whether they are for mutations, and whether they are for blobs.
         self._connections: dict[tuple[str, bool, bool], list[ServerConnection]] = {}
         self._watches = Watches(environment, self._locator)
         # A dict as an ordered set.
@@ -265,7 +266,7 @@ class ClusterTable(MutationMethods):
         self._attempts[attempt] = None
         if not self._primary_check.running:
             self._primary_check.start(CHECK_INTERVAL_S, now=False)
-        # `addTimeout` takes several times as long.
+        # `addTimeout` would need more processor time.
         timeout = reactor.callLater(max(deadline - now, 0), attempt.time_out)
         try:
             return await reply
@@ -277,7 +278,7 @@ class ClusterTable(MutationMethods):
                 timeout.cancel()
 
     def _connection(self, address: str, target: bytes | int, is_mutation: bool) -> ServerConnection:
-        """Return the connection for a request. Requests of one kind share it, and thus system calls."""
+        """Return the connection for a request. Concurrent requests of one kind are sent together."""
         kind = address, is_mutation, isinstance(target, bytes) and target.startswith(BLOB_ROWS)
         connections = self._connections.get(kind)
         if connections is None:
@@ -286,7 +287,7 @@ class ClusterTable(MutationMethods):
                 for _ in range(CONNECTIONS)
             ]
         if connections[0].is_stalled:
-            return min(connections, key=attrgetter("load"))
+            return min(connections, key=attrgetter("is_stalled", "load"))
         return connections[0]
 
     async def _check_primaries(self) -> None:

@@ -26,7 +26,7 @@ from penncloud.store.wire.replies import ReplyDecoder
 CONNECT_TIMEOUT_S: Final = 2.0
 # The connection is aborted if a reply is due and the server sends nothing for this long.
 SILENCE_TIMEOUT_S: Final = 5.0
-# The connection counts as stalled after so much of that time.
+# The connection counts as stalled if a reply is due and the server sends nothing for this long.
 STALLED_S: Final = 0.1
 # Sent requests without a reply. Servers read at least this many ahead.
 MAX_IN_FLIGHT: Final = 128
@@ -72,7 +72,7 @@ class ServerConnection:
 
     @property
     def is_stalled(self) -> bool:
-        """Whether a new request would wait for long, for example behind one whose tablet is unavailable."""
+        """Whether a new request would wait for long: the server is silent, or too many are in flight."""
         if self._silence_timeout is None:
             return False
         silent_since = self._silence_timeout.getTime() - SILENCE_TIMEOUT_S

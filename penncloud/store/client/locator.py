@@ -72,12 +72,11 @@ class TabletLocator:
 
     async def primary(self, target: bytes | int) -> str:
         """Return the address of the server that is primary for a row or tablet id. Raises Unavailable."""
-        if not self.is_valid:
-            await self._refresh()
+        await self.map()
         address = self.last_known_primary(target)
         if not address:
             self.invalidate()
-            raise Unavailable("the tablet has no primary, or no coordinator answers")
+            raise Unavailable("no storage server is ready for this data")
         return address
 
     def last_known_primary(self, target: bytes | int) -> str:

@@ -411,7 +411,7 @@ class ReplicaDriver:
         self._has_references = True
         self.replica.replace_entries(entries)
         if self.replica.primary is None:
-            # Only the primary reads the values. Here they would displace useful data from the cache.
+            # This replica is not the primary, so it does not read the values. They would only fill the cache.
             self._context.engine.evict_values(entries)
 
     def disk_full(self) -> None:

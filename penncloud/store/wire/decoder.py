@@ -37,10 +37,9 @@ class Decoder(Generic[_T]):
     def __init__(self) -> None:
         self._buffer = bytearray()
         self._start = 0  # of the data in the buffer that has not been parsed
-        self._needed_bytes = 1
-        # An incomplete value bypasses the buffer, so that it is copied only once.
+        self._needed_bytes = 1  # in the buffer, before the parser can continue
+        # The received part of an incomplete value. It bypasses the buffer, so that it is copied only once.
         self._value_pieces: list[bytearray | memoryview] = []
-        self._missing_value_bytes = 0
         self._output: list[_T | Malformed] = []
         self._has_failed = False
         self._is_between_messages = False
@@ -75,10 +74,10 @@ class Decoder(Generic[_T]):
 
     def _parse_rest(self, data: memoryview) -> None:
         while data and not self._has_failed:
-            size = min(len(data), self._missing_value_bytes)
-            if size >= _MIN_PIECE_BYTES and not self._buffer:
+            size = min(len(data), self._needed_bytes)
+            if self._value_pieces and size >= _MIN_PIECE_BYTES and not self._buffer:
                 self._value_pieces.append(data[:size])
-                self._needed_bytes = self._missing_value_bytes = self._missing_value_bytes - size
+                self._needed_bytes -= size
             else:
                 size = _STEP_BYTES
                 self._resume(data[:size])
@@ -150,13 +149,15 @@ class Decoder(Generic[_T]):
         return fields
 
     def _read_bytes(self, size: int) -> Parser[bytes]:
+        """Read a value. A large one is returned when the separator after it arrives."""
         missing_bytes = self._start + size - len(self._buffer)
         if missing_bytes > 0:
             self._value_pieces.append(self._buffer[self._start :])
             self._start = len(self._buffer)
-            self._needed_bytes = self._missing_value_bytes = missing_bytes
+            self._needed_bytes = missing_bytes
             yield
-            size, self._missing_value_bytes, self._needed_bytes = self._missing_value_bytes, 0, 1
+            size = self._needed_bytes  # the rest, which is in the buffer
+            self._needed_bytes = 1
         with memoryview(self._buffer) as buffer:
             value = b"".join((*self._value_pieces, buffer[self._start : self._start + size]))
         self._value_pieces.clear()
