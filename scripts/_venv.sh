@@ -34,7 +34,8 @@ find_python() {
 
 # make_venv PYTHON: creates .venv with pip.
 make_venv() {
-    if "$1" -c 'import ensurepip' 2>/dev/null || apt_install python3-venv; then
+    "$1" -c 'import ensurepip' 2>/dev/null || apt_install python3-venv || true
+    if "$1" -c 'import ensurepip' 2>/dev/null; then
         "$1" -m venv "$venv"
     elif python3 -c 'import pip' 2>/dev/null; then
         # Without python3-venv, pip can still install into another environment.
@@ -52,10 +53,11 @@ ensure_venv() {
     python=$(find_python)
     exec 8>"$root/.venv.lock"
     flock 8
-    key=$( (printf '%s\n' "$root"; "$python" -V; cat "$root/pyproject.toml" "$root/setup.py") | sha256sum | cut -c1-32)
+    key=$( (printf '%s\n' "$root"; "$python" -VV; cat "$root/pyproject.toml" "$root/setup.py") | sha256sum | cut -c1-32)
     line="$key [$extras]"
     if ! grep -qxF "$line" "$stamp" 2>/dev/null; then
-        if [ ! -x "$venv/bin/python" ] || ! "$venv/bin/python" -m pip --version >/dev/null 2>&1; then
+        if [ "$("$venv/bin/python" -VV 2>/dev/null)" != "$("$python" -VV)" ] ||
+            ! "$venv/bin/python" -m pip --version >/dev/null 2>&1; then
             say "creating $venv"
             rm -rf "$venv"
             make_venv "$python"
@@ -73,6 +75,6 @@ ensure_venv() {
         mv "$stamp.new" "$stamp"
     fi
     # With PYTHONDONTWRITEBYTECODE, which many containers set, each process would compile all modules again.
-    "$venv/bin/python" -m compileall -q "$root/penncloud" ${extras:+"$root/tests"}
+    "$venv/bin/python" -m compileall -q "$root/penncloud" ${extras:+"$root/tests"} >&2 || true
     exec 8>&-
 }
