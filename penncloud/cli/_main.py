@@ -11,6 +11,7 @@ from typing import Final
 from penncloud.cli._command import FAILED, UNAVAILABLE, USAGE
 from penncloud.deploy.agent_client import AgentUnreachable
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.resources import version
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.table import Unavailable
 
@@ -51,6 +52,7 @@ def parser(command: str = "") -> argparse.ArgumentParser:
         epilog="Run `penncloud COMMAND --help` for the options of a command. Exit codes: 0 success,"
         " 1 failure, 2 usage error, 3 cluster unavailable.",
     )
+    top.add_argument("--version", action="version", version=f"PennCloud {version()}")
     commands = top.add_subparsers(metavar="COMMAND", required=True)
     for name in [command] if command in _MODULES else _MODULES:
         import_module(f"penncloud.cli.{name}").add_to(commands)

@@ -41,6 +41,12 @@ class ExitCodeTests(SynchronousTestCase):
             self.assertEqual(code, 2, arguments)
             self.assertIn("usage: penncloud", error)
 
+    def test_version_is_in_the_changelog(self) -> None:
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            self.assertEqual(_main.run(["--version"]), 0)
+        version = output.getvalue().removeprefix("PennCloud ").strip()
+        self.assertIn(f"## [{version}]", (Path(__file__).parents[2] / "CHANGELOG.md").read_text())
+
     def test_help(self) -> None:
         self.assertEqual(self.run_with("--help"), (0, ""))
         self.assertEqual(self.run_with("up", "--help"), (0, ""))

@@ -22,7 +22,7 @@ from penncloud.services.mail.queue import Item, Recipient
 from tests.journeys.browser import Chromium, find_chromium
 from tests.journeys.shared import VisitedCluster
 
-_DOCUMENTED: Final = ("home", "mail", "files", "chat", "admin")
+_DOCUMENTED: Final = ("mail", "files", "chat", "admin")
 # So that the README loads quickly.
 _MAX_PICTURE_BYTES: Final = 200 * 1024
 _SIZES: Final = {"": {"width": 1280, "height": 800}, "-phone": {"width": 390, "height": 844}}
