@@ -74,6 +74,14 @@ class Piece(msgspec.Struct, frozen=True):
     is_last: bool
 
 
+class _PieceStart(NamedTuple):
+    """Where a piece with cells begins. `key` is that of its first cell."""
+
+    offset: int
+    key: bytes
+    cells_before: int
+
+
 class CheckpointExport:
     """Sender of a checkpoint. It holds the tables until it is closed."""
 
@@ -90,10 +98,7 @@ class CheckpointExport:
                 *(len(self._meta), size),
             )
         )
-        # Offsets of pieces with cells, and the key of the first cell.
-        self._offsets = [len(self._header) + len(self._meta)]
-        self._keys = [hash_key(state.lo)]
-        self._cells = 0
+        self._starts = [_PieceStart(len(self._header) + len(self._meta), hash_key(state.lo), 0)]
 
     async def read(self, offset: int) -> Piece:
         """Return the piece at `offset`. Raises ValueError if none starts there, TableDamaged."""
@@ -102,32 +107,34 @@ class CheckpointExport:
         start = offset - len(self._header)
         if 0 <= start < len(self._meta):
             return Piece(self._meta[start : start + PIECE_BYTES], False)
-        key = await self._find(offset)
-        cells, _size, following = self._cells_from(key)
+        first = await self._find(offset)
+        cells, size, following = self._cells_from(first.key)
         data = [self._with_value(cell) for cell in cells]
+        count = first.cells_before + len(cells)
         if following is None:
-            data.append(_END_MARK + (await self._count_cells()).to_bytes(8, "little"))
+            data.append(_END_MARK + count.to_bytes(8, "little"))
         else:
-            self._remember(offset + sum(map(len, data)), following)
+            self._remember(_PieceStart(offset + size, following, count))
         return Piece(b"".join(data), following is None)
 
-    async def _find(self, offset: int) -> bytes:
-        """Return the first key of the piece at `offset`."""
-        index = bisect_right(self._offsets, offset) - 1
-        if index < 0:
-            raise ValueError(f"no piece of the checkpoint starts at {offset}")
-        at, key = self._offsets[index], self._keys[index]
+    async def _find(self, offset: int) -> _PieceStart:
+        """Return the start of the piece at `offset`."""
+        index = bisect_right(self._starts, offset, key=lambda start: start.offset) - 1
+        start = self._starts[max(index, 0)]
         pacer = Pacer(self._store.clock)
-        while at < offset:
-            _cells, size, following = self._cells_from(key)
+        while start.offset < offset:
+            cells, size, following = self._cells_from(start.key)
             if following is None:
                 break
-            at, key = at + size, following
+            start = _PieceStart(start.offset + size, following, start.cells_before + len(cells))
             if pacer.due():
                 await pacer.rest()
-        if at != offset:
+                if not self._tables:
+                    # Without tables, the next piece would seem to be the last one.
+                    raise ValueError("the transfer was closed")
+        if start.offset != offset:
             raise ValueError(f"no piece of the checkpoint starts at {offset}")
-        return key
+        return start
 
     def _cells_from(self, key: bytes) -> tuple[list[bytes], int, bytes | None]:
         """Return the cells of a piece, their size with values, and the first key of the next piece."""
@@ -147,22 +154,12 @@ class CheckpointExport:
         value = reference_of(cell)
         return cell if value is None else with_value(cell, self._store.values.read(value))
 
-    async def _count_cells(self) -> int:
-        if not self._cells:
-            pacer = Pacer(self._store.clock)
-            for run in surviving(self._tables, self._keys[0], self._high, drop_tombstones=True):
-                self._cells += len(run)
-                if pacer.due():
-                    await pacer.rest()
-        return self._cells
-
-    def _remember(self, offset: int, key: bytes) -> None:
-        if offset <= self._offsets[-1]:
+    def _remember(self, start: _PieceStart) -> None:
+        if start.offset <= self._starts[-1].offset:
             return
-        if len(self._offsets) >= _MAX_OFFSETS:
-            del self._offsets[1::2], self._keys[1::2]
-        self._offsets.append(offset)
-        self._keys.append(key)
+        if len(self._starts) >= _MAX_OFFSETS:
+            del self._starts[1::2]
+        self._starts.append(start)
 
     def close(self) -> None:
         tables, self._tables = self._tables, []

@@ -60,7 +60,7 @@ _RECOVERY_S: Final = 15.0
 _MAX_ERRORS: Final = 3
 # Log lines that indicate a bug.
 _INTERNAL_ERROR: Final = re.compile(
-    r"#critical\]|Unhandled [Ee]rror|Traceback \(most recent call last\)"
+    r"#critical\]|Unhandled [Ee]rror|Traceback \(most recent call last\)|of a checkpoint are missing"
 )
 
 _T = TypeVar("_T")

@@ -7,7 +7,8 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.errors import DiskFull
-from penncloud.store.lsm import transfer
+from penncloud.services.concurrency import gather
+from penncloud.store.lsm import background, transfer
 from penncloud.store.lsm.errors import NoSuchTablet, StoreDamaged
 from penncloud.store.lsm.keys import HASH_SPACE
 from penncloud.store.lsm.transfer import CheckpointExport, CheckpointImport, Piece
@@ -117,6 +118,33 @@ class TransferTests(SynchronousTestCase):
             self.assertEqual(self.sender.run(again.read(offset)), piece)
         with self.assertRaises(ValueError):
             self.sender.run(again.read(offset + 3000))
+
+    def _last_piece(self) -> tuple[int, Piece]:
+        """Return the last piece with its offset."""
+        offset = 0
+        while not (piece := self.sender.run(self.export.read(offset))).is_last:
+            offset += len(piece.data)
+        return offset, piece
+
+    def test_last_piece_is_requested_twice(self) -> None:
+        """A receiver repeats its request while the sender is still working on the first one."""
+        self.patch(background, "_SLICE_STEPS", 1)
+        offset, last = self._last_piece()
+        export = self._export()
+        pieces = self.sender.run(gather([export.read(offset), export.read(offset)]))
+        self.assertEqual(pieces, [last, last])
+
+    def test_closed_during_a_read(self) -> None:
+        """The sender does not report the end of the cells when its tables are gone."""
+        self.patch(background, "_SLICE_STEPS", 1)
+        offset = 0
+        for _ in range(5):  # the header, the meta data and one piece with cells
+            offset += len(self.sender.run(self.export.read(offset)).data)
+        export = self._export()
+        reading = Deferred.fromCoroutine(export.read(offset))
+        export.close()
+        with self.assertRaises(ValueError):
+            self.sender.run(reading)
 
     def test_full_disk_at_the_end(self) -> None:
         """Large values of a transfer that cannot be finished yet are kept."""
