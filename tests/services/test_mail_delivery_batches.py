@@ -60,7 +60,7 @@ class ConcurrentDeliveriesTests(TestCase):
     async def test_one_write_for_many_messages(self) -> None:
         await self.box.folders()
         await self.deliver(*[await self.new_entry(str(n)) for n in range(10)])
-        self.assertEqual(self.writes, [b"mail/bob"] * 2)
+        self.assertEqual(self.writes, [b"mail/bob"])
         self.assertEqual(await self.subjects(), [str(n) for n in range(10)])
         inbox = await self.box.folder("inbox")
         self.assertEqual((inbox.last_uid, inbox.messages, inbox.unread), (10, 10, 10))
