@@ -10,6 +10,7 @@ from email.message import EmailMessage
 
 from playwright.sync_api import FilePayload, Page, Route, expect
 
+from tests.journeys.browser import wait_for
 from tests.journeys.mail_case import MailCase
 
 # Drops a file that the browser cannot read, for example because it was deleted meanwhile.
@@ -32,6 +33,8 @@ class BadConnectionJourney(MailCase):
         pattern = "**/static/*/js/http.js"  # all others need this one
         page.route(pattern, waiting.append)
         page.goto(url, wait_until="commit")
+        # A request that arrives after the loop below would never be continued.
+        wait_for(page, lambda: waiting, "the request for the script")
         yield
         for route in waiting:
             route.continue_()
