@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import struct
 import zlib
-from argparse import Namespace
 from typing import Final
 
 from attrs import evolve
-from twisted.internet.defer import maybeDeferred
 
-from penncloud.cli._cluster import get_cluster, get_credentials
+from penncloud.cli._cluster import open_local_table
 from penncloud.deploy import cluster_file
 from penncloud.deploy.layout import Layout
 from penncloud.platform.addresses import is_loopback
@@ -25,7 +23,6 @@ from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import NewEntry, mailbox_reference
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
-from penncloud.store.client.connect import connect_table
 from penncloud.store.table import Table
 
 PEOPLE: Final = ("ada", "grace", "linus", "margaret")
@@ -96,23 +93,18 @@ _CHAT: Final = (
 )
 
 
-async def add_samples(environment: Environment, data: str) -> str:
+async def add_samples(environment: Environment, layout: Layout) -> str:
     """Add people with mail, files and chat to the cluster in a data directory, unless one of them exists.
 
     Return how to log in, or "" if one exists. Raises ConfigurationError, Unavailable.
     """
-    document = cluster_file.read(Layout.at(data))
+    document = cluster_file.read(layout)
     if document is None or not all(is_loopback(server.host) for server in document.servers):
         raise ConfigurationError(
             "--demo: everyone knows the passwords of the sample people, so other machines must not be able"
             " to connect"
         )
-    selected = Namespace(data=data, coordinators="", config="")
-    cluster = get_cluster(selected)
-    environment = evolve(environment, credentials=get_credentials(selected))
-    table = connect_table(environment, cluster)
-    table.start()
-    try:
+    async with open_local_table(environment, layout) as table:
         accounts = Accounts(table, environment)
         for name in PEOPLE:
             if await accounts.exists(name):
@@ -120,12 +112,10 @@ async def add_samples(environment: Environment, data: str) -> str:
         for name in PEOPLE:
             await accounts.create(name, PASSWORD)
         await _add_files(table, environment)
-        await _add_mails(table, environment, cluster.domain)
+        await _add_mails(table, environment, document.domain)
         for minutes, (author, text) in zip(range(30, 0, -5), _CHAT, strict=True):
             chat = Chat(table, _ago(environment, minutes / 60))
             await chat.post(author, text, environment.entropy(16).hex())
-    finally:
-        await maybeDeferred(table.stop)
     return f"Log in as {PEOPLE[0]} with the password {PASSWORD}"
 
 

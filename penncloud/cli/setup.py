@@ -29,7 +29,6 @@ from penncloud.deploy.configuration import (
     public_url,
     read_cluster,
     read_topology,
-    remove_admin_password,
 )
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.systemd_units import SINGLE, is_single_enabled, plan_single, unit_name
@@ -146,11 +145,8 @@ def run(arguments: argparse.Namespace) -> int:
         _start(layout)
 
     async def finish(table: Table, environment: Environment) -> int:
-        accounts = Accounts(table, environment)
         if name:
-            await _create_administrator(accounts, name, password)
-        if await accounts.administrators():
-            remove_admin_password(layout)
+            await _create_administrator(Accounts(table, environment), name, password)
         return await _check(table, environment, cluster_options)
 
     cluster_options = argparse.Namespace(

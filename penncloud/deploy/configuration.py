@@ -7,7 +7,6 @@ every start. All other keys keep the values that the administrator has set.
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -137,12 +136,11 @@ def remove_obsolete_keys(layout: Layout) -> None:
 
 
 def remove_admin_password(layout: Layout) -> None:
-    """Remove the first administrator's password from the files. They keep their owner."""
+    """Remove the first administrator's password from the files."""
     for path in layout.etc.glob("http-*.toml"):
-        document, status = read_toml(str(path)), path.stat()
+        document = read_toml(str(path))
         if document.get("http", {}).pop("admin_password", ""):
             replace_file(path, to_toml(document).encode(), 0o600)
-            os.lchown(path, status.st_uid, status.st_gid)
 
 
 def is_single(layout: Layout) -> bool:

@@ -351,6 +351,16 @@ class Accounts:
             if account is not None:
                 yield account
 
+    async def has_administrator(self, usual_name: str) -> bool:
+        """Return whether an account is named `usual_name` or is an administrator."""
+        if await self.exists(usual_name):
+            return True
+        # The administrators in a restored backup can have other names.
+        async for account in self.all():
+            if account.is_admin:
+                return True
+        return False
+
     async def administrators(self) -> list[Account]:
         """Return all enabled administrators, possibly as they were a minute ago."""
         # This reads all accounts, and other mail servers can cause it by mail to `postmaster`.

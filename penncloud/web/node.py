@@ -189,7 +189,7 @@ async def ensure_admin(
     pause_s = _MIN_RETRY_S
     while True:
         try:
-            if not await _has_administrator(accounts, role.admin_name):
+            if not await accounts.has_administrator(role.admin_name):
                 await _create_admin(accounts, cluster, role)
             return
         except PennCloudError as error:
@@ -198,16 +198,6 @@ async def ensure_admin(
             _log.info("waiting for the store: {error}", error=str(error))
         await deferLater(environment.reactor, pause_s, lambda: None)
         pause_s = min(pause_s * 2, _MAX_RETRY_S)
-
-
-async def _has_administrator(accounts: Accounts, usual_name: str) -> bool:
-    if await accounts.exists(usual_name):
-        return True
-    # The administrators in a restored backup can have other names.
-    async for account in accounts.all():
-        if account.is_admin:
-            return True
-    return False
 
 
 async def _create_admin(accounts: Accounts, cluster: Cluster, role: Http) -> None:

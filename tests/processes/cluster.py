@@ -78,14 +78,14 @@ class RunningCluster:
         self._options = list(options)
         self._ports: list[str] = []
 
-    def start(self) -> None:
+    def start(self, stdin: bytes = b"") -> None:
         """Start the cluster and wait until it is ready."""
         for attempt in range(3):
             if not self._ports:
                 first = free_ports()
                 self._ports = [f"--base-port={first}", f"--smtp-port={first + _BLOCK - 1}"]
             try:
-                self._up()
+                self._up(stdin)
             except CommandFailed as failed:
                 # Another process may have taken a port in the meantime.
                 if "already in use" not in str(failed) or attempt == 2:
@@ -94,7 +94,7 @@ class RunningCluster:
             else:
                 return
 
-    def _up(self) -> None:
+    def _up(self, stdin: bytes) -> None:
         up = ["up", "--detach", f"--data={self.layout.root}", f"--timeout={PATIENCE_S}"]
         settings = [
             # The default depends on the number of processors.
@@ -102,7 +102,9 @@ class RunningCluster:
             # Enough for a primary on each storage server.
             "--set=coordinator.initial_tablets=6",
         ]
-        self.command([*up, *self._ports, *settings, *self._options], timeout_s=PATIENCE_S + 60)
+        self.command(
+            [*up, *self._ports, *settings, *self._options], stdin, timeout_s=PATIENCE_S + 60
+        )
 
     def stop(self) -> None:
         self.command(["down", f"--data={self.layout.root}"], timeout_s=PATIENCE_S)

@@ -83,6 +83,18 @@ class SingleTests(SynchronousTestCase):
         cluster.start()
         self.assertEqual(ada.chat_messages(), chat)
 
+    def test_admin_password_is_not_kept(self) -> None:
+        """No file has the password when the cloud is ready. It still works after a restart."""
+        cluster = RunningCluster(self.mktemp(), ["--single", "--admin-password-stdin"])
+        self.addCleanup(cluster.kill_all)
+        cluster.start(stdin=b"correct horse\n")
+        for path in cluster.layout.etc.glob("*.toml"):
+            self.assertNotIn("correct horse", path.read_text())
+        cluster.stop()
+        cluster = RunningCluster(str(cluster.layout.root))
+        cluster.start()
+        User(cluster.url, "admin", timeout_s=PATIENCE_S).log_in("correct horse")
+
     def test_twistd(self) -> None:
         """`twistd penncloud-single` runs the same cloud, and ends in order at SIGTERM."""
         cluster = self.create_cluster()
