@@ -40,6 +40,7 @@ from penncloud.deploy.topology import (
     is_port_free,
     remove_server,
 )
+from penncloud.platform.addresses import internal_host
 from penncloud.platform.config import Agent, Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
@@ -114,7 +115,11 @@ class HostAgent:
     async def start(self) -> None:
         """Listen and register with the coordinators. Raises ConfigurationError."""
         self._listening = await listen_internal(
-            self._environment, self._host, self._port, self._rpc, CLIENT_ROLES
+            self._environment,
+            internal_host(self._host, self._advertise),
+            self._port,
+            self._rpc,
+            CLIENT_ROLES,
         )
         host = self._advertise or self._host
         identity = Identity("agent", self._id, host, self.port, self._environment.pid)

@@ -16,7 +16,7 @@ from attrs import frozen
 
 from penncloud.deploy.layout import Layout, replace_file
 from penncloud.deploy.topology import ROLES, Server, Topology
-from penncloud.platform.addresses import is_loopback
+from penncloud.platform.addresses import internal_host, is_loopback
 from penncloud.platform.config import (
     REMOVED_KEYS,
     SECRET_KEYS,
@@ -37,7 +37,8 @@ Document = dict[str, dict[str, Any]]
 
 # The servers of a local cluster share the machine's cores, and each worker needs 70 MiB.
 _MAX_WORKERS: Final = 2
-_PUBLIC_ROLES: Final = ("lb", "smtp", "imap")
+# Mail programs reach the IMAP servers through the load balancer.
+_PUBLIC_ROLES: Final = ("lb", "smtp")
 
 
 @frozen
@@ -279,11 +280,10 @@ def _agent_keys(topology: Topology) -> dict[str, Any]:
 def _server_keys(
     layout: Layout, topology: Topology, settings: Sequence[Setting], server: Server
 ) -> dict[str, Any]:
-    # If the address for other servers is a loopback address, only clients need to reach this machine.
-    is_internal = server.role not in _PUBLIC_ROLES and is_loopback(topology.public_host)
+    is_public = server.role in _PUBLIC_ROLES
     keys: dict[str, Any] = {
         "id": server.id,
-        "host": topology.public_host if is_internal else topology.host,
+        "host": topology.host if is_public else internal_host(topology.host, topology.advertise),
         "advertise": topology.advertise,
         "port": server.port,
         "metrics_port": server.metrics_port,

@@ -99,14 +99,14 @@ class ImapNode:
         if self._context.certificate is not None:
             server = ImapServer(self._context, self._connections, is_encrypted=True)
             services["imaps"] = over_tls(reactor, self._context.certificate, server)
-        await self._listen(role.port, services["imap"])
+        await self._listen(role.host, role.port, services["imap"])
         if role.tls_port:
-            await self._listen(role.tls_port, services["imaps"])
+            await self._listen(role.host, role.tls_port, services["imaps"])
         token = self._environment.entropy(16).hex()
         forwarded = ForwardedConnections(reactor, token, services)
-        proxy_port = await self._listen(role.proxy_port, forwarded)
+        proxy_port = await self._listen(role.internal_host, role.proxy_port, forwarded)
         self._table.start()
-        self._certificate_updates.start()
+        self._certificate_updates.start(self._listening)
         self._registration = self._directory.register(
             identity(
                 "imap",
@@ -121,17 +121,17 @@ class ImapNode:
         )
         self._registration.start()
 
-    async def _listen(self, port: int, factory: Any) -> int:
+    async def _listen(self, host: str, port: int, factory: Any) -> int:
         """Listen on a port, and return it. 0: any free port. Raises ConfigurationError."""
-        listening = await listen(self._environment.reactor, self._role.host, port, factory)
+        listening = await listen(self._environment.reactor, host, port, factory)
         self._listening.append(listening)
         return port_of(listening)
 
     async def stop(self) -> None:
         """Complete running commands within a time limit, and close all connections."""
+        self._certificate_updates.stop()
         for listening in self._listening:
             await maybeDeferred(listening.stopListening)
-        self._certificate_updates.stop()
         await self._connections.stop()
         if self._registration is not None:
             await self._registration.stop()

@@ -112,7 +112,7 @@ class LbNode:
         self._registration.start()
         client = CertificateClient(environment, self._frontends)
         self._certificate_updates = CertificateUpdates(environment, certificate, client.fetch)
-        self._certificate_updates.start()
+        self._certificate_updates.start([self._listening])
 
     def _update(self, nodes: Sequence[NodeInfo]) -> None:
         self._frontends.update(nodes)

@@ -17,6 +17,14 @@ def is_loopback(host: str) -> bool:
         return False
 
 
+def internal_host(host: str, advertise: str) -> str:
+    """Return the address on which a server listens for the other servers of its cluster.
+
+    If they connect to a loopback address, other machines need no access, even if `host` is public.
+    """
+    return advertise if is_loopback(advertise) else host
+
+
 def require_loopback(*hosts: str) -> None:
     """Raise ConfigurationError if an unencrypted connection to one of `hosts` could leave this machine."""
     for host in hosts:

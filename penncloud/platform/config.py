@@ -13,6 +13,7 @@ from typing import Annotated, Any, Final, Literal, TypeVar
 
 import msgspec
 
+from penncloud.platform.addresses import internal_host
 from penncloud.platform.errors import ConfigurationError
 
 # Address of the servers for mail programs, such as imaps://cloud.example.org:993.
@@ -68,6 +69,11 @@ class Role(Section, frozen=True, kw_only=True):
     def public_host(self) -> str:
         """Address for other servers and clients."""
         return self.advertise or self.host
+
+    @property
+    def internal_host(self) -> str:
+        """Address of the ports for metrics and for connections from load balancers."""
+        return internal_host(self.host, self.advertise)
 
     @property
     def slow_s(self) -> float:

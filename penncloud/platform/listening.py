@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import socket
+from collections.abc import Sequence
 from typing import Any, cast
 
 from twisted.internet.address import IPv4Address, IPv6Address
@@ -65,6 +66,26 @@ def port_of(listening: IListeningPort | None) -> int:
     address = listening.getHost()
     assert isinstance(address, IPv4Address | IPv6Address)
     return int(address.port)
+
+
+class PausedPorts:
+    """Ports that accept no connections until `resume` is called or `timeout_s` has passed.
+
+    Meanwhile, new connections wait in the kernel's backlog.
+    """
+
+    def __init__(self, reactor: Any, ports: Sequence[IListeningPort], timeout_s: float) -> None:
+        self._ports: list[Any] = list(ports)
+        self._timeout = reactor.callLater(timeout_s, self.resume)
+        for port in self._ports:
+            port.stopReading()
+
+    def resume(self) -> None:
+        """Accept connections again. Further calls have no effect."""
+        if self._timeout.active():
+            self._timeout.cancel()
+        while self._ports:
+            self._ports.pop().startReading()
 
 
 async def hold_port(reactor: Any, host: str, port: int) -> IListeningPort:

@@ -12,17 +12,19 @@ frontend can respond, because the responses are in the store.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final
 
 import msgspec
 from twisted.internet.defer import CancelledError, Deferred
+from twisted.internet.interfaces import IListeningPort
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
 from penncloud.platform.config import Cluster, Imap, Lb, Smtp
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.listening import PausedPorts
 from penncloud.platform.tls import ReplaceableCertificate, ServerCertificate
 from penncloud.services.mail.addresses import ascii_domain
 from penncloud.store.table import Table
@@ -36,8 +38,10 @@ ACCOUNT: Final = b"account"
 # Interval at which servers look for a newer certificate, and for the first one.
 _UPDATE_INTERVAL_S: Final = 60.0
 _FIRST_UPDATE_INTERVAL_S: Final = 5.0
-# Just after the start, the pauses are shorter, because clients get a self-signed certificate meanwhile.
+# Just after the start, the intervals are shorter, because clients wait for the first answer.
 _MIN_UPDATE_INTERVAL_S: Final = 0.1
+# Without an answer in this time, a server accepts clients with its self-signed certificate.
+MAX_STARTUP_WAIT_S: Final = 15.0
 
 
 class PublicCertificate(msgspec.Struct, frozen=True):
@@ -115,19 +119,29 @@ class CertificateUpdates:
         self._certificate = certificate
         self._fetch = fetch
         self._running: Deferred[None] | None = None
+        self._paused: PausedPorts | None = None
 
-    def start(self) -> None:
-        if isinstance(self._certificate, ReplaceableCertificate):
-            self._running = Deferred.fromCoroutine(self._run(self._certificate))
-            self._running.addErrback(lambda failure: failure.trap(CancelledError))
-            self._running.addErrback(lambda failure: self.log.failure("updates stopped", failure))
+    def start(self, ports: Sequence[IListeningPort]) -> None:
+        """Start the updates, and pause `ports` until `fetch` has returned once.
+
+        Otherwise, apps that reconnect just after a restart would warn of the self-signed certificate.
+        """
+        if not isinstance(self._certificate, ReplaceableCertificate):
+            return
+        self._paused = PausedPorts(self._environment.reactor, ports, MAX_STARTUP_WAIT_S)
+        self._running = Deferred.fromCoroutine(self._run(self._certificate, self._paused))
+        self._running.addErrback(lambda failure: failure.trap(CancelledError))
+        self._running.addErrback(lambda failure: self.log.failure("updates stopped", failure))
 
     def stop(self) -> None:
+        """Stop the updates. Call this before the ports are closed."""
         running, self._running = self._running, None
         if running is not None:
             running.cancel()
+        if self._paused is not None:
+            self._paused.resume()
 
-    async def _run(self, certificate: ReplaceableCertificate) -> None:
+    async def _run(self, certificate: ReplaceableCertificate, paused: PausedPorts) -> None:
         current: PublicCertificate | None = None
         retry_s = _MIN_UPDATE_INTERVAL_S
         while True:
@@ -139,6 +153,7 @@ class CertificateUpdates:
                     self.log.info(
                         "using the certificate for {names}", names=", ".join(latest.names)
                     )
+                paused.resume()
             except PennCloudError as error:
                 self.log.info("cannot get the certificate: {error}", error=str(error))
             interval_s = retry_s if current is None else _UPDATE_INTERVAL_S

@@ -214,13 +214,14 @@ class SmtpNode:
                 await standby.open(wait=self._waits_for_port)
         await self._port.open(wait=self._waits_for_port)
         table.start()
-        self._certificate_updates = CertificateUpdates(
-            environment, certificate, lambda: read_certificate(table)
-        )
-        self._certificate_updates.start()
         if self._directory is not None:
             self._registration = await self._register(self._directory, services)
             self._registration.start()
+        self._certificate_updates = CertificateUpdates(
+            environment, certificate, lambda: read_certificate(table)
+        )
+        ports = [each.listening for each in (self._port, *self._submission_ports)]
+        self._certificate_updates.start([port for port in (*ports, self._proxy_port) if port])
         self._runner.start()
         if role.rspamd_controller:
             self._training.start()
@@ -243,7 +244,9 @@ class SmtpNode:
         role, environment = self._role, self._environment
         token = environment.entropy(16).hex()
         forwarded = ForwardedConnections(environment.reactor, token, services)
-        self._proxy_port = await listen(environment.reactor, role.host, role.proxy_port, forwarded)
+        self._proxy_port = await listen(
+            environment.reactor, role.internal_host, role.proxy_port, forwarded
+        )
         return directory.register(
             identity(
                 "smtp",

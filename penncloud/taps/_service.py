@@ -98,7 +98,7 @@ class RoleServer:
             )
             self._metrics_port = await listen_internal(
                 self.environment,
-                self._role.host,
+                self._role.internal_host,
                 self._role.metrics_port,
                 site,
                 ANY_ROLE,

@@ -63,8 +63,8 @@ class ConfigurationTests(SynchronousTestCase):
         options = Options(host="0.0.0.0", advertise="127.0.0.1")
         write_configuration(self.layout, plan_topology(options, None, all_free), [])
         for role, host in (
-            *((role, "127.0.0.1") for role in ("coordinator", "storage", "http")),
-            *((role, "0.0.0.0") for role in ("lb", "smtp", "imap")),
+            *((role, "127.0.0.1") for role in ("coordinator", "storage", "http", "imap")),
+            *((role, "0.0.0.0") for role in ("lb", "smtp")),
         ):
             document = read_file(str(self.layout.configuration(f"{role}-1")))
             self.assertEqual(document[role]["host"], host)

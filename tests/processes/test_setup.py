@@ -1,14 +1,18 @@
 from __future__ import annotations
 
+import contextlib
 import imaplib
 import os
+import socket
 import ssl
+import subprocess
+import sys
 from pathlib import Path
 
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from tests.harness.torture.network import NamespaceNetwork, NamespacesUnavailable
-from tests.processes.cluster import RunningCluster
+from tests.processes.cluster import RunningCluster, program_environment
 from tests.processes.hosts import NetworkThread
 from tests.services.pebble import MISSING, Pebble
 from tests.waiting import PATIENCE_S, wait_until
@@ -85,3 +89,40 @@ class SetupTests(SynchronousTestCase):
         self.assertIn("_domainkey.example.org", output)
         output = self.machine.call(self.run_mail_command, "dkim", "rotate")
         self.assertIn("is not in DNS yet", output)
+
+    def test_only_the_standard_ports_are_public(self) -> None:
+        self.machine.call(self.run_setup)
+        self.addCleanup(self.machine.call, self.cluster.stop)
+        sockets = self.machine.call(subprocess.check_output, ["ss", "-Hltnp"]).decode()
+        owner = f"pid={self.cluster.document.agent.pid},"
+        addresses = {line.split()[3] for line in sockets.splitlines() if owner in line}
+        self.assertEqual(
+            {address for address in addresses if not address.startswith("127.0.0.1:")},
+            {f"0.0.0.0:{port}" for port in (25, 80, 143, 443, 465, 587, 993)},
+        )
+
+    def test_first_clients_after_a_restart_get_the_public_certificate(self) -> None:
+        self.machine.call(self.run_setup)
+        self.machine.call(self.cluster.stop)
+        context = ssl.create_default_context(cadata=self.machine.call(self.pebble.root))
+        waiting_ports = {443, 465, 993}
+
+        def have_all_ports_answered() -> bool:
+            for port in sorted(waiting_ports, reverse=True):
+                # The load balancer closes the connections of mail programs while it has no server for them.
+                with (
+                    contextlib.suppress(ConnectionError, ssl.SSLEOFError),
+                    socket.create_connection(("127.0.0.1", port), PATIENCE_S) as client,
+                ):
+                    context.wrap_socket(client, server_hostname="cloud.example.org").close()
+                    waiting_ports.remove(port)
+            return not waiting_ports
+
+        def restart_and_connect() -> None:
+            data = f"--data={self.cluster.layout.root}"
+            up = [sys.executable, "-m", "penncloud.cli", "up", "--detach", data]
+            with subprocess.Popen(up, stdout=subprocess.DEVNULL, env=program_environment()):
+                wait_until(have_all_ports_answered, "no answer with TLS", PATIENCE_S)
+
+        self.addCleanup(self.machine.call, self.cluster.stop)
+        self.machine.call(restart_and_connect)
