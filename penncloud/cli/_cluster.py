@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import argparse
 import getpass
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from collections.abc import Awaitable, Callable
 
 import msgspec
-from attrs import evolve
 from twisted.internet.defer import maybeDeferred
 
 from penncloud.cli._command import run_command
@@ -155,26 +153,11 @@ def with_table(arguments: argparse.Namespace, command: TableCommand) -> int:
     cluster = get_cluster(arguments)
 
     async def run(environment: Environment) -> int:
-        async with _open_table(environment, cluster) as table:
+        table = connect_table(environment, cluster)
+        table.start()
+        try:
             return await command(table, environment)
+        finally:
+            await maybeDeferred(table.stop)
 
     return run_command(run, get_credentials(arguments))
-
-
-def open_local_table(
-    environment: Environment, layout: Layout
-) -> AbstractAsyncContextManager[Table]:
-    """Connect to the store of a local cluster. Raises ConfigurationError, Unavailable."""
-    arguments = argparse.Namespace(data=str(layout.root), coordinators="", config="")
-    environment = evolve(environment, credentials=get_credentials(arguments))
-    return _open_table(environment, get_cluster(arguments))
-
-
-@asynccontextmanager
-async def _open_table(environment: Environment, cluster: Cluster) -> AsyncIterator[Table]:
-    table = connect_table(environment, cluster)
-    table.start()
-    try:
-        yield table
-    finally:
-        await maybeDeferred(table.stop)

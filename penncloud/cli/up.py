@@ -15,29 +15,16 @@ from pathlib import Path
 from typing import Any, Final
 
 from twisted.internet.defer import Deferred
-from twisted.internet.task import deferLater
 from twisted.logger import globalLogBeginner
 
-from penncloud.cli._cluster import add_data_option, open_local_table
+from penncloud.cli._cluster import add_data_option
 from penncloud.cli._command import DONE, FAILED, add_command, run_command
 from penncloud.cli.user import read_password
 from penncloud.deploy.child import rotated_log
-from penncloud.deploy.configuration import (
-    Setting,
-    current_value,
-    is_single,
-    parse_setting,
-    remove_admin_password,
-)
+from penncloud.deploy.configuration import Setting, is_single, parse_setting
 from penncloud.deploy.fork_client import ForkServer
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.local_cluster import (
-    Launcher,
-    LocalCluster,
-    NotReady,
-    last_lines,
-    lock_directory,
-)
+from penncloud.deploy.local_cluster import Launcher, LocalCluster, last_lines, lock_directory
 from penncloud.deploy.systemd_units import is_single_enabled
 from penncloud.deploy.topology import (
     DEFAULT_BASE_PORT,
@@ -49,7 +36,7 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import choose_reactor
-from penncloud.services.accounts import ADMIN, Accounts
+from penncloud.services.accounts import ADMIN
 
 _SERVER_NAMES = {
     "coordinator": "coordinators",
@@ -62,7 +49,6 @@ _SERVER_NAMES = {
 
 # The last output of a process in the background.
 _READY: Final = b"\0"
-_POLL_S: Final = 0.2
 
 
 def add_to(commands: Any) -> None:
@@ -225,15 +211,12 @@ async def _run_cluster(
             await cluster.start(cluster_options(arguments), settings)
             url = await cluster.wait_until_ready(arguments.timeout, stop)
             if url:
-                if current_value(layout, (), "http", "admin_password"):
-                    await _wait_for_administrator(environment, layout, arguments.timeout)
-                    remove_admin_password(layout)
                 _print(f"PennCloud is ready at {url}")
                 if arguments.demo:
                     # Other clusters do not need this code in the agent.
                     from penncloud.cli._demo import add_samples
 
-                    if how_to_log_in := await add_samples(environment, layout):
+                    if how_to_log_in := await add_samples(environment, arguments.data):
                         _print(how_to_log_in)
                 if arguments.detach:
                     _detach_from_terminal()
@@ -243,20 +226,6 @@ async def _run_cluster(
     finally:
         lock.release()
     return DONE
-
-
-async def _wait_for_administrator(
-    environment: Environment, layout: Layout, timeout_s: float
-) -> None:
-    """Wait until a frontend has created the first administrator. Raises NotReady, Unavailable."""
-    clock = environment.reactor
-    deadline = clock.seconds() + timeout_s
-    name = current_value(layout, (), "http", "admin_name") or ADMIN
-    async with open_local_table(environment, layout) as table:
-        while not await Accounts(table, environment).has_administrator(name):
-            if clock.seconds() >= deadline:
-                raise NotReady(f"the account {name} was not created in {timeout_s:g} s")
-            await deferLater(clock, _POLL_S)
 
 
 def _create_launcher(environment: Environment, layout: Layout, is_single: bool) -> Launcher:
