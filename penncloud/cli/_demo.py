@@ -8,9 +8,7 @@ from typing import Final
 
 from attrs import evolve
 
-from penncloud.cli._cluster import open_local_table
-from penncloud.deploy import cluster_file
-from penncloud.deploy.layout import Layout
+from penncloud.deploy.local_cluster import LocalCluster
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
@@ -93,18 +91,18 @@ _CHAT: Final = (
 )
 
 
-async def add_samples(environment: Environment, layout: Layout) -> str:
-    """Add people with mail, files and chat to the cluster in a data directory, unless one of them exists.
+async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
+    """Add people with mail, files and chat to a cluster, unless one of them exists.
 
     Return how to log in, or "" if one exists. Raises ConfigurationError, Unavailable.
     """
-    document = cluster_file.read(layout)
-    if document is None or not all(is_loopback(server.host) for server in document.servers):
+    topology = cluster.agent.topology
+    if not (is_loopback(topology.host) and is_loopback(topology.public_host)):
         raise ConfigurationError(
             "--demo: everyone knows the passwords of the sample people, so other machines must not be able"
             " to connect"
         )
-    async with open_local_table(environment, layout) as table:
+    async with cluster.open_table() as table:
         accounts = Accounts(table, environment)
         for name in PEOPLE:
             if await accounts.exists(name):
@@ -112,7 +110,7 @@ async def add_samples(environment: Environment, layout: Layout) -> str:
         for name in PEOPLE:
             await accounts.create(name, PASSWORD)
         await _add_files(table, environment)
-        await _add_mails(table, environment, document.domain)
+        await _add_mails(table, environment, topology.domain)
         for minutes, (author, text) in zip(range(30, 0, -5), _CHAT, strict=True):
             chat = Chat(table, _ago(environment, minutes / 60))
             await chat.post(author, text, environment.entropy(16).hex())

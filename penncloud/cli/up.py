@@ -21,7 +21,7 @@ from penncloud.cli._cluster import add_data_option
 from penncloud.cli._command import DONE, FAILED, add_command, run_command
 from penncloud.cli.user import read_password
 from penncloud.deploy.child import rotated_log
-from penncloud.deploy.configuration import Setting, is_single, parse_setting
+from penncloud.deploy.configuration import Setting, current_value, is_single, parse_setting
 from penncloud.deploy.fork_client import ForkServer
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.local_cluster import Launcher, LocalCluster, last_lines, lock_directory
@@ -37,6 +37,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import choose_reactor
 from penncloud.services.accounts import ADMIN
+from penncloud.services.passwords import check_password
 
 _SERVER_NAMES = {
     "coordinator": "coordinators",
@@ -150,6 +151,7 @@ def run(arguments: argparse.Namespace) -> int:
         arguments.single = is_single(layout)
     password = admin_password(arguments, layout)
     if password is not None:
+        check_password(current_value(layout, settings, "http", "admin_name") or ADMIN, password)
         settings.append(Setting("http", "admin_password", password))
     if arguments.detach:
         pid, output = _fork_into_background()
@@ -216,7 +218,7 @@ async def _run_cluster(
                     # Other clusters do not need this code in the agent.
                     from penncloud.cli._demo import add_samples
 
-                    if how_to_log_in := await add_samples(environment, arguments.data):
+                    if how_to_log_in := await add_samples(environment, cluster):
                         _print(how_to_log_in)
                 if arguments.detach:
                     _detach_from_terminal()

@@ -16,7 +16,7 @@ from attrs import frozen
 
 from penncloud.deploy.layout import Layout, replace_file
 from penncloud.deploy.topology import ROLES, Server, Topology
-from penncloud.platform.addresses import internal_host, is_loopback
+from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import (
     REMOVED_KEYS,
     SECRET_KEYS,
@@ -37,8 +37,6 @@ Document = dict[str, dict[str, Any]]
 
 # The servers of a local cluster share the machine's cores, and each worker needs 70 MiB.
 _MAX_WORKERS: Final = 2
-# Mail programs reach the IMAP servers through the load balancer.
-_PUBLIC_ROLES: Final = ("lb", "smtp")
 
 
 @frozen
@@ -280,10 +278,9 @@ def _agent_keys(topology: Topology) -> dict[str, Any]:
 def _server_keys(
     layout: Layout, topology: Topology, settings: Sequence[Setting], server: Server
 ) -> dict[str, Any]:
-    is_public = server.role in _PUBLIC_ROLES
     keys: dict[str, Any] = {
         "id": server.id,
-        "host": topology.host if is_public else internal_host(topology.host, topology.advertise),
+        "host": topology.host_of(server),
         "advertise": topology.advertise,
         "port": server.port,
         "metrics_port": server.metrics_port,

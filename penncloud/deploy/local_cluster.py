@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any, Final, Protocol
 
@@ -10,7 +11,7 @@ import msgspec
 import treq
 from attrs import evolve
 from treq.client import HTTPClient
-from twisted.internet.defer import CancelledError, Deferred, gatherResults
+from twisted.internet.defer import CancelledError, Deferred, gatherResults, maybeDeferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.internet.endpoints import wrapClientTLS
 from twisted.internet.error import ConnectError
@@ -28,23 +29,35 @@ from penncloud.deploy.agent import SupervisingAgent
 from penncloud.deploy.certificates import CHECK_INTERVAL_S, agent_credentials, issue_certificates
 from penncloud.deploy.configuration import (
     Setting,
+    current_value,
     public_url,
     read_cluster,
     read_topology,
+    remove_admin_password,
     remove_obsolete_keys,
     write_configuration,
 )
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.processes import end_orphans
 from penncloud.deploy.topology import Options, Server, is_port_free, plan_topology
-from penncloud.platform.config import Agent, Cluster, Store, cluster_section, read_file, section
+from penncloud.platform.config import (
+    Agent,
+    Cluster,
+    Http,
+    Store,
+    cluster_section,
+    read_file,
+    section,
+)
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
 from penncloud.platform.supervisor import Launch, SupervisedProcess
-from penncloud.platform.tls import UnverifiedTls
+from penncloud.platform.tls import ADMIN, Credentials, UnverifiedTls
 from penncloud.rpc.endpoints import address_text, client_endpoint
-from penncloud.store.client.connect import check_store
+from penncloud.services.accounts import Accounts
+from penncloud.store.client.connect import check_store, connect_table
+from penncloud.store.table import Table, Unavailable
 
 # A server that exits this often before it listens once will not start.
 MAX_FAILED_STARTS: Final = 3
@@ -163,10 +176,23 @@ class LocalCluster:
         if self._agent is not None:
             self._agent.kill()
 
+    @asynccontextmanager
+    async def open_table(self) -> AsyncIterator[Table]:
+        """Connect to the store with the administrator's certificate."""
+        cluster = read_cluster(self._layout)
+        credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
+        table = connect_table(evolve(self._environment, credentials=credentials), cluster)
+        table.start()
+        try:
+            yield table
+        finally:
+            await maybeDeferred(table.stop)
+
     async def wait_until_ready(self, timeout_s: float, stop: Deferred[None]) -> str:
         """Wait until every server listens and the login page loads. Return the URL for browsers.
 
-        Returns "" if `stop` fires first. Raises NotReady.
+        If the configuration has the password of the first administrator, also wait for that account, and
+        remove the password from the files. Returns "" if `stop` fires first. Raises NotReady.
         """
         clock = self._environment.reactor
         deadline = clock.seconds() + timeout_s
@@ -179,16 +205,27 @@ class LocalCluster:
         await gatherResults([Deferred.fromCoroutine(wait) for wait in waits], consumeErrors=True)
         url = public_url(self._layout, topology)
         while not cancelled():
-            if await has_login_page(clock, topology.host, url):
+            if await has_login_page(clock, topology.host, url) and await self._is_admin_set_up():
+                remove_admin_password(self._layout)
                 return url
             await deferLater(clock, _POLL_S)
         if stop.called:
             return ""
         raise NotReady(self._explain(timeout_s))
 
+    async def _is_admin_set_up(self) -> bool:
+        """Return whether the frontends no longer need the password of the first administrator."""
+        if not current_value(self._layout, (), "http", "admin_password"):
+            return True
+        name = current_value(self._layout, (), "http", "admin_name") or Http().admin_name
+        with suppress(Unavailable):
+            async with self.open_table() as table:
+                return not await Accounts(table, self._environment).needs_first_administrator(name)
+        return False
+
     async def _wait_for_port(self, server: Server, cancelled: Callable[[], bool]) -> None:
         clock = self._environment.reactor
-        host = _local_address(self.agent.topology.host)
+        host = _local_address(self.agent.topology.host_of(server))
         endpoint = client_endpoint(clock, host, server.port, _CONNECT_TIMEOUT_S)
         factory = Factory.forProtocol(TwistedProtocol)
         factory.noisy = False
@@ -229,7 +266,9 @@ class LocalCluster:
         elif missing:
             lines = [f"not ready after {timeout_s:g} s: {', '.join(missing)}"]
         else:
-            lines = [f"all servers are running, but the login page did not load in {timeout_s:g} s"]
+            lines = [
+                f"all servers are running, but logging in is not possible after {timeout_s:g} s"
+            ]
             missing = [server.id for server in servers if server.role == "http"]
         for node_id in missing:
             path = self._layout.log(node_id)
@@ -289,7 +328,7 @@ class _LocalEndpoints:
 
 
 async def has_login_page(reactor: Any, host: str, url: str) -> bool:
-    """Return whether `url` leads to a page with a form. All servers listen on `host`."""
+    """Return whether `url` leads to a page with a form. The load balancer listens on `host`."""
     endpoints = _LocalEndpoints(reactor, _local_address(host))
     client = HTTPClient(HttpAgent.usingEndpointFactory(reactor, endpoints))
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from attrs import evolve, frozen
 
-from penncloud.platform.addresses import is_loopback
+from penncloud.platform.addresses import internal_host, is_loopback
 from penncloud.platform.errors import ConfigurationError
 
 # Servers are stopped in this order, so that each stops before the servers that it depends on.
@@ -78,6 +78,12 @@ class Topology:
     @property
     def public_host(self) -> str:
         return self.advertise or self.host
+
+    def host_of(self, server: Server) -> str:
+        """Return the address on which a server listens."""
+        # Clients reach the other roles through the load balancer.
+        is_public = server.role in ("lb", "smtp")
+        return self.host if is_public else internal_host(self.host, self.advertise)
 
     def of(self, role: str) -> tuple[Server, ...]:
         return tuple(server for server in self.servers if server.role == role)

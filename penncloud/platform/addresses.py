@@ -20,7 +20,7 @@ def is_loopback(host: str) -> bool:
 def internal_host(host: str, advertise: str) -> str:
     """Return the address on which a server listens for the other servers of its cluster.
 
-    If they connect to a loopback address, other machines need no access, even if `host` is public.
+    If `advertise` is a loopback address, all servers are on this machine, even if `host` is public.
     """
     return advertise if is_loopback(advertise) else host
 

@@ -351,15 +351,15 @@ class Accounts:
             if account is not None:
                 yield account
 
-    async def has_administrator(self, usual_name: str) -> bool:
-        """Return whether an account is named `usual_name` or is an administrator."""
-        if await self.exists(usual_name):
-            return True
+    async def needs_first_administrator(self, name: str) -> bool:
+        """Return whether there is neither an administrator nor an account `name`."""
+        if await self.exists(name):
+            return False
         # The administrators in a restored backup can have other names.
         async for account in self.all():
             if account.is_admin:
-                return True
-        return False
+                return False
+        return True
 
     async def administrators(self) -> list[Account]:
         """Return all enabled administrators, possibly as they were a minute ago."""

@@ -38,7 +38,7 @@ ACCOUNT: Final = b"account"
 # Interval at which servers look for a newer certificate, and for the first one.
 _UPDATE_INTERVAL_S: Final = 60.0
 _FIRST_UPDATE_INTERVAL_S: Final = 5.0
-# Just after the start, the intervals are shorter, because clients wait for the first answer.
+# The first retries are quick, because clients wait for the result.
 _MIN_UPDATE_INTERVAL_S: Final = 0.1
 # Without an answer in this time, a server accepts clients with its self-signed certificate.
 MAX_STARTUP_WAIT_S: Final = 15.0
@@ -104,7 +104,7 @@ async def find_challenge_response(table: Table, token: str) -> str | None:
 class CertificateUpdates:
     """Replaces the certificate of a server when there is a newer one.
 
-    `fetch` returns the current certificate of the cloud, or None. It does nothing for certificates in files.
+    `fetch` returns the current certificate of the cloud, or None. Certificates from files are not updated.
     """
 
     log = Logger()

@@ -110,7 +110,8 @@ class HttpNode:
         return self._server.readiness_error() or self._registration.readiness_error()
 
     def reload(self, role: Role) -> frozenset[str]:
-        return self._server.reload(role)
+        # The password is only needed at the first start, and is then removed from the file.
+        return self._server.reload(role) | {"admin_password"}
 
     def worker_metrics(self) -> Mapping[str, Sequence[Family]]:
         """Return the metrics of the worker processes by their number."""
@@ -189,7 +190,7 @@ async def ensure_admin(
     pause_s = _MIN_RETRY_S
     while True:
         try:
-            if not await accounts.has_administrator(role.admin_name):
+            if await accounts.needs_first_administrator(role.admin_name):
                 await _create_admin(accounts, cluster, role)
             return
         except PennCloudError as error:

@@ -101,6 +101,15 @@ class SetupTests(SynchronousTestCase):
             {f"0.0.0.0:{port}" for port in (25, 80, 143, 443, 465, 587, 993)},
         )
 
+    def test_sample_users_are_refused(self) -> None:
+        """Their passwords are known, and the cloud is public although it advertises a loopback address."""
+        self.machine.call(self.run_setup)
+        self.machine.call(self.cluster.stop)
+        self.addCleanup(self.cluster.kill_all)
+        up = ["up", "--detach", "--demo", f"--data={self.cluster.layout.root}"]
+        done = self.machine.call(self.cluster.command, up, b"", None)
+        self.assertIn(b"--demo: everyone knows the passwords", done.stdout + done.stderr)
+
     def test_first_clients_after_a_restart_get_the_public_certificate(self) -> None:
         self.machine.call(self.run_setup)
         self.machine.call(self.cluster.stop)

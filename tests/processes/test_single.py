@@ -10,7 +10,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._demo import PASSWORD
 from penncloud.deploy.processes import find_orphans
-from tests.processes.cluster import RunningCluster, program_environment
+from tests.processes.cluster import CommandFailed, RunningCluster, program_environment
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S, wait_until
 
@@ -70,6 +70,10 @@ class SingleTests(SynchronousTestCase):
         cluster.penncloud("node", "stop", "storage-1")
         self.assertEqual(cluster.penncloud("kv", "get", "row", "col").stdout, b"value")
 
+    def test_servers_at_different_addresses(self) -> None:
+        """The cloud becomes ready if only the load balancer and the mail server listen on --host."""
+        self.check_login_page(self.create_cluster("--host=127.0.0.1", "--advertise=127.0.0.2"))
+
     def test_demo(self) -> None:
         """`up --demo` adds people with mail, files and chat. Starting it again changes nothing."""
         cluster = self.create_cluster("--demo")
@@ -94,6 +98,14 @@ class SingleTests(SynchronousTestCase):
         cluster = RunningCluster(str(cluster.layout.root))
         cluster.start()
         User(cluster.url, "admin", timeout_s=PATIENCE_S).log_in("correct horse")
+
+    def test_weak_admin_password(self) -> None:
+        """The password is refused before a file is written."""
+        cluster = RunningCluster(self.mktemp(), ["--single", "--admin-password-stdin"])
+        self.addCleanup(cluster.kill_all)
+        with self.assertRaisesRegex(CommandFailed, "at least 8 characters"):
+            cluster.start(stdin=b"short\n")
+        self.assertFalse(cluster.layout.root.exists())
 
     def test_twistd(self) -> None:
         """`twistd penncloud-single` runs the same cloud, and ends in order at SIGTERM."""
