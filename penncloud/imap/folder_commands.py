@@ -186,7 +186,7 @@ class FolderCommands:
         await self._connection.say(f'* QUOTA "" ({limit})')
 
     async def _set_quota(self, command: Command) -> None:
-        raise Refused("[NOPERM] Only the administrator can change quotas")
+        raise Refused("[NOPERM] Only administrators can change quotas")
 
     # -- messages -----------------------------------------------------------------------------------
 

@@ -32,15 +32,16 @@ from penncloud.platform.rejection_log import RejectionLog
 
 _SIGNATURE: Final = b"\r\n\r\n\x00\r\nQUIT\n"
 _PROXY_COMMAND: Final = 0x21
-_START: Final = struct.Struct(
-    ">12sBBH"
-)  # signature, version and command, family, length of the rest
+# Signature, version and command, family, length of the rest.
+_START: Final = struct.Struct(">12sBBH")
 _TLV: Final = struct.Struct(">BH")  # type and length of a field
 _SERVICE: Final = 0xE0
 _MAC: Final = 0xE1
 _MAC_BYTES: Final = 32
-# By family and protocol: addresses and ports of the client and the balancer.
-_ADDRESSES: Final = {0x11: struct.Struct(">4s4sHH"), 0x21: struct.Struct(">16s16sHH")}
+_TCP4: Final = 0x11
+_TCP6: Final = 0x21
+# By family: addresses and ports of the client and the balancer.
+_ADDRESSES: Final = {_TCP4: struct.Struct(">4s4sHH"), _TCP6: struct.Struct(">16s16sHH")}
 _MAX_BYTES: Final = 512
 # Time for the balancer to send the header.
 _TIMEOUT_S: Final = 10.0
@@ -61,7 +62,7 @@ class ProxyHeader:
     def encode(self, token: str) -> bytes:
         """Return the header for the server that has this `proxy_token`."""
         source, target = ip_address(self.client[0]), ip_address(self.destination[0])
-        family = 0x11 if source.version == 4 else 0x21
+        family = _TCP4 if source.version == 4 else _TCP6
         body = _ADDRESSES[family].pack(
             source.packed, target.packed, self.client[1], self.destination[1]
         )
@@ -91,7 +92,7 @@ def decode_header(data: bytes, token: str) -> tuple[ProxyHeader, bytes] | None:
     fields = authenticated[_START.size + addresses.size :]
     _, size = _TLV.unpack_from(fields)
     service = fields[_TLV.size : _TLV.size + size].decode("ascii")
-    kind = IPv4Address if family == 0x11 else IPv6Address
+    kind = IPv4Address if family == _TCP4 else IPv6Address
     header = ProxyHeader(
         (str(kind(source)), source_port), (str(kind(target)), target_port), service
     )
@@ -157,8 +158,8 @@ class _HeaderReader(Protocol):
     def _start_service(self, header: ProxyHeader, rest: bytes) -> None:
         balancer = self.transport.getPeer()
         client: Any = balancer
-        # Passwords need no encryption from loopback addresses. That is only right if the balancer's
-        # connection does not leave this machine either.
+        # Loopback clients may send passwords unencrypted, so keep a loopback address only if the
+        # balancer is on this machine, too.
         if is_loopback(balancer.host) or not is_loopback(header.client[0]):
             kind = address.IPv6Address if ":" in header.client[0] else address.IPv4Address
             client = kind("TCP", *header.client)

@@ -192,7 +192,7 @@ class TabletAssignment(msgspec.Struct, frozen=True):
     # The receiver has confirmed earlier that it holds the tablet. If it has no replica now, the data was
     # lost, and it must not create an empty one.
     confirmed: bool = msgspec.field(default=False, name="taken")
-    # Of the process that was made primary. A later process of the same server must not act as primary.
+    # Incarnation of the process that was made primary. A later one of that server must not act as primary.
     incarnation: int = 0
     learners: list[str] = []  # copy the tablet and become members when they have caught up
     leaving: list[str] = []  # members whose removal the primary has to propose
@@ -328,7 +328,7 @@ class Registration:
         self.coordinators = CoordinatorConnections(
             environment, cluster, calls, Hooks(opened=self._connected)
         )
-        # The last message of each connected coordinator.
+        # The last `Coordinators` message from each coordinator.
         self._groups: dict[RpcClient, Coordinators] = {}
 
     def start(self) -> None:
@@ -382,7 +382,7 @@ class Registration:
         try:
             connection.notify(pong)
         except (Disconnected, RpcBusy) as error:
-            self.log.debug("cannot answer {peer}: {why}", peer=connection.peer, why=str(error))
+            self.log.debug("cannot answer {peer}: {error}", peer=connection.peer, error=str(error))
 
     async def _assign(self, connection: RpcProtocol, assign: Assign) -> Assigned:
         if self._on_assign is not None:

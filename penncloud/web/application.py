@@ -97,7 +97,7 @@ class Application(Klein):
         """Register the decorated function, which is called with the request and the variables in `url`.
 
         streamed: call the function before the body has arrived; it reads `request.body`.
-        max_body_bytes: 1 MiB by default, and 16 KiB for routes that need no login.
+        max_body_bytes: by default 1 MiB for "user" and "admin" routes, otherwise 16 KiB.
         csrf_in_body: the streamed body contains the CSRF token, and the function calls `request.check_csrf`.
             Otherwise it is in the field `csrf` of a form, or in the header X-CSRF-Token.
         programs: programs can also log in with HTTP Basic authentication.
@@ -168,7 +168,7 @@ class Application(Klein):
         if route.access != "public" and request.session is None:
             raise self._login_required(request)
         if route.access == "admin" and not request.login.is_admin:
-            raise WebError(403, "Only the administrator can see this page.")
+            raise WebError(403, "Only administrators can see this page.")
         body = request.body
         may_grow = body.length is None and not body.is_complete
         may_be_large = request.session is not None or route.streamed
@@ -339,12 +339,12 @@ def json_response(request: WebRequest, value: Any) -> bytes:
 
 
 def see_other(request: WebRequest, path: str) -> bytes:
-    """Redirect to another page of this site. After a form, this prevents that a reload posts it again."""
+    """Redirect to a page of this site with 303, so that a reload does not post a form again."""
     request.setResponseCode(303)
     request.setHeader(b"location", path.encode())
     return b""
 
 
 def _slot_name(request: WebRequest) -> str:
-    """Return to which account a large body counts. All visitors of links share the slots of one."""
+    """Return the account that a large body counts against. All anonymous clients share one."""
     return "" if request.session is None else request.session.name

@@ -93,7 +93,7 @@ class SetupTests(SynchronousTestCase):
     def test_only_the_standard_ports_are_public(self) -> None:
         self.machine.call(self.run_setup)
         self.addCleanup(self.machine.call, self.cluster.stop)
-        sockets = self.machine.call(subprocess.check_output, ["ss", "-Hltnp"]).decode()
+        sockets = self.machine.call(subprocess.getoutput, "ss -Hltnp")
         owner = f"pid={self.cluster.document.agent.pid},"
         addresses = {line.split()[3] for line in sockets.splitlines() if owner in line}
         self.assertEqual(

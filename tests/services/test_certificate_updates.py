@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, cast
 
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
@@ -30,14 +30,14 @@ class CertificateUpdatesTests(SynchronousTestCase):
 
     def setUp(self) -> None:
         self.clock = Clock()
-        self.port: Any = FakePort()
+        self.port = FakePort()
         self.attempts: list[float] = []
         self.is_store_available = False
         environment = environment_for(self.clock)
         cluster = Cluster(acme_names=["cloud.example"])
         certificate = create_server_certificate(environment, cluster, Lb(), "[lb]")
         self.updates = CertificateUpdates(environment, certificate, self.fetch)
-        self.updates.start([self.port])
+        self.updates.start([cast(Any, self.port)])
         self.addCleanup(self.updates.stop)
 
     async def fetch(self) -> None:

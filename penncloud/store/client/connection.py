@@ -72,7 +72,7 @@ class ServerConnection:
 
     @property
     def is_stalled(self) -> bool:
-        """Whether a new request would wait for long: the server is silent, or too many are in flight."""
+        """Whether a new request would have to wait: the server is silent, or too many are in flight."""
         if self._silence_timeout is None:
             return False
         silent_since = self._silence_timeout.getTime() - SILENCE_TIMEOUT_S
@@ -124,9 +124,11 @@ class ServerConnection:
         if ready and self._protocol is not None:
             self._protocol.transport.writeSequence(ready)
             if self._silence_timeout is None:
-                self._silence_timeout = self._reactor.callLater(SILENCE_TIMEOUT_S, self._silent)
+                self._silence_timeout = self._reactor.callLater(
+                    SILENCE_TIMEOUT_S, self._on_silence_timeout
+                )
 
-    def _silent(self) -> None:
+    def _on_silence_timeout(self) -> None:
         self._silence_timeout = None
         if self._protocol is not None:
             self._protocol.transport.abortConnection()

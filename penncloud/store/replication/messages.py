@@ -207,7 +207,7 @@ class StagePiece:
 
 @frozen
 class ReadPiece:
-    """Send a piece of the own checkpoint `number`. If it no longer exists, call `Replica.piece_gone`."""
+    """Send a piece of checkpoint `number`. If that was deleted, call `Replica.on_checkpoint_deleted`."""
 
     to: str
     epoch: int

@@ -96,12 +96,12 @@ class Primary:
 
     # -- requests -----------------------------------------------------------------------------
 
-    def next_place(self) -> tuple[int, int]:
+    def next_position(self) -> tuple[int, int]:
         """Return the version and epoch of the next proposed entry."""
         return self.state.log.last_version + 1, self.membership.config.epoch
 
     def propose(self, entry: Entry) -> None:
-        """Replicate an entry. Raises NotAccepted, or ValueError if its place is not `next_place()`."""
+        """Replicate an entry. Raises NotAccepted, or ValueError if it is not at `next_position()`."""
         log, options, membership = self.state.log, self.state.options, self.membership
         if self.takeover.phase != "done" or membership.handing_over_to:
             raise NotAccepted("the primary is not serving")
@@ -197,7 +197,7 @@ class Primary:
             peer.need_checkpoint(log.checkpoint.version)
 
     def on_sync(self, sync: Sync) -> None:
-        """Register a learner. During a takeover, the log may still change."""
+        """Register a learner, except during a takeover, when the log can still change."""
         if self.takeover.phase not in ("sealing", "waiting"):
             self.membership.register(sync)
 
@@ -211,20 +211,20 @@ class Primary:
             ReadPiece(fetch.sender, self.config.epoch, fetch.number, fetch.offset)
         )
 
-    def piece_gone(self, peer_id: str, number: int) -> None:
+    def on_checkpoint_deleted(self, peer_id: str, number: int) -> None:
         """Checkpoint `number` cannot be sent to a peer any more. Offer the latest one."""
         peer = self.peers.get(peer_id)
         if peer is not None and peer.offered is not None and peer.offered.number == number:
             peer.offered = None
 
-    def entries_gone(self, peer_id: str) -> None:
+    def on_entries_deleted(self, peer_id: str) -> None:
         """Large values of log entries for a learner no longer exist, so it needs a checkpoint."""
         peer = self.peers.get(peer_id)
         if peer is not None and not self.membership.is_needed(peer):
             peer.need_checkpoint(self.state.log.checkpoint.version)
 
-    def lease_revoked(self, peer_id: str) -> None:
-        """A peer may not follow this primary any more. Another PREP will show it."""
+    def on_lease_revoked(self, peer_id: str) -> None:
+        """Invalidate a peer's lease until it acknowledges another PREP."""
         if peer := self.peers.get(peer_id):
             peer.round = 0
 

@@ -234,11 +234,11 @@ class Replica:
             self.state.output.ask = True
             self.step_down()
 
-    def lease_revoked(self, server_id: str, sealed: int, now: float) -> None:
+    def on_lease_revoked(self, server_id: str, sealed: int, now: float) -> None:
         """A server's lease does not cover this tablet any more. Its replica has sealed the epoch `sealed`."""
         self.tick(now)
         if isinstance(self.role, Primary):
-            self.role.lease_revoked(server_id)
+            self.role.on_lease_revoked(server_id)
             self._peer_has_sealed(self.role, sealed)
 
     def reconnected(self, peer: str, now: float) -> None:
@@ -308,17 +308,17 @@ class Replica:
         """Replace entries by equal ones that need less memory."""
         self.state.log.replace(entries)
 
-    def entries_gone(self, peer: str, now: float) -> None:
+    def on_entries_deleted(self, peer: str, now: float) -> None:
         """Log entries for `peer` can no longer be read."""
         self.tick(now)
         if isinstance(self.role, Primary):
-            self.role.entries_gone(peer)
+            self.role.on_entries_deleted(peer)
 
-    def piece_gone(self, peer: str, number: int, now: float) -> None:
+    def on_checkpoint_deleted(self, peer: str, number: int, now: float) -> None:
         """A requested piece of checkpoint `number` cannot be sent to `peer`."""
         self.tick(now)
         if isinstance(self.role, Primary):
-            self.role.piece_gone(peer, number)
+            self.role.on_checkpoint_deleted(peer, number)
 
     def set_checkpoint(self, checkpoint: Checkpoint) -> None:
         """A new checkpoint is durable, so earlier entries on disk are not needed.

@@ -1,4 +1,4 @@
-"""Quarantine: log entries that were removed from a replica, and may not be committed.
+"""Quarantine: possibly uncommitted log entries that were removed from a replica.
 
 In async replication, a client may have received an answer to such an entry. An administrator can read the
 entries with `penncloud lsm quarantine`.
@@ -74,8 +74,8 @@ class Quarantine:
         self._now = now
         self._max_bytes = max_bytes
         self._read_values = read_values
-        self._one_at_a_time = DeferredLock()
-        # The entries in the latest file of each tablet. They are submitted again if the disk was full.
+        self._lock = DeferredLock()
+        # Positions in the latest file of each tablet, so that a retry does not write a duplicate.
         self._last: dict[int, tuple[tuple[int, int], ...]] = {}
         # Number of entries since the start.
         self.entries_kept = 0
@@ -87,9 +87,9 @@ class Quarantine:
 
     async def keep(self, tablet: int, entries: Sequence[Entry], why: str) -> None:
         """Store entries, with a reason for the administrator. Raises DiskFull, DiskFailed."""
-        places = tuple((entry.version, entry.entry_epoch) for entry in entries)
-        async with self._one_at_a_time:
-            if not entries or self._last.get(tablet) == places:
+        positions = tuple((entry.version, entry.entry_epoch) for entry in entries)
+        async with self._lock:
+            if not entries or self._last.get(tablet) == positions:
                 return
             disk = self._disk
             names = _names(disk)
@@ -99,11 +99,11 @@ class Quarantine:
             number = 1 + max((_number(name) for name in names), default=0)
             path = f"{DIRECTORY}/{tablet:08x}-{number:08x}.entries"
             entries = self._with_values(entries)
-            header = Header(tablet, why, self._now(), places[0][0], places[-1][0])
+            header = Header(tablet, why, self._now(), positions[0][0], positions[-1][0])
             data = _encode(header, entries)
             self._make_room(names, len(data))
             await disk.replace(path, data)
-            self._last[tablet] = places
+            self._last[tablet] = positions
             self.entries_kept += len(entries)
             self._log.warn(
                 "tablet {tablet}: moved {count} uncommitted entries to {path}: {why}",
@@ -122,9 +122,9 @@ class Quarantine:
 
     def _make_room(self, names: list[str], size: int) -> None:
         sizes = {name: self._disk.size_bytes(f"{DIRECTORY}/{name}") for name in names}
-        held = sum(sizes.values())
+        total_bytes = sum(sizes.values())
         for name in sorted(names, key=_number):
-            if held + size <= self._max_bytes:
+            if total_bytes + size <= self._max_bytes:
                 return
             self._log.warn(
                 "the quarantine is larger than {size} bytes: deleting {name}",
@@ -132,7 +132,7 @@ class Quarantine:
                 name=name,
             )
             self._disk.remove(f"{DIRECTORY}/{name}")
-            held -= sizes[name]
+            total_bytes -= sizes[name]
 
 
 def _names(disk: Disk) -> list[str]:
@@ -172,10 +172,10 @@ def quarantined_entries(disk: Disk, name: str) -> Iterator[Entry]:
     if not _NAME.fullmatch(name):
         raise FileNotFoundError(name)
     _, entries, damaged = _read(disk, name)
-    return _check_after(entries, damaged)
+    return _yield_then_raise(entries, damaged)
 
 
-def _check_after(entries: list[Entry], damaged: str) -> Iterator[Entry]:
+def _yield_then_raise(entries: list[Entry], damaged: str) -> Iterator[Entry]:
     yield from entries
     if damaged:
         raise StoreDamaged(damaged)

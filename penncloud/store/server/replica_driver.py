@@ -296,7 +296,7 @@ class ReplicaDriver:
             try:
                 message = msgspec.structs.replace(message, entries=engine.read_values(entries))
             except TableDamaged:
-                self.replica.entries_gone(message.to, self._context.clock.seconds())
+                self.replica.on_entries_deleted(message.to, self._context.clock.seconds())
                 return
         self._context.peers.send(message)
 
@@ -304,7 +304,7 @@ class ReplicaDriver:
         context = self._context
         piece = await context.transfers.read(self.id, wanted.number, wanted.offset)
         if piece is None:
-            self.replica.piece_gone(wanted.to, wanted.number, context.clock.seconds())
+            self.replica.on_checkpoint_deleted(wanted.to, wanted.number, context.clock.seconds())
             return
         context.peers.send(
             Piece(

@@ -231,7 +231,7 @@ class Replicas:
         for tablet, sealed in message.heartbeat.revoked:
             driver = self.drivers.get(tablet)
             if driver is not None:
-                driver.replica.lease_revoked(sender, sealed, now)
+                driver.replica.on_lease_revoked(sender, sealed, now)
                 self.schedule(driver)
         if not is_complete:
             self._schedule_primaries(sender)

@@ -175,7 +175,7 @@ class Tablet:
         if self.is_frozen or self._context.log_writer.is_full:
             respond(Busy(RETRY_MS))
             return
-        version, epoch = primary.next_place()
+        version, epoch = primary.next_position()
         reader = RowReader(self._latest_cell, mutation.row)
         decision = decide(mutation, reader, version)
         reply = decision.reply
@@ -276,7 +276,7 @@ class Tablet:
         primary = self.replica.primary
         if primary is None or self.is_frozen:
             return False
-        entry = make_entry(*primary.next_place())
+        entry = make_entry(*primary.next_position())
         try:
             primary.propose(entry)
         except NotAccepted:

@@ -76,7 +76,7 @@ class Application:
         if self.repeat_answer(request.id, answer):
             return
         primary = primary_of(replica, now)
-        version, epoch = primary.next_place()
+        version, epoch = primary.next_position()
         cell = self.find_prepared(request.key) or self.cells.get(request.key, (0, 0))
         fails = request.expect is not None and request.expect != cell[1]
         value = None if fails else request.value

@@ -120,13 +120,13 @@ class ScriptRunner:
             if to.replica is not None and not {sender.id, to.id} & self._cut:
                 to.servers.receive(sender.id, heartbeat, self._now)
                 for _, sealed in heartbeat.revoked:
-                    to.replica.lease_revoked(sender.id, sealed, self._now)
+                    to.replica.on_lease_revoked(sender.id, sealed, self._now)
 
     def _do_write(self, name: str, word: str) -> None:
         replica = self._replica(name)
         try:
             primary = primary_of(replica, self._now)
-            version, epoch = primary.next_place()
+            version, epoch = primary.next_position()
             number = len(self._words) + 1
             primary.propose(Operation(version, epoch, number, 0, number, (version, 0)))
             self._words[number] = word

@@ -326,7 +326,7 @@ class Simulation:
         assert host.replica is not None
         is_complete = host.servers.receive(sender, heartbeat, self.clock_of(host))
         for _, sealed in heartbeat.revoked:
-            host.replica.lease_revoked(sender, sealed, self.clock_of(host))
+            host.replica.on_lease_revoked(sender, sealed, self.clock_of(host))
             self.work(host)
         if not is_complete:
             self.work_with(host, sender)
@@ -560,7 +560,7 @@ class Simulation:
         disk = host.disk
         if disk.checkpoint.number != wanted.number:
             assert host.replica is not None
-            host.replica.piece_gone(wanted.to, wanted.number, self.clock_of(host))
+            host.replica.on_checkpoint_deleted(wanted.to, wanted.number, self.clock_of(host))
             return
         size = max(256, len(disk.state) // 3)
         data = disk.state[wanted.offset : wanted.offset + size]

@@ -56,7 +56,7 @@ class LeaseTests(SynchronousTestCase):
         if not lost:
             self.a.receive("b", heartbeat, self.now)
             for _, sealed in heartbeat.revoked:
-                self.primary.lease_revoked("b", sealed, self.now)
+                self.primary.on_lease_revoked("b", sealed, self.now)
         for replica in (self.primary, self.secondary):
             replica.tick(self.now)
         self.exchange()

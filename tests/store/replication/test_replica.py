@@ -215,9 +215,9 @@ class PrimaryTests(SynchronousTestCase):
         self.assertEqual(self.offers(replica, 0.8), [1])
         replica.set_checkpoint(Checkpoint(2, 3, 3))
         self.assertEqual(self.offers(replica, 1.4), [1])
-        replica.piece_gone("d", 9, 1.4)
+        replica.on_checkpoint_deleted("d", 9, 1.4)
         self.assertEqual(self.offers(replica, 2.0), [1])
-        replica.piece_gone("d", 1, 2.0)
+        replica.on_checkpoint_deleted("d", 1, 2.0)
         self.assertEqual(self.offers(replica, 2.6), [2])
         # The log still reaches back to what was offered first.
         self.assertEqual(replica.log.base_version, 2)
