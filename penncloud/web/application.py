@@ -187,7 +187,8 @@ class Application(Klein):
         challenge = {"www-authenticate": 'Basic realm="PennCloud", charset="UTF-8"'}
         if request.basic_credentials is None:
             raise WebError(401, "Please log in with your username and an app password.", challenge)
-        name, password = request.basic_credentials
+        login, password = request.basic_credentials
+        name = self._context.local_delivery.user_name(login)
         try:
             account = await self._context.authenticator.log_in_program(
                 name, password, request.client_address

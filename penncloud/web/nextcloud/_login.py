@@ -111,8 +111,8 @@ class LoginPages:
 
     async def create_password(self, request: WebRequest) -> dict[str, str]:
         """Give an app password to a client that has logged in with the password of the account."""
-        name, password = request.basic_credentials or ("", "")
-        if await self._app_passwords.verify(name, password, request.client_address):
+        _, password = request.basic_credentials or ("", "")
+        if await self._app_passwords.verify(request.login.name, password, request.client_address):
             raise WebError(403, "This client already has an app password.")
         app = app_name(request.getHeader("user-agent") or "")
         try:
@@ -122,8 +122,8 @@ class LoginPages:
 
     async def delete_password(self, request: WebRequest) -> list[str]:
         """Delete the password of a client from which the user has removed the account."""
-        name, password = request.basic_credentials or ("", "")
-        if not await self._app_passwords.revoke_used(name, password):
+        _, password = request.basic_credentials or ("", "")
+        if not await self._app_passwords.revoke_used(request.login.name, password):
             raise WebError(403, "This client does not use an app password.")
         return []
 

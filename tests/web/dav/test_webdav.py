@@ -42,6 +42,13 @@ class LoginTests(DavCase):
             self.assertIn("Basic", answer.header("www-authenticate"))
             self.assertEqual(answer.header("set-cookie"), "")
 
+    async def test_mail_address_as_username(self) -> None:
+        password = await self.frontend.context.authenticator.app_passwords.create("ann", "Phone")
+        self.log_in("Ann@penncloud", password)
+        await self.check(207, "PROPFIND", "/dav/")
+        self.log_in("ann@elsewhere.example", password)
+        await self.check(401, "PROPFIND", "/dav/")
+
     async def test_windows(self) -> None:
         """Windows connects only if the root of the server supports WebDAV, too."""
         del self.browser.headers["Authorization"]
