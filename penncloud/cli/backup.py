@@ -21,6 +21,7 @@ from penncloud.services.backups import (
     Manifest,
     Repository,
     Target,
+    check_empty,
     create_backup,
     get_cluster_id,
     restore_backup,
@@ -161,6 +162,16 @@ def run_restore(arguments: argparse.Namespace) -> int:
         directory = connect_directory(environment, cluster, deadline_s=arguments.timeout)
         directory.start()
         control = AgentControl(environment, cluster, directory, get_agents(arguments))
+        table = connect_table(environment, cluster)
+        table.start()
+        target = Target(
+            table,
+            table.tablet_map,
+            lambda: take_snapshot(environment, cluster, table),
+            _print,
+            table.advance_version,
+            environment.now,
+        )
         try:
             writers = await _running_writers(directory, control)
             if writers and not arguments.stop_frontends:
@@ -168,16 +179,22 @@ def run_restore(arguments: argparse.Namespace) -> int:
                     f"these servers must be stopped during a restore: {', '.join(writers)};"
                     " use --stop-frontends"
                 )
+            if writers and not arguments.replace:
+                await check_empty(
+                    target
+                )  # Do not interrupt the users for a restore that would fail.
             for node_id in writers:
                 _print(f"Stopping {node_id}")
                 await control.stop(node_id)
             try:
-                await _restore(environment, cluster, repository, manifest, arguments.replace)
+                await restore_backup(repository, manifest, target, replace=arguments.replace)
+                _print(f"Restored {manifest.name}")
             finally:
                 for node_id in writers:
                     _print(f"Starting {node_id}")
                     await control.start(node_id)
         finally:
+            await maybeDeferred(table.stop)
             await directory.stop()
         return DONE
 
@@ -201,28 +218,3 @@ async def _running_writers(directory: ServerDirectory, control: AgentControl) ->
             each.id for each in servers if each.role in _WRITING_ROLES and each.state != "down"
         }
     return sorted(found)
-
-
-async def _restore(
-    environment: Environment,
-    cluster: Cluster,
-    repository: Repository,
-    manifest: Manifest,
-    replace: bool,
-) -> None:
-    table = connect_table(environment, cluster)
-    table.start()
-
-    try:
-        target = Target(
-            table,
-            table.tablet_map,
-            lambda: take_snapshot(environment, cluster, table),
-            _print,
-            table.advance_version,
-            environment.now,
-        )
-        await restore_backup(repository, manifest, target, replace=replace)
-    finally:
-        await maybeDeferred(table.stop)
-    _print(f"Restored {manifest.name}")

@@ -269,6 +269,14 @@ class RepositoryTests(BackupTestCase):
             Repository(other).open_to_write()
         self.assertEqual([path.name for path in other.iterdir()], ["thesis.tex"])
 
+    def test_new_file_system_is_accepted(self) -> None:
+        disk = Path(self.mktemp())
+        (disk / "lost+found").mkdir(parents=True)
+        repository = Repository(disk)
+        repository.open_to_write()
+        self.addCleanup(repository.close)
+        self.assertEqual(repository.names(), [])
+
     def test_second_writer_is_refused(self) -> None:
         with self.assertRaises(DirectoryLocked):
             Repository(self.repository.root).open_to_write()

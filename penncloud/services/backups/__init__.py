@@ -16,6 +16,7 @@ from penncloud.services.backups.restore import (
     NotEmpty,
     Target,
     VerificationFailed,
+    check_empty,
     get_restore_id,
     restore_backup,
 )
@@ -28,6 +29,7 @@ __all__ = [
     "Repository",
     "Target",
     "VerificationFailed",
+    "check_empty",
     "create_backup",
     "get_cluster_id",
     "get_restore_id",

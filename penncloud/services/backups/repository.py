@@ -132,8 +132,14 @@ class Repository:
 
         Raises ConfigurationError if it is not writable or contains other files, and DirectoryLocked.
         """
-        if self.root.is_dir() and any(self.root.iterdir()):
+        # A new ext4 file system already has the directory lost+found.
+        names = {path.name for path in self.root.glob("*")} - {"lost+found", "LOCK"}
+        if "FORMAT" in names:
             self.check()
+        elif names:
+            raise ConfigurationError(
+                f"{self.root} contains other files than PennCloud backups; choose an empty directory"
+            )
         self._lock = DirectoryLock(str(self.root))
         try:
             (self.root / "backups").mkdir(mode=0o700, exist_ok=True)

@@ -75,7 +75,7 @@ async def restore_backup(
     `replace` starts from the beginning.
     """
     if not replace:
-        await _check_empty(target)
+        await check_empty(target)
     # Before all other changes, because an interrupted restore has deleted files, too.
     await target.table.put(*_RESTORED, b"%f" % target.now(), deadline_s=_DEADLINE_S)
     await _delete_contents(target)
@@ -103,7 +103,8 @@ async def get_restore_id(table: Table) -> str:
     return "0" if cell is None else cell.value.decode()
 
 
-async def _check_empty(target: Target) -> None:
+async def check_empty(target: Target) -> None:
+    """Raise NotEmpty if the cluster contains data."""
     snapshot = await target.take_snapshot()
     try:
         for tablet in snapshot.tablets:
