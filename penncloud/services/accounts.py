@@ -50,6 +50,7 @@ RESERVED: Final = frozenset(
     {ADMIN, "abuse", "hostmaster", "mailer-daemon", "postmaster", "root", "security", "webmaster"}
 )
 SESSION_PREFIX: Final = b"session/"
+APP_PASSWORD_PREFIX: Final = b"app/"
 LOGINS: Final = b"logins"
 TRUSTED_DEVICES: Final = b"trusted-devices"
 PENDING_LOGINS: Final = b"pending-logins"
@@ -59,8 +60,8 @@ _ACCOUNT: Final = b"account"
 _INDEX: Final = b"users/index"
 # Every name is also the local part of a mail address, a dot-atom (RFC 5322, section 3.2.3).
 _NAME: Final = re.compile(r"(?!.*\.\.)[a-z](?:[a-z0-9._-]{0,30}[a-z0-9_-])?")
-# Sessions deleted in one mutation, which may have 256 sub-operations.
-_SESSIONS_PER_MUTATION: Final = 200
+# Sessions, and app passwords, deleted in one mutation, which may have 256 sub-operations.
+_MAX_DELETIONS: Final = 120
 _ADMINISTRATORS_KEPT_S: Final = 60.0
 
 
@@ -270,7 +271,7 @@ class Accounts:
     async def reset_password(self, name: str, token: str, new: str, *, client: str = "") -> Account:
         """Set a new password with a token of `create_reset_token`, and end all sessions.
 
-        Raises InvalidLink, BadPassword.
+        App passwords are deleted, because an intruder may have created one. Raises InvalidLink, BadPassword.
         """
         await self.check_reset_token(name, token)
         return await self._set_password(name, new, client=client, reset_token=token)
@@ -361,6 +362,11 @@ class Accounts:
                 return False
         return True
 
+    async def has_default_password(self, name: str) -> bool:
+        """Return whether the account exists and has the password that everyone knows."""
+        account = await self.get(name)
+        return account is not None and account.default_password
+
     async def administrators(self) -> list[Account]:
         """Return all enabled administrators, possibly as they were a minute ago."""
         # This reads all accounts, and other mail servers can cause it by mail to `postmaster`.
@@ -397,6 +403,7 @@ class Accounts:
         operations: list[SubOperation] = [account.if_unchanged, changed.put, *more]
         if reset_token:
             operations.append(await self.check_reset_token(name, reset_token))
+            operations.extend(await self._deletions(name, APP_PASSWORD_PREFIX))
         if end_sessions:
             operations += [DeleteCell(col) for col in (TRUSTED_DEVICES, PENDING_LOGINS, _RESET)]
             operations.extend(await self._end_sessions(name))
@@ -405,15 +412,18 @@ class Accounts:
 
     async def _end_sessions(self, name: str) -> Sequence[SubOperation]:
         """Return operations that delete all sessions, and fail if a session is started in the meantime."""
+        logins = await self._table.get(user_row(name), LOGINS)
+        deletions = await self._deletions(name, SESSION_PREFIX)
+        return [IfVersion(LOGINS, logins.version if logins else 0), *deletions]
+
+    async def _deletions(self, name: str, prefix: bytes) -> Sequence[DeleteCell]:
+        """Return operations that delete the cells with a prefix. If there are too many, delete some now."""
         row = user_row(name)
         while True:
-            logins = await self._table.get(row, LOGINS)
-            page = await self._table.scan(
-                row, SESSION_PREFIX, prefix_stop(SESSION_PREFIX), limit=_SESSIONS_PER_MUTATION
-            )
+            page = await self._table.scan(row, prefix, prefix_stop(prefix), limit=_MAX_DELETIONS)
             deletions = [DeleteCell(cell.col) for cell in page.cells]
             if not page.more:
-                return [IfVersion(LOGINS, logins.version if logins else 0), *deletions]
+                return deletions
             await self._table.mutate(row, deletions)
 
 

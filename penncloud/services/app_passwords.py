@@ -17,13 +17,18 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.accounts import NoSuchAccount, find_account, is_valid_name, user_row
+from penncloud.services.accounts import (
+    APP_PASSWORD_PREFIX,
+    NoSuchAccount,
+    find_account,
+    is_valid_name,
+    user_row,
+)
 from penncloud.services.random_codes import hash_random_code, is_random_code, new_random_code
 from penncloud.store.table import Conflict, Table, scan_all
 
 MAX_PER_ACCOUNT: Final = 100
 MAX_LABEL_CHARACTERS: Final = 100
-_PREFIX: Final = b"app/"
 # Time after which a use is stored again, to save writes.
 _USE_INTERVAL_S: Final = 3600.0
 # The same if the address has changed.
@@ -76,9 +81,9 @@ class AppPasswords:
     async def all(self, name: str) -> list[AppPassword]:
         """Return the app passwords of an account, the latest first."""
         found = []
-        async for cell in scan_all(self._table, user_row(name), _PREFIX):
+        async for cell in scan_all(self._table, user_row(name), APP_PASSWORD_PREFIX):
             record = msgspec.json.decode(cell.value, type=_Record)
-            id_ = cell.col.removeprefix(_PREFIX).decode()
+            id_ = cell.col.removeprefix(APP_PASSWORD_PREFIX).decode()
             found.append(
                 AppPassword(id_, record.label, record.created, record.used, record.address)
             )
@@ -86,7 +91,7 @@ class AppPasswords:
 
     async def revoke(self, name: str, id_: str) -> bool:
         """Delete an app password. Return whether it existed."""
-        return await self._table.delete(user_row(name), _PREFIX + id_.encode())
+        return await self._table.delete(user_row(name), APP_PASSWORD_PREFIX + id_.encode())
 
     async def revoke_used(self, name: str, password: str) -> bool:
         """Delete the app password with which a program has logged in. Return whether it was one."""
@@ -115,4 +120,4 @@ class AppPasswords:
 
 
 def _column(password: str) -> bytes:
-    return _PREFIX + hash_random_code(password).encode()
+    return APP_PASSWORD_PREFIX + hash_random_code(password).encode()

@@ -4,6 +4,7 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.accounts import Accounts, NoSuchAccount
+from penncloud.services.app_passwords import MAX_PER_ACCOUNT
 from penncloud.services.authentication import Authenticator
 from penncloud.services.throttle import TooManyAttempts
 from tests.harness.memory_table import MemoryTable
@@ -40,6 +41,17 @@ class AppPasswordTests(TestCase):
         self.assertEqual((found.label, found.used, found.address), ("Phone", self.now, ADDRESS))
         self.assertTrue(await self.passwords.revoke("anna", found.id))
         self.assertFalse(await self.log_in(password))
+
+    async def test_reset_link_deletes_all_app_passwords(self) -> None:
+        """An intruder loses access. The passwords of other accounts still work."""
+        await self.accounts.create("berta", PASSWORD)
+        kept = await self.passwords.create("berta", "Phone")
+        for _ in range(MAX_PER_ACCOUNT):
+            await self.passwords.create("anna", "Intruder")
+        token = await self.accounts.create_reset_token("anna")
+        await self.accounts.reset_password("anna", token, "another password")
+        self.assertEqual(await self.passwords.all("anna"), [])
+        self.assertTrue(await self.log_in(kept, "berta"))
 
     async def test_revoked_password(self) -> None:
         """Programs that repeat a wrong password do not keep others from logging in."""
