@@ -6,10 +6,12 @@ import argparse
 import sys
 from collections.abc import Sequence
 from importlib import import_module
+from pathlib import Path
 from typing import Final
 
 from penncloud.cli._command import FAILED, UNAVAILABLE, USAGE
 from penncloud.deploy.agent_client import AgentUnreachable
+from penncloud.deploy.layout import Layout
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.resources import version
 from penncloud.rpc.errors import CallFailed
@@ -73,7 +75,7 @@ def run_parser(top: argparse.ArgumentParser, arguments: Sequence[str]) -> int:
     try:
         code: int = parsed.run(parsed)
     except (Unavailable, AgentUnreachable) as error:
-        return _fail(error, UNAVAILABLE)
+        return _fail(_explain_unavailable(error, parsed), UNAVAILABLE)
     except ConfigurationError as error:
         return _fail(error, USAGE)
     except PennCloudError as error:
@@ -85,6 +87,21 @@ def run_parser(top: argparse.ArgumentParser, arguments: Sequence[str]) -> int:
         sys.stderr.close()
         return FAILED
     return code
+
+
+def _explain_unavailable(error: Exception, arguments: argparse.Namespace) -> object:
+    """Return a plainer message than `error` if the command has used a local cluster that is stopped."""
+    options = vars(arguments)
+    if not options.get("data") or options.get("coordinators") or options.get("config"):
+        return error
+    layout = Layout.at(arguments.data)
+    pid = layout.agent_pid()
+    if pid is None or Path(f"/proc/{pid}").exists():
+        return error
+    return (
+        f"{error}\nThe cloud in {layout.root} is not running. Start it with `penncloud up`, or with"
+        " `systemctl start penncloud-single` if systemd runs it."
+    )
 
 
 def _fail(error: object, code: int) -> int:

@@ -32,6 +32,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.resources import version
 from penncloud.rpc.endpoints import address_text, client_endpoint, internal_endpoint
+from penncloud.services.accounts import ADMIN, Accounts
 from penncloud.services.certificates import read_certificate, read_renewal_state
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.client.directory import NodeInfo
@@ -61,7 +62,7 @@ def run(arguments: argparse.Namespace) -> int:
 
     async def check(environment: Environment) -> int:
         findings = await _check_cluster(environment, cluster, arguments.timeout)
-        findings += await _check_public_certificate(environment, cluster)
+        findings += await _check_stored_data(environment, cluster)
         findings += _check_host(environment, arguments, cluster, configuration)
         _print(findings, arguments.json)
         return FAILED if health_checks.worst_level(findings) == "bad" else DONE
@@ -184,19 +185,27 @@ async def _report(environment: Environment, node: NodeInfo) -> ServerReport:
     )
 
 
-async def _check_public_certificate(environment: Environment, cluster: Cluster) -> list[Finding]:
+async def _check_stored_data(environment: Environment, cluster: Cluster) -> list[Finding]:
+    """Check the public certificate and the administrator's password."""
     table = connect_table(environment, cluster)
     table.start()
     try:
         certificate = await read_certificate(table)
         renewal = await read_renewal_state(table)
+        has_default_password = await Accounts(table, environment).has_default_password(ADMIN)
     except PennCloudError:
         return []  # The other findings say why the store cannot be used.
     finally:
         await maybeDeferred(table.stop)
-    if not cluster.acme_names and renewal is None:
-        return []
-    return [health_checks.check_public_certificate(certificate, renewal, environment.now())]
+    findings = []
+    if has_default_password:
+        advice = f"change it with `penncloud user passwd {ADMIN}`"
+        findings.append(Finding("warn", ADMIN, "has the default password", advice))
+    if cluster.acme_names or renewal is not None:
+        findings.append(
+            health_checks.check_public_certificate(certificate, renewal, environment.now())
+        )
+    return findings
 
 
 # -- this host ---------------------------------------------------------------------------------------

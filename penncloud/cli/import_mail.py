@@ -47,7 +47,9 @@ def add_to(commands: Any) -> None:
         example="penncloud import imap ada --host imap.example.com --login ada@example.com",
     )
     for parser in (mbox, maildir, imap):
-        parser.add_argument("user", metavar="USER", help="name of the account in PennCloud")
+        parser.add_argument(
+            "user", metavar="USER", type=str.lower, help="name of the account in PennCloud"
+        )
     mbox.add_argument("path", metavar="FILE", type=Path, help="the mbox file")
     mbox.add_argument(
         "--folder", metavar="NAME", default="INBOX", help="folder to import into (default: INBOX)"
@@ -64,6 +66,8 @@ def add_to(commands: Any) -> None:
 
 
 def _import_mbox(arguments: argparse.Namespace) -> int:
+    if arguments.path.is_dir():
+        raise ConfigurationError(f"{arguments.path} is a directory; try `penncloud import maildir`")
     return _import(arguments, Mbox(arguments.path, arguments.folder), arguments.path)
 
 

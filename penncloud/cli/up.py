@@ -37,6 +37,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import choose_reactor
 from penncloud.services.accounts import ADMIN
+from penncloud.services.mail.addresses import BadAddress, parse_address
 from penncloud.services.passwords import check_password
 
 _SERVER_NAMES = {
@@ -104,7 +105,7 @@ def add_to(commands: Any) -> None:
             dest=f"count_{role}",
             help=f"number of {name} (default: {DEFAULT_COUNTS[role]})",
         )
-    add("--domain", help="domain of mail addresses (default: penncloud)")
+    add("--domain", type=_mail_domain, help="domain of mail addresses (default: penncloud)")
     add("--host", metavar="ADDRESS", help="address to listen on (default: 127.0.0.1)")
     add(
         "--advertise",
@@ -136,6 +137,13 @@ def add_to(commands: Any) -> None:
         metavar="SECONDS",
         help="time for the cluster to become ready (default: 120)",
     )
+
+
+def _mail_domain(text: str) -> str:
+    try:
+        return parse_address(f"postmaster@{text}").domain
+    except BadAddress:
+        raise argparse.ArgumentTypeError(f"“{text}” is not a domain such as example.org") from None
 
 
 def run(arguments: argparse.Namespace) -> int:

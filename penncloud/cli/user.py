@@ -97,7 +97,7 @@ def add_to(commands: Any) -> None:
         )
     with_name = (add, passwd, disable, admin, quota, app_password, reset, reset_two_factor)
     for parser in with_name:
-        parser.add_argument("name", metavar="NAME", help="name of the account")
+        parser.add_argument("name", metavar="NAME", type=str.lower, help="name of the account")
     for parser in (*with_name, list_, invite):
         add_cluster_options(parser)
 
@@ -164,10 +164,17 @@ def format_account(account: Account) -> str:
 
 
 def _disable(arguments: argparse.Namespace) -> int:
+    async def change(accounts: Accounts) -> None:
+        account = await accounts.set_enabled(arguments.name, arguments.undo)
+        if account.is_admin and not await accounts.administrators():
+            print(
+                "No administrator can log in now. To enable the account again:"
+                f" penncloud user disable --undo {account.name}",
+                file=sys.stderr,
+            )
+
     return _with_accounts(
-        arguments,
-        lambda accounts: accounts.set_enabled(arguments.name, arguments.undo),
-        "enable account" if arguments.undo else "disable account",
+        arguments, change, "enable account" if arguments.undo else "disable account"
     )
 
 

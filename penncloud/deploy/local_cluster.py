@@ -119,6 +119,7 @@ class LocalCluster:
         self._launcher = launcher
         self._have_listened: set[str] = set()
         self._failed = ""
+        self._is_new = False
         self._renewal = LoopingCall(self._renew_certificates)
         self._renewal.clock = environment.reactor
 
@@ -135,6 +136,7 @@ class LocalCluster:
         await end_orphans(layout, environment.reactor, Agent().stop_wait_s)
         remove_obsolete_keys(layout)
         present = read_topology(layout)
+        self._is_new = present is None
         changes = {each.key: each.value for each in settings if each.section == "store"}
         before = read_cluster(layout).store
         store = msgspec.structs.replace(before, **changes)
@@ -191,8 +193,8 @@ class LocalCluster:
     async def wait_until_ready(self, timeout_s: float, stop: Deferred[None]) -> str:
         """Wait until every server listens and the login page loads. Return the URL for browsers.
 
-        If the configuration has the password of the first administrator, also wait for that account, and
-        remove the password from the files. Returns "" if `stop` fires first. Raises NotReady.
+        In a new cloud, also wait for the first administrator, whose password is then removed from the
+        configuration. Returns "" if `stop` fires first. Raises NotReady.
         """
         clock = self._environment.reactor
         deadline = clock.seconds() + timeout_s
@@ -214,13 +216,24 @@ class LocalCluster:
         raise NotReady(self._explain(timeout_s))
 
     async def _is_admin_set_up(self) -> bool:
-        """Return whether the frontends no longer need the password of the first administrator."""
-        if not current_value(self._layout, (), "http", "admin_password"):
+        """Return whether the first administrator exists and needs no password from the configuration."""
+        password = current_value(self._layout, (), "http", "admin_password")
+        if not password and not self._is_new:
             return True
         name = current_value(self._layout, (), "http", "admin_name") or Http().admin_name
         with suppress(Unavailable):
             async with self.open_table() as table:
-                return not await Accounts(table, self._environment).needs_first_administrator(name)
+                accounts = Accounts(table, self._environment)
+                if await accounts.needs_first_administrator(name):
+                    return False
+                if password and await accounts.has_default_password(name):
+                    return False
+                if password and not await accounts.verify(name, password):
+                    self._report(
+                        "The password was not used, because the cloud already has an administrator."
+                        " Use `penncloud user passwd` to change a password."
+                    )
+                return True
         return False
 
     async def _wait_for_port(self, server: Server, cancelled: Callable[[], bool]) -> None:

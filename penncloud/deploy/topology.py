@@ -194,6 +194,11 @@ def _counts(options: Options, before: Topology, single: bool) -> dict[str, int]:
         option = f"--{'coordinators' if role == 'coordinator' else role}"
         if not 1 <= count <= _MAX_SERVERS:
             raise ConfigurationError(f"{option} {count}: must be between 1 and {_MAX_SERVERS}")
+        if single and present > 1 and role in _REMOVAL_HINTS:
+            raise ConfigurationError(
+                f"--single: this data directory has a cluster with {present} {role} servers; choose"
+                " another directory with --data, and restore a backup there if you need the data"
+            )
         if single and count > 1:
             raise ConfigurationError(f"--single allows one {role} server, not {count}")
         if role in ("storage", "coordinator") and count < present:

@@ -9,7 +9,7 @@ import math
 import tomllib
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Annotated, Any, Final, Literal, TypeVar
+from typing import Annotated, Any, Final, Literal, TypeVar, get_args, get_origin
 
 import msgspec
 
@@ -269,6 +269,9 @@ def section(kind: type[_S], values: Any, where: str) -> _S:
         return msgspec.convert(values, kind)
     except msgspec.ValidationError as error:
         text = str(error).replace("Object contains unknown field", "unknown key")
+        for field in msgspec.structs.fields(kind):
+            if get_origin(field.type) is Literal and text.endswith(f"`$.{field.name}`"):
+                text = f"{field.name} must be one of: {', '.join(get_args(field.type))}"
         raise ConfigurationError(f"{where}: {text}") from error
 
 

@@ -132,7 +132,9 @@ def parse_quota(text: str) -> int | None:
     except ValueError:
         gigabytes = 0.0
     if not 0 < gigabytes <= _MAX_GB:
-        raise BadQuota(f"“{text[:50]}” is not a number of GB, “none” or “default”")
+        raise BadQuota(
+            f"“{text[:50]}” is not a number of GB above 0 (such as 2.5), “none” or “default”"
+        )
     return max(1, round(gigabytes * GB))
 
 

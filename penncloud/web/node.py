@@ -184,6 +184,8 @@ async def ensure_admin(
 ) -> None:
     """Create the first administrator if the cloud has none. Wait until the store is available.
 
+    If the account still has the default password, a configured password replaces it.
+
     Raises ConfigurationError if a password has to be configured: the default password is allowed only if
     other machines cannot reach the cluster.
     """
@@ -192,7 +194,13 @@ async def ensure_admin(
         try:
             if await accounts.needs_first_administrator(role.admin_name):
                 await _create_admin(accounts, cluster, role)
+            elif role.admin_password and await accounts.has_default_password(role.admin_name):
+                await accounts.set_password(role.admin_name, role.admin_password)
             return
+        except BadName as error:
+            raise ConfigurationError(f"[http]: admin_name: {error}") from error
+        except BadPassword as error:
+            raise ConfigurationError(f"[http]: admin_password: {error}") from error
         except PennCloudError as error:
             if not error.retryable:
                 raise
@@ -216,8 +224,4 @@ async def _create_admin(accounts: Accounts, cluster: Cluster, role: Http) -> Non
         )
     except NameTaken:
         return  # Another frontend has just created it.
-    except BadName as error:
-        raise ConfigurationError(f"[http]: admin_name: {error}") from error
-    except BadPassword as error:
-        raise ConfigurationError(f"[http]: admin_password: {error}") from error
     _log.info("created the administrator {name}", name=role.admin_name)

@@ -28,6 +28,11 @@ class ImportTests(SynchronousTestCase):
         with self.assertRaisesRegex(ConfigurationError, "--no-tls: .*imap.example.org"):
             arguments.run(arguments)
 
+    def test_directory_as_mbox(self) -> None:
+        arguments = parser().parse_args(["import", "mbox", "ada", "."])
+        with self.assertRaisesRegex(ConfigurationError, "import maildir"):
+            arguments.run(arguments)
+
     def test_empty_file(self) -> None:
         """A file without messages is probably the wrong one."""
         world = MailWorld()

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import contextlib
 import io
 import sys
 
@@ -17,6 +18,13 @@ class UpTests(SynchronousTestCase):
         options = up.cluster_options(parser().parse_args(["up"]))
         self.assertEqual((options.base_port, options.smtp_port, options.host), (None, None, None))
         self.assertEqual(set(options.counts.values()), {None})
+
+    def test_invalid_domain(self) -> None:
+        for domain in ("@club.example", "me@club.example", "https://club.example", ""):
+            errors = io.StringIO()
+            with contextlib.redirect_stderr(errors), self.assertRaises(SystemExit):
+                parser().parse_args(["up", f"--domain={domain}"])
+            self.assertIn("is not a domain", errors.getvalue())
 
     def password(self, *options: str, stdin: str = "") -> str | None:
         self.patch(sys, "stdin", io.StringIO(stdin))

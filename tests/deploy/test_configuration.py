@@ -58,6 +58,14 @@ class ConfigurationTests(SynchronousTestCase):
         self.assertEqual(http["imap_url"], "imaps://localhost:993")
         self.assertEqual(http["submission_url"], "submission://localhost:8587")
 
+    def test_invalid_choice(self) -> None:
+        with self.assertRaisesRegex(ConfigurationError, "one of: open, invitation, closed"):
+            parse_setting("http.sign_up=invite")
+
+    def test_single_with_the_data_of_a_cluster(self) -> None:
+        with self.assertRaisesRegex(ConfigurationError, "another directory with --data"):
+            plan_topology(Options(single=True), self.topology, all_free)
+
     def test_internal_servers(self) -> None:
         """Servers that use a loopback address for each other cannot be reached from other machines."""
         options = Options(host="0.0.0.0", advertise="127.0.0.1")

@@ -99,6 +99,26 @@ class SingleTests(SynchronousTestCase):
         cluster.start()
         User(cluster.url, "admin", timeout_s=PATIENCE_S).log_in("correct horse")
 
+    def test_password_for_an_existing_cloud(self) -> None:
+        """It replaces the default password, of which `doctor` warns. Other passwords are not replaced."""
+        cluster = self.create_cluster()
+        self.assertIn(b"default password", cluster.penncloud("doctor", expect=None).stdout)
+        up = ["up", "--detach", "--admin-password-stdin", f"--data={cluster.layout.root}"]
+        cluster.stop()
+        self.assertNotIn(b"not used", cluster.command(up, b"correct horse\n").stdout)
+        self.assertNotIn(b"default password", cluster.penncloud("doctor", expect=None).stdout)
+        cluster.stop()
+        self.assertIn(b"not used", cluster.command(up, b"battery staple\n").stdout)
+        User(cluster.url, "admin", timeout_s=PATIENCE_S).log_in("correct horse")
+
+    def test_hints_for_administrators(self) -> None:
+        """Commands tell how to enable the only administrator again, and how to start a stopped cloud."""
+        cluster = self.create_cluster()
+        self.assertIn(b"--undo admin", cluster.penncloud("user", "disable", "Admin").stderr)
+        cluster.stop()
+        status = ["status", "--timeout=1", f"--data={cluster.layout.root}"]
+        self.assertIn(b"is not running", cluster.command(status, expect=3).stderr)
+
     def test_weak_admin_password(self) -> None:
         """The password is refused before a file is written."""
         cluster = RunningCluster(self.mktemp(), ["--single", "--admin-password-stdin"])

@@ -76,6 +76,12 @@ class FirstAdminTests(TestCase):
         await self.ensure(LOCAL, Http(id="http-1", host="0.0.0.0"))
         self.assertIsNotNone(await self.accounts.verify("admin", "correct horse"))
 
+    async def test_configured_password_replaces_only_the_default(self) -> None:
+        await self.ensure(LOCAL, Http(id="http-1"))
+        await self.ensure(LOCAL, Http(id="http-1", admin_password="correct horse"))
+        await self.ensure(LOCAL, Http(id="http-1", admin_password="battery staple"))
+        self.assertIsNotNone(await self.accounts.verify("admin", "correct horse"))
+
     async def test_administrator_with_another_name(self) -> None:
         """No account is added to a restored cloud whose administrator has another name."""
         await self.accounts.create("chair", "correct horse", administrator=True)

@@ -55,7 +55,7 @@ class UserPagesTests(FrontendTests):
         for _ in range(2):
             anna.cookies = dict(cookies)
             self.assertEqual((await anna.post("/signup", {**form, "name": "anna"})).status, 303)
-        self.assertIn("no longer valid", (await berta.get(link)).text)
+        self.assertIn("invitation is not valid", (await berta.get(link)).text)
         self.assertEqual((await berta.post("/signup", {**form, "name": "berta"})).status, 403)
 
     async def test_reset_password(self) -> None:
