@@ -100,7 +100,7 @@ class SingleTests(SynchronousTestCase):
         User(cluster.url, "admin", timeout_s=PATIENCE_S).log_in("correct horse")
 
     def test_password_for_an_existing_cloud(self) -> None:
-        """It replaces the default password, of which `doctor` warns. Other passwords are not replaced."""
+        """A given password replaces only the default password. `doctor` warns of the default."""
         cluster = self.create_cluster()
         self.assertIn(b"default password", cluster.penncloud("doctor", expect=None).stdout)
         up = ["up", "--detach", "--admin-password-stdin", f"--data={cluster.layout.root}"]
