@@ -90,7 +90,7 @@ def run_parser(top: argparse.ArgumentParser, arguments: Sequence[str]) -> int:
 
 
 def _explain_unavailable(error: Exception, arguments: argparse.Namespace) -> object:
-    """Return a plainer message than `error` if the command has used a local cluster that is stopped."""
+    """Return `error`, with a hint if the command has used a local cluster that is stopped."""
     options = vars(arguments)
     if not options.get("data") or options.get("coordinators") or options.get("config"):
         return error

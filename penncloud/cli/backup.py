@@ -180,9 +180,8 @@ def run_restore(arguments: argparse.Namespace) -> int:
                     " use --stop-frontends"
                 )
             if writers and not arguments.replace:
-                await check_empty(
-                    target
-                )  # Do not interrupt the users for a restore that would fail.
+                # Do not interrupt the users for a restore that would fail.
+                await check_empty(target)
             for node_id in writers:
                 _print(f"Stopping {node_id}")
                 await control.stop(node_id)
