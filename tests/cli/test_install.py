@@ -3,6 +3,7 @@ from __future__ import annotations
 import io
 from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from twisted.trial.unittest import SynchronousTestCase
 
@@ -25,7 +26,10 @@ port = 80
 
 class InstallTests(SynchronousTestCase):
     def setUp(self) -> None:
-        self.config = Path(self.mktemp()).absolute()
+        # The checkout may be in a home directory, which services cannot read.
+        directory = TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.config = Path(directory.name, "penncloud.toml")
         self.config.write_text(CONFIGURATION)
         self.root = Path(self.mktemp()).absolute()
 

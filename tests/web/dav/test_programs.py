@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import subprocess
+import tempfile
 from pathlib import Path
 
 from prometheus_client import CollectorRegistry
@@ -45,7 +46,7 @@ _DAVFS = """
 use_locks 1
 delay_upload 0
 buf_size 2048
-cache_dir {path}/cache
+cache_dir {cache}
 secrets {path}/secrets
 """
 _USE_MOUNTED = """
@@ -140,15 +141,15 @@ class ProgramTests(ProgramCase):
         """A folder is mounted like a disk."""
         if os.geteuid() != 0 or not Path("/dev/fuse").exists():
             self.skipTest("mounting needs root and /dev/fuse")
-        (self.directory / "davfs.conf").write_text(_DAVFS.format(path=self.directory))
+        # The program continues as the user davfs2, who may have no access to the checkout.
+        cache = tempfile.mkdtemp(prefix="penncloud-davfs-")
+        self.addCleanup(shutil.rmtree, cache, ignore_errors=True)
+        os.chmod(cache, 0o777)
+        (self.directory / "davfs.conf").write_text(_DAVFS.format(path=self.directory, cache=cache))
         secrets = self.directory / "secrets"
         secrets.touch(0o600)
         secrets.write_text(f"{self.url} ann {self.password}\n")
-        for name in ("cache", "mounted"):
-            (self.directory / name).mkdir()
-        # The program continues as the user davfs2.
-        self.directory.parent.chmod(0o711)
-        (self.directory / "cache").chmod(0o777)
+        (self.directory / "mounted").mkdir()
         options = f"conf={self.directory}/davfs.conf"
         await self.run_program("mount.davfs", "-o", options, self.url, "mounted")
         try:
