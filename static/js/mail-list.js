@@ -68,6 +68,21 @@ export async function showList(address, options) {
   replace(page);
 }
 
+// The list stays unchanged while the mouse button is down. Otherwise a click or drag could hit another message.
+let isPressed = false;
+let isOutdated = false;
+section?.addEventListener("pointerdown", (event) => {
+  isPressed = event.pointerType === "mouse" && Boolean(event.target.closest(".message-row"));
+});
+for (const name of ["pointerup", "drop", "dragend", "contextmenu", "blur"]) {
+  addEventListener(name, () => {
+    isPressed = false;
+    if (isOutdated) {
+      refresh();
+    }
+  });
+}
+
 let refreshing = false;
 let again = false;
 
@@ -81,7 +96,11 @@ export async function refresh() {
   try {
     while (again) {
       again = false;
-      replace(await loadPage(url));
+      const page = await loadPage(url);
+      isOutdated = isPressed;
+      if (!isPressed) {
+        replace(page);
+      }
       await new Promise((resolve) => setTimeout(resolve, REFRESH_MS));
     }
   } catch {

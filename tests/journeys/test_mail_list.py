@@ -117,6 +117,25 @@ class MailListJourney(MailCase):
         page.keyboard.press("v")
         expect(page.locator("#list").get_by_label("Move to")).to_be_focused()
 
+    def test_new_mail_does_not_interrupt_a_drag(self) -> None:
+        """The list is loaded again between the press of the mouse button and the first movement."""
+        vera = self.new_user("vera.dragging")
+        page = vera.page
+        self.deliver("vera.dragging@penncloud", ["One"])
+        page.goto(self.origin(vera) + "/mail")
+        self.line(page, "One").hover()
+        page.mouse.down()
+        with page.expect_response(lambda answer: answer.url == page.url and "Two" in answer.text()):
+            self.deliver("vera.dragging@penncloud", ["Two"])
+        archive = page.locator(".mail-folders").get_by_role("link", name="Archive")
+        box = archive.bounding_box()
+        assert box is not None
+        page.mouse.move(box["x"] + box["width"] / 2, box["y"] + box["height"] / 2, steps=5)
+        page.mouse.up()
+        expect(page.get_by_text("1 message moved to Archive.")).to_be_visible()
+        expect(self.line(page, "Two")).to_be_visible()
+        expect(self.line(page, "One")).to_have_count(0)
+
     def test_everything_is_archived_although_a_frontend_dies(self) -> None:
         """Archiving includes messages beyond the page, and Undo restores all of them."""
         xenia = self.new_user("xenia")
