@@ -75,7 +75,7 @@ class StoredTableContract(TableContract):
             await node.stop()
 
     async def test_distribution(self) -> None:
-        """Rows of all tablets can be written and read, whichever servers are their primaries."""
+        """With several tablets, each server becomes the primary of some rows."""
         table = self.table
         for index in range(60):
             await table.mutate(b"row-%d" % index, [PutCell(b"c", b"%d" % index)])
@@ -89,6 +89,11 @@ class StoredTableContract(TableContract):
         hashes = [row_hash(b"row-%d" % index) for index in range(60)]
         for tablet in tablets:
             self.assertTrue(any(tablet.lo <= each < tablet.hi for each in hashes), tablet)
+        for node in self.nodes[1:]:
+            assert isinstance(node, StorageNode)
+            # After a failover on a busy machine, the coordinator balances the primaries again.
+            while not node._router.served_tablets:
+                await deferLater(self.environment.reactor, 0.05)
 
     async def test_restart(self) -> None:
         """Requests wait while a server is restarted."""
