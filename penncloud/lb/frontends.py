@@ -16,6 +16,7 @@ from twisted.internet.interfaces import IStreamClientEndpoint
 from twisted.web.client import HTTPConnectionPool, _HTTP11ClientFactory
 
 from penncloud.lb.rotation import CONNECT_TIMEOUT_S, ServerRotation
+from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import TlsEndpoint
@@ -93,7 +94,7 @@ class FrontendConnections:
         pool = self._reusable if reuse else self._single_use
         key = (frontend.id, frontend.incarnation, frontend.host, frontend.port)
         connecting: Deferred[Any] = pool.getConnection(key, self._endpoint(frontend))
-        return connecting
+        return cancellable(connecting)
 
     def close(self) -> Deferred[Any]:
         """Close the idle connections."""

@@ -16,7 +16,6 @@ from typing import Any, Final
 
 from prometheus_client import CollectorRegistry, Gauge
 from twisted.internet.defer import CancelledError, Deferred, maybeDeferred
-from twisted.internet.error import ConnectingCancelledError
 from twisted.internet.interfaces import IDelayedCall, IHalfCloseableProtocol, IListeningPort
 from twisted.internet.protocol import Protocol, ServerFactory, connectionDone
 from twisted.logger import Logger
@@ -116,7 +115,7 @@ class MailBalancer:
             )
             try:
                 server = await connect(endpoint, lambda: _Server(client))
-            except (CancelledError, ConnectingCancelledError):
+            except CancelledError:
                 raise
             except Exception as error:  # noqa: BLE001 - endpoints fail in many ways
                 self.log.warn("{id}: cannot connect: {error}", id=node.id, error=str(error))
@@ -195,7 +194,7 @@ class _Client(_Side):
         self.transport.resumeProducing()
 
     def _connecting_failed(self, failure: Failure) -> None:
-        if not failure.check(CancelledError, ConnectingCancelledError):
+        if not failure.check(CancelledError):
             self.log.failure("forwarding a connection failed", failure)
             self.transport.abortConnection()
 

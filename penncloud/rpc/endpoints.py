@@ -11,6 +11,7 @@ from twisted.internet.endpoints import HostnameEndpoint, TCP4ClientEndpoint, TCP
 from twisted.internet.interfaces import IAddress, IStreamClientEndpoint
 from twisted.internet.protocol import Factory, Protocol
 
+from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.platform.tls import Roles, TlsEndpoint
 
@@ -56,7 +57,7 @@ def client_endpoint(reactor: Any, host: str, port: int, timeout_s: float) -> ISt
 def connect(endpoint: IStreamClientEndpoint, build_protocol: Callable[[], _P]) -> Deferred[_P]:
     """Connect to the endpoint and fire with the connected protocol."""
     connecting: Deferred[Any] = endpoint.connect(_ClientFactory(build_protocol))
-    return connecting
+    return cancellable(connecting)
 
 
 class _ClientFactory(Factory):

@@ -11,12 +11,7 @@ from attrs import frozen
 from treq.client import HTTPClient
 from twisted.internet.defer import Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
-from twisted.internet.error import (
-    ConnectError,
-    ConnectingCancelledError,
-    ConnectionClosed,
-    DNSLookupError,
-)
+from twisted.internet.error import ConnectError, ConnectionClosed, DNSLookupError
 from twisted.internet.error import TimeoutError as ConnectTimeout
 from twisted.logger import Logger
 from twisted.web.client import (
@@ -27,6 +22,7 @@ from twisted.web.client import (
 )
 from twisted.web.http_headers import Headers
 
+from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.services.mail.bodies import NoSuchMessage
@@ -49,7 +45,6 @@ _INCOMPLETE: Final = '{"symbols_disabled": ["DKIM_CHECK", "DMARC_CHECK", "ARC_CH
 _CONNECTION_ERRORS: Final = (
     ConnectError,
     ConnectTimeout,
-    ConnectingCancelledError,
     ConnectionClosed,
     DNSLookupError,
     RequestGenerationFailed,
@@ -168,8 +163,9 @@ class Rspamd:
             response: Any = await self._client.post(url, headers=Headers(headers), data=message)
             return response.code, await treq.content(response)
 
+        posting = cancellable(Deferred.fromCoroutine(post()))
         try:
-            return await Deferred.fromCoroutine(post()).addTimeout(_TIMEOUT_S, self._reactor)
+            return await posting.addTimeout(_TIMEOUT_S, self._reactor)
         except DeferredTimeout as error:
             raise SpamFilterFailed(f"no reply from rspamd at {url}") from error
         except _CONNECTION_ERRORS as error:

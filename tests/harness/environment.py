@@ -5,7 +5,9 @@ from __future__ import annotations
 import random
 from typing import Any
 
+from twisted.internet.address import IPv4Address
 from twisted.internet.defer import Deferred, fail
+from twisted.internet.testing import MemoryReactorClock
 
 from penncloud.platform.environment import Environment
 
@@ -24,3 +26,21 @@ def environment(reactor: Any, seed: int = 7) -> Environment:
 
 def _no_threads(*_: Any, **__: Any) -> Deferred[Any]:
     return fail(AssertionError("threads are not available in this test"))
+
+
+class ReactorWithLookups(MemoryReactorClock):
+    """A reactor in memory whose lookups of host names wait for `finish_lookup`."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._lookups: list[tuple[Any, int]] = []
+        self.nameResolver: Any = self
+
+    def resolveHostName(self, receiver: Any, _: str, portNumber: int = 0, **__: Any) -> None:
+        self._lookups.append((receiver, portNumber))
+
+    def finish_lookup(self, address: str) -> None:
+        """Answer the oldest lookup."""
+        receiver, port = self._lookups.pop(0)
+        receiver.addressResolved(IPv4Address("TCP", address, port))
+        receiver.resolutionComplete()

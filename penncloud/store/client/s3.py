@@ -14,14 +14,9 @@ from botocore.awsrequest import AWSRequest
 from botocore.exceptions import BotoCoreError
 from botocore.session import Session
 from treq.client import HTTPClient
-from twisted.internet.defer import CancelledError, Deferred, DeferredLock
+from twisted.internet.defer import Deferred, DeferredLock
 from twisted.internet.defer import TimeoutError as DeferredTimeout
-from twisted.internet.error import (
-    ConnectError,
-    ConnectingCancelledError,
-    ConnectionClosed,
-    DNSLookupError,
-)
+from twisted.internet.error import ConnectError, ConnectionClosed, DNSLookupError
 from twisted.internet.task import deferLater
 from twisted.web.client import (
     Agent,
@@ -31,6 +26,7 @@ from twisted.web.client import (
     ResponseFailed,
 )
 
+from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.rpc.backoff import Backoff
@@ -153,7 +149,7 @@ class Bucket:
         reason = ""
         while True:
             remaining_s = deadline - self._reactor.seconds()
-            attempt = Deferred.fromCoroutine(self._attempt(method, url, content))
+            attempt = cancellable(Deferred.fromCoroutine(self._attempt(method, url, content)))
             try:
                 status, body = await attempt.addTimeout(
                     max(min(remaining_s, _ATTEMPT_S), 0.0), self._reactor
@@ -184,15 +180,8 @@ class Bucket:
         request = AWSRequest(method=method, url=url, data=content)
         S3SigV4Auth(credentials, "s3", self._url.region).add_auth(request)
         headers = dict(request.headers.items())
-        try:
-            response: Any = await self._client.request(method, url, headers=headers, data=content)
-            return response.code, await treq.content(response)
-        except ConnectingCancelledError as error:
-            raise CancelledError from error
-        except _CONNECTION_ERRORS as error:
-            if any(reason.check(CancelledError) for reason in getattr(error, "reasons", ())):
-                raise CancelledError from error
-            raise
+        response: Any = await self._client.request(method, url, headers=headers, data=content)
+        return response.code, await treq.content(response)
 
     def _credentials(self) -> Any:
         try:

@@ -3,8 +3,11 @@ from __future__ import annotations
 import os
 from typing import Any, cast
 
+from attrs import evolve
 from twisted.internet import reactor
-from twisted.internet.defer import Deferred, gatherResults
+from twisted.internet.defer import CancelledError, Deferred, gatherResults, maybeDeferred
+from twisted.internet.error import ConnectionRefusedError
+from twisted.python.failure import Failure
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster
@@ -22,6 +25,7 @@ from penncloud.store.table import (
     StorageFailed,
     Unavailable,
 )
+from tests.harness.environment import ReactorWithLookups, environment
 from tests.harness.memory_table import MemoryTable
 from tests.processes.s3_server import MISSING, VARIABLES, shared_server
 from tests.store.table_contract import TableContract, raised
@@ -114,10 +118,33 @@ class ObjectTableTests(TestCase):
         error = await raised(StorageFailed, table.get(b"blob/a/0", b"data"))
         self.assertIn("NoSuchBucket", str(error))
 
-    async def test_unreachable(self) -> None:
-        table = self.connect("s3://bucket?endpoint=http://127.0.0.1:1")
-        error = await raised(Unavailable, table.get(b"blob/a/0", b"data", deadline_s=1.5))
-        self.assertIn("refused", str(error))
+
+class UnreachableBucketTests(TestCase):
+    """The test controls the clock, the lookups of the server's name and the connections."""
+
+    def setUp(self) -> None:
+        self.patch(os, "environ", {**os.environ, **VARIABLES})
+        self.reactor = ReactorWithLookups()
+        without_threads = evolve(environment(self.reactor), run_in_thread=maybeDeferred)
+        bucket = Bucket(without_threads, "s3://bucket?endpoint=http://nas:9000")
+        self.request = Deferred.fromCoroutine(bucket.get("key", deadline_s=10))
+
+    def test_deadline_during_lookup(self) -> None:
+        """The error has the reason of the last attempt that was not interrupted by the deadline."""
+        self.reactor.finish_lookup("10.0.0.1")
+        self.reactor.advance(0)
+        factory = self.reactor.tcpClients[0][2]
+        factory.clientConnectionFailed(
+            self.reactor.connectors[0], Failure(ConnectionRefusedError())
+        )
+        self.reactor.pump([1] * 10)
+        self.assertIn("refused", self.failureResultOf(self.request, Unavailable).getErrorMessage())
+
+    def test_cancel_during_lookup(self) -> None:
+        """A request that is cancelled is not repeated."""
+        self.request.cancel()
+        self.failureResultOf(self.request, CancelledError)
+        self.assertEqual(self.reactor.getDelayedCalls(), [])
 
 
 del TableContract

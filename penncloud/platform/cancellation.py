@@ -1,0 +1,36 @@
+"""Cancellation of Twisted's network clients."""
+
+from __future__ import annotations
+
+from typing import TypeVar
+
+from twisted.internet.defer import CancelledError, Deferred
+from twisted.python.failure import Failure
+
+_T = TypeVar("_T")
+
+
+def cancellable(operation: Deferred[_T]) -> Deferred[_T]:
+    """Return a Deferred with the result of `operation` that fails with CancelledError if it is cancelled.
+
+    Twisted's clients report a cancellation as a network error, for example as DNSLookupError while they
+    resolve a name. The caller would then blame the server and try again.
+    """
+    is_cancelled = False
+
+    def cancel(_: Deferred[_T]) -> None:
+        nonlocal is_cancelled
+        is_cancelled = True
+        operation.cancel()
+
+    def finish(outcome: _T | Failure) -> None:
+        if result.called:
+            return  # `operation` has not ended immediately when it was cancelled.
+        if isinstance(outcome, Failure):
+            result.errback(CancelledError() if is_cancelled else outcome)
+        else:
+            result.callback(outcome)
+
+    result: Deferred[_T] = Deferred(cancel)
+    operation.addBoth(finish)
+    return result
