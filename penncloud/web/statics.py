@@ -1,4 +1,4 @@
-"""Static files: read and compressed at the start, and cached by browsers without expiry.
+"""Static files: read at the start, compressed at the first request, and cached by browsers without expiry.
 
 Their addresses begin with `/static/HASH/`, where HASH is computed from all files. So changed files have
 new addresses, and scripts can import each other by relative paths. Requests cannot open other files.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import gzip
 import hashlib
+from functools import cached_property
 from pathlib import Path
 from typing import Final
 
@@ -41,8 +42,15 @@ _COMPRESSED_TYPES: Final = frozenset({".png", ".woff2", ".ico"})
 @frozen
 class _File:
     data: bytes
-    gzipped: bytes | None
-    kind: bytes
+    suffix: str
+
+    @property
+    def is_compressible(self) -> bool:
+        return len(self.data) >= _MIN_COMPRESSED_BYTES and self.suffix not in _COMPRESSED_TYPES
+
+    @cached_property
+    def gzipped(self) -> bytes:
+        return gzip.compress(self.data, mtime=0)
 
 
 class Statics:
@@ -57,7 +65,7 @@ class Statics:
             name = path.relative_to(directory).as_posix()
             data = path.read_bytes()
             digest.update(name.encode() + b"\0" + len(data).to_bytes(8, "big") + data)
-            self._files[name] = _file(data, path.suffix)
+            self._files[name] = _File(data, path.suffix)
         self.version = digest.hexdigest()[:16]
 
     def url(self, name: str) -> str:
@@ -85,18 +93,11 @@ class Statics:
             return self._respond(request, self._files["img/logo.svg"])
 
     def _respond(self, request: WebRequest, found: _File) -> bytes:
-        request.setHeader(b"content-type", found.kind)
-        if found.gzipped is None:
+        request.setHeader(b"content-type", _TYPES[found.suffix])
+        if not found.is_compressible:
             return found.data
         request.setHeader(b"vary", b"accept-encoding")
         if b"gzip" in (request.getHeader(b"accept-encoding") or b""):
             request.setHeader(b"content-encoding", b"gzip")
             return found.gzipped
         return found.data
-
-
-def _file(data: bytes, suffix: str) -> _File:
-    gzipped = None
-    if len(data) >= _MIN_COMPRESSED_BYTES and suffix not in _COMPRESSED_TYPES:
-        gzipped = gzip.compress(data, mtime=0)
-    return _File(data, gzipped, _TYPES[suffix].encode())
