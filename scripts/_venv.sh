@@ -47,6 +47,16 @@ make_venv() {
     fi
 }
 
+# ensure_pip PYTHON: creates .venv again, unless it has this version of Python and pip.
+ensure_pip() {
+    if [ "$("$venv/bin/python" -VV 2>/dev/null)" != "$("$1" -VV)" ] ||
+        ! "$venv/bin/python" -m pip --version >/dev/null 2>&1; then
+        say "creating $venv"
+        rm -rf "$venv"
+        make_venv "$1"
+    fi
+}
+
 # ensure_venv [EXTRAS]: installs PennCloud (editable) with extras, such as test,dev, in .venv.
 ensure_venv() {
     local extras=${1:-} stamp="$venv/penncloud.stamp" python key line
@@ -56,12 +66,7 @@ ensure_venv() {
     key=$( (printf '%s\n' "$root"; "$python" -VV; cat "$root/pyproject.toml" "$root/setup.py") | sha256sum | cut -c1-32)
     line="$key [$extras]"
     if ! grep -qxF "$line" "$stamp" 2>/dev/null; then
-        if [ "$("$venv/bin/python" -VV 2>/dev/null)" != "$("$python" -VV)" ] ||
-            ! "$venv/bin/python" -m pip --version >/dev/null 2>&1; then
-            say "creating $venv"
-            rm -rf "$venv"
-            make_venv "$python"
-        fi
+        ensure_pip "$python"
         say "installing PennCloud${extras:+ with $extras} in $venv (this can take a minute)"
         "$venv/bin/python" -m pip --disable-pip-version-check --quiet install \
             --root-user-action=ignore -e "$root${extras:+[$extras]}" </dev/null

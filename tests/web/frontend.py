@@ -5,11 +5,12 @@ from __future__ import annotations
 import random
 import re
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 import treq
 from argon2 import PasswordHasher
 from attrs import define, field
+from jinja2 import MemcachedBytecodeCache
 from prometheus_client import CollectorRegistry
 from treq.client import HTTPClient
 from twisted.internet.defer import Deferred, maybeDeferred, succeed
@@ -29,6 +30,16 @@ from tests.services.fake_server_control import FakeServerControl
 
 # The fastest parameters of argon2.
 QUICK = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
+
+
+class _CompiledTemplates(dict[str, bytes]):
+    """Cache for Jinja in memory, so that each frontend does not compile the templates again."""
+
+    def set(self, key: str, value: bytes, timeout: int | None = None) -> None:
+        self[key] = value
+
+
+_TEMPLATE_CACHE = MemcachedBytecodeCache(cast(Any, _CompiledTemplates()))
 
 
 def run_here(f: Callable[..., Any], *args: Any, **kwargs: Any) -> Deferred[Any]:
@@ -110,6 +121,7 @@ def start_frontend(
         hasher=QUICK,
         proxy_token=proxy_token,
     )
+    server.context.templates.bytecode_cache = _TEMPLATE_CACHE
     listening = reactor.listenTCP(port, server.site, interface="127.0.0.1")
     return Frontend(server.site, server.context, table, directory, control, listening, reactor)
 

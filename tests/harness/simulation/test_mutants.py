@@ -18,6 +18,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from tests.harness.mutants import MUTANTS, mutant
 from tests.harness.simulation.raft_simulation import RaftScenario
 from tests.harness.simulation.scenarios import SCENARIOS
+from tests.harness.simulation.test_runs import SimulationCase
 
 ROOT: Final = Path(__file__).parents[3]
 CLUSTER_SEEDS: Final = range(1, 21)
@@ -71,7 +72,7 @@ def detect(rule: str, name: str) -> tuple[int, str] | None:
     return None
 
 
-class MutantTests(SynchronousTestCase):
+class MutantTests(SimulationCase):
     def test_every_mutant_is_tested(self) -> None:
         """A mutant that no scenario detects has a test of the replication protocol."""
         tests = (ROOT / "tests" / "store" / "replication").glob("test_*.py")

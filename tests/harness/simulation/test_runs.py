@@ -32,6 +32,11 @@ for name, scenario in SCENARIOS.items():
 
 
 class SimulationCase(SynchronousTestCase):
+    def setUp(self) -> None:
+        # Every run collects garbage, which is slow if it has to visit the objects of all other tests.
+        gc.freeze()
+        self.addCleanup(gc.unfreeze)
+
     def simulate(
         self, scenario: str, seed: int, rule: str = "", limits: Limits = NO_LIMITS
     ) -> Result:
