@@ -22,7 +22,7 @@ from attrs import define, frozen
 from tests.harness.checkers.history import Operation, Outcome
 
 # Visited configurations after which the search is abandoned.
-MAX_STEPS: Final = 300_000
+MAX_STEPS: Final = 1_000_000
 
 # Returns the state after an operation, or IMPOSSIBLE if its result does not fit the state.
 Model = Callable[[Any, Operation], Any]

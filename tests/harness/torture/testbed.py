@@ -10,6 +10,7 @@ import shutil
 import signal
 from collections import Counter
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, Literal
 
@@ -236,7 +237,9 @@ class Testbed:
     def _signal(self, server_id: str, number: signal.Signals) -> None:
         process = self.servers[server_id].process
         if process.state == "running" and process.pid is not None:
-            os.kill(process.pid, number)
+            # A server with a full disk may just have ended, and its supervisor does not know that yet.
+            with suppress(ProcessLookupError):
+                os.kill(process.pid, number)
 
     def cut(self, source: str, target: str) -> None:
         """Drop all packets from `source` to `target`. Each cut needs its own `mend`."""
