@@ -47,7 +47,7 @@ make_venv() {
     fi
 }
 
-# ensure_pip PYTHON: creates .venv again, unless it has this version of Python and pip.
+# ensure_pip PYTHON: creates .venv if it is missing, has another version of Python, or has no pip.
 ensure_pip() {
     if [ "$("$venv/bin/python" -VV 2>/dev/null)" != "$("$1" -VV)" ] ||
         ! "$venv/bin/python" -m pip --version >/dev/null 2>&1; then

@@ -11,7 +11,7 @@ _T = TypeVar("_T")
 
 
 def cancellable(operation: Deferred[_T]) -> Deferred[_T]:
-    """Return a Deferred with the result of `operation` that fails with CancelledError if it is cancelled.
+    """Wrap `operation` so that cancelling it always fails with CancelledError.
 
     Twisted's clients report a cancellation as a network error, for example as DNSLookupError while they
     resolve a name. The caller would then blame the server and try again.

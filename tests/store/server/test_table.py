@@ -75,7 +75,7 @@ class StoredTableContract(TableContract):
             await node.stop()
 
     async def test_distribution(self) -> None:
-        """With several tablets, each server becomes the primary of some rows."""
+        """Rows are spread over all tablets, and each server becomes the primary of at least one tablet."""
         table = self.table
         for index in range(60):
             await table.mutate(b"row-%d" % index, [PutCell(b"c", b"%d" % index)])
