@@ -34,6 +34,7 @@ from penncloud.services.files.home import Files, Home
 from penncloud.services.files.partial_uploads import (
     ContinuedElsewhere,
     NoSuchUpload,
+    Part,
     PartialUpload,
     PartialUploads,
     TooManyParts,
@@ -71,6 +72,7 @@ __all__ = [
     "NoSuchLink",
     "NoSuchUpload",
     "OpenLink",
+    "Part",
     "PartialUpload",
     "PartialUploads",
     "ReadOnly",

@@ -42,7 +42,7 @@ from penncloud.services.files.trash import Trash
 from penncloud.services.files.tree import MOUNTS, Listing
 from penncloud.services.files.uploads import RecentUpload, Upload, UploadedContent
 from penncloud.services.files.versions import FileVersion
-from penncloud.services.quotas import Quotas
+from penncloud.services.quotas import Quotas, Usage
 from penncloud.store.table import Table, scan_all
 
 _SEPARATOR: Final = ":"
@@ -212,6 +212,10 @@ class Home:
     async def can_edit(self, folder_id: str) -> bool:
         """Return whether the user may change the contents of a folder."""
         return (await self._place(folder_id)).can_edit
+
+    async def usage(self, folder_id: str) -> Usage:
+        """Return the quota of the user who owns a folder, and what is used of it."""
+        return await (await self._place(folder_id)).tree.usage()
 
     async def resolve(self, names: Sequence[str]) -> Folder | Entry:
         """Return the folder or file at a path from the root."""

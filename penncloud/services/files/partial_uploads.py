@@ -125,6 +125,7 @@ class Part(msgspec.Struct, frozen=True):
     blob: BlobRef
     stored: float  # Unix seconds
     number: int = 0
+    name: str = ""  # as the client wrote it
 
 
 @define(eq=False)
@@ -137,6 +138,7 @@ class PartWriter:
     started: float  # Unix seconds
     _uploads: PartialUploads
     _free_bytes: int
+    name: str = ""
 
     @property
     def size(self) -> int:
@@ -281,14 +283,18 @@ class PartialUploads:
         last = _part(page.cells[0])
         return last.number + last.blob.size
 
-    async def write_part(self, upload_id: str, number: int, size_bytes: int = 0) -> PartWriter:
+    async def write_part(
+        self, upload_id: str, number: int, size_bytes: int = 0, *, name: str = ""
+    ) -> PartWriter:
         """Start a part. `number` has up to 16 digits. `size_bytes` is the size of the part, if it is known.
 
         Raises BadName, NoSuchUpload, AlreadyStored, QuotaExceeded.
         """
         if not 0 <= number < 10**_DIGITS:
             raise BadName(f"the number of a part can have at most {_DIGITS} digits")
-        return await self.start_part(await self.find(upload_id), number, size_bytes)
+        part = await self.start_part(await self.find(upload_id), number, size_bytes)
+        part.name = name
+        return part
 
     async def append(self, upload_id: str, offset: int) -> Appender:
         """Continue an upload at `offset`. Earlier requests can append nothing more.
@@ -411,7 +417,9 @@ class PartialUploads:
             *part.writer.publish_operations(),
             IfVersion(upload_column, upload.version),
             IfVersion(column, 0 if existing is None else existing.version),
-            PutCell(column, msgspec.json.encode(Part(blob, self._environment.now()))),
+            PutCell(
+                column, msgspec.json.encode(Part(blob, self._environment.now(), name=part.name))
+            ),
         ]
         if existing is not None:
             replaced = _part(existing).blob

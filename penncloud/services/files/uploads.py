@@ -162,6 +162,10 @@ class UploadTree(Tree):
             raise
         return await self.check_space(size_bytes, 0 if replaced is None else replaced.size)
 
+    async def usage(self) -> Usage:
+        """Return the user's quota and what is used of it."""
+        return await self._quotas.usage(self.user)
+
     async def check_space(self, size_bytes: int, replaced_bytes: int = 0) -> int:
         """Return how many bytes can be stored. Raises QuotaExceeded if these are less than `size_bytes`."""
         usage = await self._usage(size_bytes)

@@ -1,14 +1,16 @@
 """Uploads of large files in chunks.
 
 1. MKCOL of `/remote.php/dav/uploads/USER/ID` starts an upload.
-2. PUT of `ID/NUMBER` adds chunks, also several at the same time. NUMBER is the position in the file, or 1, 2,
-   3... PROPFIND lists the chunks, so that an interrupted upload can continue.
+2. PUT of `ID/NAME` adds chunks, also several at the same time. NAME is 1, 2, 3..., the position in the file,
+   or the first and last position (`000-999`). PROPFIND lists the chunks, so that an interrupted upload can
+   continue.
 3. MOVE of `ID/.file` to the address of the new file puts the chunks together.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+import re
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
 
 from penncloud.platform.errors import PennCloudError
@@ -19,6 +21,7 @@ from penncloud.services.files import (
     Entry,
     FilesError,
     NoSuchUpload,
+    Part,
     UploadExists,
 )
 from penncloud.web.application import Application
@@ -31,6 +34,7 @@ from penncloud.web.nextcloud._listing import folder, list_entries
 from penncloud.web.request import WebRequest
 
 _URL: Final = "/remote.php/dav/uploads/<user>/<upload_id>"
+_CHUNK_NAME: Final = re.compile(r"([0-9]{1,32})(-[0-9]{1,32})?")
 
 
 class ChunkedUploads:
@@ -75,10 +79,7 @@ class ChunkedUploads:
     async def _list(self, request: WebRequest, upload_id: str) -> bytes:
         uploads = self._files.partial_uploads(request.login.name)
         upload = await uploads.find(upload_id)
-        chunks = [
-            Entry("", f"{part.number:05}", "file", part.stored, size=part.blob.size, blob=part.blob)
-            for part in await uploads.parts(upload)
-        ]
+        chunks = map(_as_file, await uploads.parts(upload))
         return list_entries(request, folder(upload_id, upload.active), chunks)
 
     async def _cancel(self, request: WebRequest, upload_id: str) -> bytes:
@@ -88,7 +89,9 @@ class ChunkedUploads:
 
     async def _receive(self, request: WebRequest, upload_id: str, chunk: str) -> bytes:
         uploads = self._files.partial_uploads(request.login.name)
-        part = await uploads.write_part(upload_id, _number(chunk), request.body.length or 0)
+        part = await uploads.write_part(
+            upload_id, _number(chunk), request.body.length or 0, name=chunk
+        )
         is_finished = False
         try:
             async for piece in request.body:
@@ -114,10 +117,8 @@ class ChunkedUploads:
 
         async def join(target: Target, **options: Any) -> Entry:
             try:
-                if size is not None:
-                    parts = await uploads.parts(await uploads.find(upload_id))
-                    if sum(part.blob.size for part in parts) != size:
-                        raise WebError(400, "Some chunks are missing.")
+                if not _is_complete(await uploads.parts(await uploads.find(upload_id)), size):
+                    raise WebError(400, "Some chunks are missing.")
                 return await uploads.finish(upload_id, target.folder.id, target.name, **options)
             except AlreadyStored as error:
                 return error.entry
@@ -132,10 +133,26 @@ class ChunkedUploads:
 
 
 def _number(chunk: str) -> int:
-    number = parse_number(chunk)
-    if number is None:
-        raise WebError(400, "The name of a chunk must be a number.")
-    return number
+    match = _CHUNK_NAME.fullmatch(chunk)
+    if match is None:
+        raise WebError(400, "The name of a chunk must be a number, or a range such as 0-999.")
+    return int(match[1])
+
+
+def _as_file(part: Part) -> Entry:
+    name = part.name if "-" in part.name else f"{part.number:05}"
+    return Entry("", name, "file", part.stored, size=part.blob.size, blob=part.blob)
+
+
+def _is_complete(parts: Sequence[Part], size: int | None) -> bool:
+    """Return whether the chunks have the announced size, and those with ranges leave no gap."""
+    position = 0
+    for part in parts:
+        # The end of a range is not checked: some clients include it and others do not.
+        if "-" in part.name and part.number != position:
+            return False
+        position += part.blob.size
+    return size in (None, position)
 
 
 def _total_length(request: WebRequest) -> int | None:
