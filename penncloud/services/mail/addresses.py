@@ -8,8 +8,10 @@ so it can be written into a command or a header. The header parser never fails. 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
+from itertools import islice
 
+import idna
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
@@ -26,8 +28,14 @@ _NOT_LOCAL = re.compile(r"[\s\x00-\x1f\x7f-\x9f\"<>@]")
 _LABEL = r"[A-Za-z0-9_\-\u00a0-\U0010ffff]+"
 _DOMAIN = re.compile(rf"{_LABEL}(\.{_LABEL})*")
 _LITERAL = re.compile(r"\[[!-Z^-~]+\]")
-# Separators in a list of addresses, and the text between them.
-_SEPARATOR_OR_TEXT = re.compile(r'[,;:<>]|[^,;:<>"(]+')
+_ASCII_LABEL = re.compile(r"[a-z0-9_\-]{1,63}")
+# A separator in a list of addresses, or the text between two. An obsolete route (RFC 5322 4.4) belongs to its
+# "<", and the colons of an IPv6 address belong to the text.
+_SEPARATOR_OR_TEXT = re.compile(
+    r'(<)[\s,]*+@[^<>:"\[]*+:|([,;:<>])|(?:[^,;:<>"(@]++|@(?:\[[!-Z^-~]*+\])?+)++'
+)
+# Stands for a space in a quoted string while an entry is divided into words. It is not a character.
+_QUOTED_SPACE = "\uffff"
 
 
 class BadAddress(PennCloudError):
@@ -89,39 +97,103 @@ def parse_address(text: str) -> Address:
         raise BadAddress("the part after the @ is not a valid domain")
     if len(domain.encode()) > MAX_DOMAIN_BYTES or len(text.encode()) > MAX_ADDRESS_BYTES:
         raise BadAddress("the address is too long")
-    return Address(local, domain.lower())
+    return Address(local, lower_domain(domain))
+
+
+def lower_domain(domain: str) -> str:
+    """Return the same domain in lower case.
+
+    `str.lower` alone turns Σ at the end of a word into ς, and `str.casefold` turns ß into ss. Both are other
+    domains.
+    """
+    return domain.replace("Σ", "σ").lower()  # noqa: RUF001
 
 
 def ascii_domain(domain: str) -> str:
-    """Return the domain as it is used in DNS (IDNA). Raises BadAddress."""
+    """Return the domain as it is used in DNS (IDNA 2008, mapped as in UTS 46). Raises BadAddress.
+
+    A domain in ASCII is not changed. Python's codec "idna" follows IDNA 2003, which turns maße.test into
+    masse.test.
+    """
     if domain.isascii():
         return domain
     try:
-        return ".".join(label.encode("idna").decode("ascii") for label in domain.split("."))
-    except UnicodeError as error:
+        mapped = idna.uts46_remap(domain, std3_rules=False)
+        labels = [_ascii_label(label) for label in mapped.removesuffix(".").split(".")]
+    except ValueError as error:
         raise BadAddress("the domain is not a valid international name") from error
+    return ".".join(labels) + ("." if mapped.endswith(".") else "")
+
+
+def _ascii_label(label: str) -> str:
+    """Raises ValueError."""
+    if len(label) > 63:
+        raise ValueError("the label is too long")
+    try:
+        encoded = label if label.isascii() else idna.alabel(label).decode("ascii")
+    except idna.InvalidCodepointContext:
+        raise
+    except idna.InvalidCodepoint:
+        # Domains with symbols, such as ☃, exist. UTS 46 allows them, but no joiners between them.
+        if "\u200c" in label or "\u200d" in label:
+            raise
+        encoded = "xn--" + label.encode("punycode").decode("ascii")
+    if not _ASCII_LABEL.fullmatch(encoded):
+        raise ValueError("not a label in DNS")
+    return encoded
+
+
+def comparable(address: str) -> str:
+    """Return a text that is the same for all spellings of an address."""
+    local, at, domain = address.rpartition("@")
+    try:
+        domain = ascii_domain(domain) if at else domain
+    except BadAddress:
+        domain = lower_domain(domain)
+    return f"{local}{at}{domain}".lower()
 
 
 def parse_address_list(text: str, at_most: int = 1000) -> list[NamedAddress]:
-    """Return the addresses in a header such as To or in a form field, at most `at_most`.
+    """Return the addresses in a header such as To, at most `at_most`.
 
-    The members of groups (`name: a@b, c@d;`) are included, comments are not.
+    The members of groups (`name: a@b, c@d;`) are included. `typed_addresses` reads what users type.
     """
-    found = []
-    for piece in _entries(text):
-        name, address = _entry(piece)
-        if name or address:
-            found.append(NamedAddress(name, address))
-        if len(found) == at_most:
+    found = (each for each in _list_items(text) if isinstance(each, NamedAddress))
+    return list(islice(found, at_most))
+
+
+def parse_address_groups(
+    text: str, at_most: int = 1000
+) -> list[tuple[str | None, list[NamedAddress]]]:
+    """Return the groups in a header with their members, in order: at most `at_most` addresses and groups.
+
+    Consecutive addresses outside of groups have the name None. A group without its `;` ends where the next
+    one begins.
+    """
+    groups: list[tuple[str | None, list[NamedAddress]]] = []
+    members: list[NamedAddress] | None = None
+    count = 0
+    for item in _list_items(text):
+        if item is None:
+            if groups and groups[-1][0] is not None:
+                members = None
+            continue
+        count += 1
+        if count > at_most:
             break
-    return found
+        if isinstance(item, str):
+            members = []
+            groups.append((item, members))
+        elif members is None:
+            members = [item]
+            groups.append((None, members))
+        else:
+            members.append(item)
+    return groups
 
 
 def _tokens(text: str) -> Iterator[tuple[str, str]]:
-    """Yield (kind, text).
-
-    The kinds are `quoted` (an unescaped string), `comment` and `text`. Separators are texts of their own.
-    """
+    """Yield (kind, text). The kinds are `quoted` (unescaped), `comment`, `text` and each separator."""
     i, n = 0, len(text)
     while i < n:
         char = text[i]
@@ -129,7 +201,7 @@ def _tokens(text: str) -> Iterator[tuple[str, str]]:
             end = i + 1
             while end < n and text[end] != '"':
                 end += 2 if text[end] == "\\" else 1
-            yield "quoted", re.sub(r"\\(.)", r"\1", text[i + 1 : min(end, n)])
+            yield "quoted", _unescaped(text[i + 1 : min(end, n)])
             i = end + 1
         elif char == "(":
             depth, start = 0, i
@@ -144,51 +216,111 @@ def _tokens(text: str) -> Iterator[tuple[str, str]]:
                         break
                 i += 1
             i += 1
-            yield "comment", text[start + 1 : i - 1]
+            yield "comment", _unescaped(text[start + 1 : i - 1])
         else:
             plain = _SEPARATOR_OR_TEXT.match(text, i)
             assert plain is not None
-            yield "text", plain[0]
+            separator = plain[1] or plain[2]
+            yield separator or "text", separator or plain[0]
             i = plain.end()
 
 
-def _entries(text: str) -> Iterator[list[tuple[str, str]]]:
-    """Yield the tokens of each entry. Commas and semicolons end an entry, even after an unclosed `<`."""
+def _unescaped(text: str) -> str:
+    return re.sub(r"\\(.)", r"\1", text) if "\\" in text else text
+
+
+def _list_items(text: str) -> Iterator[NamedAddress | str | None]:
+    """Yield the entries, the name of a group where it begins, and None for a semicolon.
+
+    Commas and semicolons end an entry, even after an unclosed `<`.
+    """
     piece: list[tuple[str, str]] = []
     in_angle = False
     for kind, value in _tokens(text):
-        if kind == "text" and value in ",;":
-            yield piece
+        if kind in (",", ";"):
+            yield from _entries(piece)
             piece, in_angle = [], False
-        elif kind == "text" and value == ":" and not in_angle:
-            piece = []  # The tokens before a colon are the name of a group.
+            if kind == ";":
+                yield None
+        elif kind == ":" and not in_angle:
+            yield _phrase(piece)
+            piece = []
         else:
-            if kind == "text" and value in "<>":
-                in_angle = value == "<"
+            if kind in ("<", ">"):
+                in_angle = kind == "<"
             piece.append((kind, value))
-    yield piece
+    yield from _entries(piece)
 
 
-def _entry(piece: Iterable[tuple[str, str]]) -> tuple[str, str]:
-    before: list[str] = []
-    angle: list[str] | None = None
-    closed = False
-    comments: list[str] = []
-    for kind, value in piece:
-        if kind == "comment":
-            comments.append(value)
-        elif closed:
-            continue
-        elif kind == "text" and value == "<":
-            angle = []
-        elif kind == "text" and value == ">" and angle is not None:
-            closed = True
-        elif angle is not None:
-            angle.append(f'"{value}"' if kind == "quoted" else value)
+def _entries(piece: Sequence[tuple[str, str]]) -> Iterator[NamedAddress]:
+    """Yield the entry between two commas, or several if the sender has left out commas."""
+    before: list[tuple[str, str]] = []
+    angle: list[tuple[str, str]] | None = None
+    has_angle = False
+    for token in (*piece, (">", "")):
+        if token[0] == "<":
+            angle, has_angle = [], True
+        elif angle is None:
+            before.append(token)
+        elif token[0] == ">":
+            name, address = _phrase(before), _address(" ".join(_words(angle)))
+            if name or address:
+                yield NamedAddress(name, address)
+            before, angle = [], None
         else:
-            before.append(value)
-    text = " ".join("".join(before).split())
-    if angle is None:
-        name = " ".join(" ".join(comments).split())
-        return name, text.replace(" ", "") if "@" in text else text
-    return text, "".join("".join(angle).split())
+            angle.append(token)
+    if not has_angle:
+        yield from _bare_entries(piece)
+
+
+def _bare_entries(piece: Sequence[tuple[str, str]]) -> Iterator[NamedAddress]:
+    """Yield the addresses without angle brackets. A comment, or the words before one, are its name."""
+    comment = " ".join(" ".join(value for kind, value in piece if kind == "comment").split())
+    if not any(kind == "text" and "@" in value for kind, value in piece):
+        text = _phrase(piece)
+        if "@" in text and " " in text:
+            yield NamedAddress(text, "")
+        elif comment or text:
+            yield NamedAddress(comment, text)
+        return
+    words = re.sub(" ?@ ?", "@", " ".join(_words(piece))).split()
+    joined = _without_obsolete_spaces(" ".join(words))
+    if " " not in joined and joined.count("@") == 1:
+        words = [joined]
+    name: list[str] = []
+    for word in words:
+        if "@" in word and not re.fullmatch('"[^"]*"', word):
+            yield NamedAddress(" ".join(name) or comment, _address(word))
+            name = []
+        else:
+            name.append(word.replace(_QUOTED_SPACE, " ").strip('"'))
+
+
+def _phrase(tokens: Sequence[tuple[str, str]]) -> str:
+    return " ".join("".join(value for kind, value in tokens if kind != "comment").split())
+
+
+def _words(tokens: Sequence[tuple[str, str]]) -> list[str]:
+    """Return the words without comments. Quoted strings have quotes around their unescaped text."""
+    return "".join(
+        '"' + value.replace(" ", _QUOTED_SPACE) + '"' if kind == "quoted" else value
+        for kind, value in tokens
+        if kind != "comment"
+    ).split()
+
+
+def _without_obsolete_spaces(text: str) -> str:
+    """Remove the spaces around the dots and the @ of an address (RFC 5322 4.4)."""
+    return re.sub(r" ?([.@]) ?", r"\1", text) if " " in text else text
+
+
+def _address(text: str) -> str:
+    """Return the address in `_words`, with quotes only if its local part needs them."""
+    text = _without_obsolete_spaces(text).replace(_QUOTED_SPACE, " ")
+    local, _, domain = text.rpartition("@")
+    if local.count('"') == 1:  # The whole address is in quotes.
+        local = local.replace('"', "")
+    if not local or not ('"' in text or " " in local):
+        return text
+    is_quoted = local[0] == local[-1] == '"' and '"."' not in local
+    return str(Address(local[1:-1] if is_quoted else local.replace('"', ""), domain.strip('"')))

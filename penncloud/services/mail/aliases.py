@@ -17,7 +17,7 @@ from attrs import frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.accounts import find_account
 from penncloud.services.groups import group_members
-from penncloud.services.mail.addresses import Address, ascii_domain, parse_address
+from penncloud.services.mail.addresses import Address, ascii_domain, lower_domain, parse_address
 from penncloud.services.names import ALIASES, find_name
 from penncloud.store.table import Table, scan_all
 
@@ -113,9 +113,8 @@ def _contains(domains: Collection[str], domain: str) -> bool:
 
 
 def _column(text: str) -> bytes:
-    local, at, domain = text.lower().rpartition("@")
-    if not at:
-        local, domain = domain, ""
+    local, at, domain = text.rpartition("@")
+    local, domain = (local.lower(), lower_domain(domain)) if at else (text.lower(), "")
     try:
         # Checks the characters of both parts.
         parse_address(f"{'x' if local == CATCH_ALL else local}@{domain if at else 'x'}")
