@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import mimetypes
 import re
 from collections.abc import Iterable
 from typing import Any, Final
@@ -23,6 +22,7 @@ from penncloud.services.files import (
     NoSuchUpload,
     TooDeep,
 )
+from penncloud.services.media_types import media_type as media_type  # noqa: PLC0414
 from penncloud.web.application import json_response
 from penncloud.web.context import iso_time, size_text, time_text
 from penncloud.web.errors import WebError, sentence
@@ -43,33 +43,6 @@ _ERRORS: Final[dict[type[PennCloudError], tuple[int, str]]] = {
     ContinuedElsewhere: (409, "continued"),
 }
 
-# Python's table without the machine's files, so that all frontends have the same types.
-_TYPES: Final = mimetypes.MimeTypes(filenames=())
-for _extension, _type in {
-    ".avif": "image/avif",
-    ".csv": "text/csv",
-    ".epub": "application/epub+zip",
-    ".flac": "audio/flac",
-    ".gz": "application/gzip",
-    ".heic": "image/heic",
-    ".heif": "image/heif",
-    ".log": "text/plain",
-    ".m4a": "audio/mp4",
-    ".md": "text/markdown",
-    ".mkv": "video/x-matroska",
-    ".oga": "audio/ogg",
-    ".ogg": "audio/ogg",
-    ".ogv": "video/ogg",
-    ".opus": "audio/ogg",
-    ".rst": "text/plain",
-    ".toml": "text/plain",
-    ".ts": "text/plain",  # TypeScript is more common than MPEG streams
-    ".webp": "image/webp",
-    ".yaml": "text/plain",
-    ".yml": "text/plain",
-}.items():
-    _TYPES.add_type(_type, _extension)
-
 _IMAGES: Final = frozenset({"png", "jpeg", "gif", "webp", "avif", "bmp", "vnd.microsoft.icon"})
 _MEDIA: Final = frozenset(
     {"audio/mpeg", "audio/ogg", "audio/mp4", "audio/flac", "audio/x-wav", "audio/aac"}
@@ -80,7 +53,9 @@ _TEXTS: Final = frozenset(
 )
 # Images that browsers cannot decode, but the server can.
 _CONVERTED_IMAGES: Final = frozenset({"heic", "heif", "tiff"})
-_ARCHIVES: Final = frozenset({"zip", "gzip", "x-tar", "x-bzip2", "x-7z-compressed", "x-xz"})
+_ARCHIVES: Final = frozenset(
+    {"zip", "gzip", "x-tar", "x-bzip2", "x-7z-compressed", "x-xz", "vnd.rar", "zstd"}
+)
 
 # By icon
 _KINDS: Final = {
@@ -155,15 +130,6 @@ def describe(
         "modified": iso_time(entry.modified),
         "modified_text": time_text(entry.modified),
     }
-
-
-def media_type(name: str) -> str:
-    """Return the media type for the extension of a file name."""
-    _, dot, extension = name.rpartition(".")
-    if not dot:
-        return "application/octet-stream"
-    # `guess_type` would parse the whole name as a URL.
-    return _TYPES.types_map[True].get("." + extension.lower(), "application/octet-stream")
 
 
 def inline_type(name: str) -> str | None:
