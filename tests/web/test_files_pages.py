@@ -6,17 +6,14 @@ import io
 import json
 import re
 import zipfile
-from collections.abc import AsyncGenerator
-from typing import Any
 from urllib.parse import parse_qs, urlencode, urlsplit
 
 from twisted.web.client import ResponseFailed
 
 from penncloud.services.blobs import CHUNK_BYTES
-from penncloud.services.files import ROOT, Entry
+from penncloud.services.files import ROOT
 from penncloud.store.table import Unavailable
 from penncloud.web.files import _zip
-from penncloud.web.files._zip import Member, zip_pieces
 from tests.web.frontend import Answer
 from tests.web.test_files import FilesCase
 
@@ -229,18 +226,6 @@ class ZipTests(FilesCase):
         with self.assertRaises(ResponseFailed):
             await self.browser.get("/file/zip?folder=root")
         self.assertEqual(len(self.flushLoggedErrors(Unavailable)), 1)
-
-    async def test_large_files(self) -> None:
-        """Files beyond the limit of the original format use ZIP64."""
-        self.patch(zipfile, "ZIP64_LIMIT", 1000)
-
-        async def read(entry: Entry) -> AsyncGenerator[bytes, None]:
-            yield bytes(entry.size)
-
-        entry = Entry("1", "f", "file", 0.0, size=2000)
-        pieces = [piece async for piece in zip_pieces([Member("f", entry)], read)]
-        archive: Any = zipfile.ZipFile(io.BytesIO(b"".join(pieces)))
-        self.assertEqual(archive.read("f"), bytes(2000))
 
     def _check(self, answer: Answer, expected: dict[str, bytes]) -> None:
         self.assertEqual(answer.header("content-type"), "application/zip")

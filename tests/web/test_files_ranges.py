@@ -44,7 +44,7 @@ class Ranges(SynchronousTestCase):
 
     def test_what_cannot_be_satisfied(self) -> None:
         """Empty ranges and ranges after the end cannot be satisfied."""
-        for header, size in (("bytes=10-", 10), ("bytes=0-", 0), ("bytes=-0", 10), ("bytes=-5", 0)):
+        for header, size in (("bytes=10-", 10), ("bytes=0-", 0), ("bytes=-0", 10)):
             with self.assertRaises(NotSatisfiable):
                 parse_range(header, size)
 

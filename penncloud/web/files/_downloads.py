@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import math
 import re
 from contextlib import aclosing
+from datetime import UTC
 from email.utils import parsedate_to_datetime
 from typing import Final
 from urllib.parse import quote
@@ -21,7 +23,7 @@ from penncloud.web.security import download_type
 _SANDBOX: Final = (
     "sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'"
 )
-_ONE_RANGE: Final = re.compile(r"bytes=(\d{0,19})-(\d{0,19})")
+_ONE_RANGE: Final = re.compile(r"bytes=[ ,]*([0-9]{0,39})-([0-9]{0,39})[ ,]*", re.IGNORECASE)
 # Allowed besides letters and digits (RFC 8187, attr-char).
 _ATTR_CHARS: Final = "!#$&+-.^_`|~"
 
@@ -31,9 +33,10 @@ async def send_content(
 ) -> None:
     """Respond to GET or HEAD with a file. `view`: display it if its type is safe."""
     etag = f'"{entry.etag}"'
+    check_unchanged(request, entry)
     _set_headers(request, entry, etag, view)
     if is_cached(
-        request.getHeader("if-none-match"),
+        list_header(request, "if-none-match"),
         request.getHeader("if-modified-since"),
         etag,
         entry.modified,
@@ -42,10 +45,13 @@ async def send_content(
         request.finish()
         return
     requested = _requested_range(request, entry, etag)
-    request.setHeader("content-length", str(requested.length))
-    if requested.length < entry.size:
+    if requested is None:
+        requested = Range(0, entry.size)
+    else:
+        # Also if the range is the whole file: clients take 200 to mean that ranges are not supported.
         request.setResponseCode(206)
         request.setHeader("content-range", requested.content_range(entry.size))
+    request.setHeader("content-length", str(requested.length))
     if request.method == b"HEAD" or requested.length == 0:
         request.write(b"")
         request.finish()
@@ -71,13 +77,15 @@ def _set_headers(request: WebRequest, entry: Entry, etag: str, view: bool) -> No
     request.setHeader("cache-control", "private, no-cache")
 
 
-def _requested_range(request: WebRequest, entry: Entry, etag: str) -> Range:
-    whole = Range(0, entry.size)
+def _requested_range(request: WebRequest, entry: Entry, etag: str) -> Range | None:
     header = request.getHeader("range")
-    if header is None or not is_unmodified(request.getHeader("if-range"), etag, entry.modified):
-        return whole
+    # RFC 9110, 14.2: only GET has ranges.
+    if header is None or request.method != b"GET":
+        return None
+    if not is_unmodified(request.getHeader("if-range"), etag, entry.modified):
+        return None
     try:
-        return parse_range(header, entry.size) or whole
+        return parse_range(header, entry.size)
     except NotSatisfiable as error:
         raise WebError(
             416,
@@ -107,14 +115,15 @@ def parse_range(header: str, size: int) -> Range | None:
     Invalid headers, other units and several ranges are ignored, as RFC 9110, 14.2 allows.
     """
     match = _ONE_RANGE.fullmatch(header.strip())
-    if match is None or match[0] == "bytes=-":
+    if match is None or not (match[1] or match[2]):
         return None
     first, last = match[1], match[2]
     if not first:
-        length = min(int(last), size)
-        if length == 0:
+        if int(last) == 0:
             raise NotSatisfiable
-        return Range(size - length, length)
+        # RFC 9110, 14.1.2: the end of an empty file is satisfiable, but Content-Range cannot describe it.
+        length = min(int(last), size)
+        return Range(size - length, length) if length else None
     start = int(first)
     if last and int(last) < start:
         return None
@@ -130,12 +139,42 @@ def http_date(unix_s: float) -> str:
     return date.decode("ascii")
 
 
+def parse_http_date(text: str) -> float | None:
+    """Return the Unix time for a date in one of the three formats of RFC 9110, 5.6.7, or None."""
+    try:
+        date = parsedate_to_datetime(text)
+    except (ValueError, OverflowError):
+        return None
+    return (date if date.tzinfo else date.replace(tzinfo=UTC)).timestamp()
+
+
 def is_unmodified(if_range: str | None, etag: str, modified: float) -> bool:
     """Return whether an If-Range header matches (RFC 9110, 13.1.5)."""
     if if_range is None:
         return True
     value = if_range.strip()
     return value in (etag, http_date(modified))
+
+
+def list_header(request: WebRequest, name: str) -> str | None:
+    """Return a header whose list of values can be spread over several lines (RFC 9110, 5.3)."""
+    lines = request.requestHeaders.getRawHeaders(name.encode())
+    return None if lines is None else b",".join(lines).decode("utf-8", "replace")
+
+
+def check_unchanged(request: WebRequest, entry: Entry | None) -> None:
+    """Raise WebError (412) if If-Match or If-Unmodified-Since is false (RFC 9110, 13.2.2).
+
+    `entry` is None if it does not exist.
+    """
+    if_match = list_header(request, "if-match")
+    if if_match is not None:
+        is_changed = not has_etag(if_match, None if entry is None else f'"{entry.etag}"')
+    else:
+        since = request.getHeader("if-unmodified-since")
+        is_changed = entry is not None and is_modified_since(since, entry.modified) is True
+    if is_changed:
+        raise WebError(412, "The file has been changed in the meantime.")
 
 
 def is_cached(
@@ -148,18 +187,18 @@ def is_cached(
 
 
 def has_etag(header: str, etag: str | None) -> bool:
-    """Return whether a list of ETags, or "*", includes the ETag of a file; None: there is no file."""
+    """Return whether a list of ETags, or "*", includes the ETag of a file; None: there is no file.
+
+    The quotes can be missing, because some libraries remove them from the ETags that they return.
+    """
     tags = [tag.strip() for tag in header.split(",")]
-    return etag is not None and (etag in tags or tags == ["*"])
+    return etag is not None and (etag in tags or etag.strip('"') in tags or tags == ["*"])
 
 
 def is_modified_since(header: str | None, modified: float) -> bool | None:
     """Return whether a file is newer than the date in a header, or None without a valid date."""
-    try:
-        since = parsedate_to_datetime(header or "")
-    except ValueError:
-        return None
-    return None if since.tzinfo is None else int(modified) > since.timestamp()
+    since = parse_http_date(header) if header else None
+    return None if since is None else math.floor(modified) > since
 
 
 def disposition(kind: str, name: str) -> str:
