@@ -377,7 +377,7 @@ class RepeatedUploadTests(FilesCase):
         self.world.time += 5 * DAY_S
         self.run_now(self.world.files.clean_up("ann"))
         self.assertIsNone(self.run_now(self.home.uploaded(self.ID)))
-        self.assertEqual(len(self.columns()), 8)
+        self.assertEqual(len(self.columns()), 9)
 
     def version_of_many(self) -> int | None:
         found = self.run_now(self.home.find(ROOT, "many"))
@@ -491,7 +491,7 @@ class MoveTests(FilesCase):
 
 
 # What remains of a tree without files.
-EMPTY = [b"counted", b"size", b"sizes-counted", b"tree", b"used"]
+EMPTY = [b"counted", b"size", b"size\0", b"sizes-counted", b"tree", b"used"]
 
 
 class DeletionTests(FilesCase):
@@ -601,14 +601,14 @@ class TrashTests(FilesCase):
         self.assertEqual(self.run_now(self.home.trash.restore(deleted)).name, "notes (2)")
 
     def test_restore_when_the_folder_is_deleted(self) -> None:
-        """The file comes back in the root. Its folder, restored later, has the right size."""
+        """The file comes back at its path. Its folder, restored later, has the right size."""
         file, folder = self.delete("cat.jpg", self.folder.id), self.delete("photos")
-        self.run_now(self.home.trash.restore(file))
-        self.run_now(self.home.trash.restore(folder))
+        self.run_now(self.home.restore(file))
+        self.run_now(self.home.restore(folder))
         self.assertEqual(
-            self.run_now(self.world.snapshot()), {"photos": {}, "cat.jpg": b"cat", "notes": b"n"}
+            self.run_now(self.world.snapshot()), {"photos": {"cat.jpg": b"cat"}, "notes": b"n"}
         )
-        self.assertEqual(self.run_now(self.home.lookup(["photos"])).size, 0)
+        self.assertEqual(self.run_now(self.home.lookup(["photos"])).size, 3)
         self.assertEqual(self.run_now(self.home.root()).size, 4)
 
     def test_list_pages_latest_first(self) -> None:

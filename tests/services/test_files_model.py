@@ -208,6 +208,8 @@ class OneClientMachine(RuleBasedStateMachine):
         assert run_now(world.home.root()).size == size
         others = (b"tree", b"used", b"counted", b"recent", b"sizes-counted", b"version", b"content")
         columns = [col for col in columns if col.partition(b"/")[0] not in others]
+        counters = {col for col in columns if col.startswith(b"size")}
+        columns = [col for col in columns if not (col.endswith(b"\0") and col[:-1] in counters)]
         folders = sum(entry.data is None for entry in entries)
         assert len(columns) == 1 + 2 * len(entries) + folders, columns
 

@@ -4,11 +4,13 @@
 - `tree`: how a tree is stored, and reading it
 - `folder_sizes`: total sizes and ETags of folders
 - `trash`, `versions`: deleted files and folders, and earlier contents of files
+- `restored_folders`: joining a restored folder with the entries that were restored before it
 - `uploads`: creating files and replacing their contents
 - `partial_uploads`: uploads in several requests
 - `file_tree`: all other changes of the files that belong to a user
 - `shares`: sharing with other users and by links
 - `locks`: locks of WebDAV clients
+- `favourites`: the files and folders that a user has marked
 - `home`: the files that a user sees, including those that others share
 """
 

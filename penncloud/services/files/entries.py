@@ -46,6 +46,9 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     tree_version: int = 0  # of a folder: changes with everything below it
     owner: str = ""  # user who shares it, if it is a shared file or folder in somebody else's root
     is_read_only: bool = False  # shared with the user who sees it, who may not change it
+    created: float | None = None  # Unix seconds; None if it was stored by version 0.3 or earlier
+    uploaded: float | None = None  # when the content of a file was stored; None likewise
+    awaits_folder: bool = False  # restored while its folder was deleted, or created for that
 
     @property
     def is_folder(self) -> bool:

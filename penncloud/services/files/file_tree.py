@@ -33,6 +33,7 @@ from penncloud.services.files.entries import (
 from penncloud.services.files.folder_sizes import (
     add_to_sizes,
     count_folder_sizes,
+    delete_counter,
     size_column,
 )
 from penncloud.services.files.partial_uploads import part_sizes
@@ -44,7 +45,9 @@ from penncloud.services.files.tree import (
     if_name_unchanged,
     if_unchanged,
     list_all,
+    new_id,
     put_entry,
+    put_new_folder,
 )
 from penncloud.services.files.uploads import UploadTree
 from penncloud.services.files.versions import (
@@ -56,7 +59,6 @@ from penncloud.services.files.versions import (
 )
 from penncloud.services.quotas import add_to_used, compute_used
 from penncloud.store.table import (
-    DeleteCell,
     IfVersion,
     PutCell,
     SubOperation,
@@ -64,7 +66,7 @@ from penncloud.store.table import (
 from penncloud.store.wire.limits import MAX_MUTATIONS
 
 # Operations of a mutation that moves or deletes: at most so many for each item, and for all together.
-_OPERATIONS_PER_ITEM: Final = 15
+_OPERATIONS_PER_ITEM: Final = 18
 _OTHER_OPERATIONS: Final = 8
 
 
@@ -102,8 +104,18 @@ class FileTree(UploadTree):
     """
 
     @retry_on_conflict
-    async def create_folder(self, folder_id: str, name: str) -> Entry:
-        """Create an empty folder. Raises BadName, NameTaken, NoSuchEntry, TooDeep."""
+    async def create_folder(
+        self,
+        folder_id: str,
+        name: str,
+        *,
+        modified: float | None = None,
+        created: float | None = None,
+    ) -> Entry:
+        """Create an empty folder. Times that are None are now.
+
+        Raises BadName, NameTaken, NoSuchEntry, TooDeep.
+        """
         name = clean_name(name)
         tree_version = await self.version()
         folder = await self.folder(folder_id)
@@ -112,14 +124,16 @@ class FileTree(UploadTree):
         existing = await self.find(folder_id, name)
         if existing is not None:
             raise NameTaken(existing)
-        entry = Entry(self._new_id(), name, "folder", self._environment.now(), folder=folder_id)
-        operations = [
-            IfVersion(TREE, tree_version),
-            *if_name_unchanged(folder_id, name, None),
-            *put_entry(entry),
-            PutCell(size_column(folder_id, name), b"0"),
-            *add_to_sizes((folder, 0)),
-        ]
+        now = self._environment.now()
+        entry = Entry(
+            new_id(self._environment),
+            name,
+            "folder",
+            now if modified is None else modified,
+            folder=folder_id,
+            created=now if created is None else created,
+        )
+        operations = [IfVersion(TREE, tree_version), *put_new_folder(entry, folder, now)]
         version = (await self.table.mutate(self.row, operations)).version
         return msgspec.structs.replace(entry, version=version, tree_version=version)
 
@@ -198,9 +212,10 @@ class FileTree(UploadTree):
         item: Item,
         *,
         modified: float | None = None,
+        created: float | None = None,
         properties: Mapping[str, str | None] | None = None,
     ) -> Entry:
-        """Change the time of modification and WebDAV properties (None: delete) of an entry.
+        """Change the times and WebDAV properties (None: delete) of an entry.
 
         Raises NoSuchEntry, Changed, TooManyProperties.
         """
@@ -214,7 +229,10 @@ class FileTree(UploadTree):
         ):
             raise TooManyProperties
         new = msgspec.structs.replace(
-            entry, modified=entry.modified if modified is None else modified, properties=kept
+            entry,
+            modified=entry.modified if modified is None else modified,
+            created=entry.created if created is None else created,
+            properties=kept,
         )
         operations = [
             IfVersion(TREE, tree_version),
@@ -246,14 +264,14 @@ class FileTree(UploadTree):
         else:
             raise NoSuchEntry("this version has been deleted")
         now = self._environment.now()
-        new = msgspec.structs.replace(version.of(entry), modified=now)
+        new = msgspec.structs.replace(version.of(entry), modified=now, uploaded=now)
         operations = [
             IfVersion(TREE, tree_version),
             *take_version(entry.id, version),
             append_version(entry, now),
             if_unchanged(entry),
             *put_entry(new),
-            *add_to_sizes((folder, new.size - entry.size)),
+            *add_to_sizes((folder, new.size - entry.size), now=now),
             *add_to_used(0),
         ]
         result = await self.table.mutate(self.row, operations)
@@ -342,10 +360,8 @@ class FileTree(UploadTree):
                 *put_entry(new),
             ]
             if entry.is_folder:
-                counter = size_column(entry.folder, entry.name)
                 operations += [
-                    IfVersion(counter, entry.tree_version),
-                    DeleteCell(counter),
+                    *delete_counter(entry),
                     PutCell(size_column(target_id, new.name), str(entry.size).encode()),
                 ]
         if not moved:
@@ -353,7 +369,9 @@ class FileTree(UploadTree):
         moved_bytes = sum(entry.size for entry in moved)
         overwritten_bytes = sum(entry.size for entry in overwritten)
         operations += add_to_sizes(
-            (source, -moved_bytes), (target, moved_bytes - overwritten_bytes)
+            (source, -moved_bytes),
+            (target, moved_bytes - overwritten_bytes),
+            now=self._environment.now(),
         )
         operations += add_to_used(0)
         if any(entry.is_folder for entry in [*moved, *overwritten]):
@@ -392,7 +410,8 @@ class FileTree(UploadTree):
             trashed, steps = move_to_trash(entry, folder, self._environment.now())
             operations += steps
             result.trash_ids.append(trashed.id)
-        operations += add_to_sizes((folder, -sum(entry.size for _, entry in found)))
+        deleted_bytes = sum(entry.size for _, entry in found)
+        operations += add_to_sizes((folder, -deleted_bytes), now=self._environment.now())
         operations += add_to_used(0)
         if any(entry.is_folder for _, entry in found):
             operations.append(PutCell(TREE, b""))
@@ -416,7 +435,7 @@ class FileTree(UploadTree):
             except FilesError as error:
                 result.failed.extend((item, error) for item in same_folder)
                 continue
-            other_operations = _OTHER_OPERATIONS + folder.depth + target_depth
+            other_operations = _OTHER_OPERATIONS + 2 * (folder.depth + target_depth)
             size = max(1, (MAX_MUTATIONS - other_operations) // _OPERATIONS_PER_ITEM)
             for start in range(0, len(same_folder), size):
                 batch = await change(same_folder[start : start + size])

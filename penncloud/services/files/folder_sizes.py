@@ -1,4 +1,4 @@
-"""Total sizes of folders, which also tell whether anything below a folder has changed.
+"""Total sizes and times of folders, and whether anything below a folder has changed.
 
 The row of a user's files has a counter for the root and for each folder:
 
@@ -9,6 +9,10 @@ Every mutation that changes a file or folder adds to the counters of all folders
 stay the same. So the version of a counter is the version of everything below the folder: a synchronization
 client compares one number to learn that nothing is new. Additions never conflict, so uploads at the same time
 do not slow each other down.
+
+The column after a counter, with a zero byte added, has the Unix time at which something below the folder was
+last added, replaced, moved or deleted. It counts only if it was written after the folder's entry. So a time
+that a client sets in the entry is valid until the contents change again.
 
 Version 0.2 had no such counters. `count_folder_sizes` adds them at the next cleanup.
 """
@@ -27,10 +31,12 @@ from penncloud.store.table import (
     AddToCell,
     Cell,
     Conflict,
+    DeleteCell,
     IfVersion,
     PutCell,
     SubOperation,
     Table,
+    after,
     scan_all,
 )
 
@@ -39,6 +45,8 @@ _IS_COUNTED: Final = b"sizes-counted"
 _KEY_BYTES: Final = 255
 # One mutation may have 256 sub-operations.
 _COUNTED_AT_ONCE: Final = 250
+# For the same reason, a change sets the time of only so many folders at each end of a long path.
+TIMED_LEVELS: Final = 12
 
 
 def sort_key(name: str) -> bytes:
@@ -51,22 +59,53 @@ def size_column(folder_id: str, name: str) -> bytes:
     return f"size/{folder_id}/".encode() + sort_key(name)
 
 
-def add_to_sizes(*changes: tuple[Folder, int]) -> list[SubOperation]:
-    """Return operations that count the bytes added below each folder, and change the ETags above it."""
+def time_column(counter: bytes) -> bytes:
+    """Return the column with the time of the folder that has this counter."""
+    return counter + b"\0"
+
+
+def add_to_sizes(*changes: tuple[Folder, int], now: float | None = None) -> list[SubOperation]:
+    """Return operations that count the bytes added below each folder, and change the ETags above it.
+
+    With `now`, they also set the time of these folders.
+    """
     added: defaultdict[bytes, int] = defaultdict(int)
+    times: dict[bytes, bytes] = {}
     for folder, size_bytes in changes:
-        added[ROOT_SIZE] += size_bytes
-        for parent, (_, name) in zip(_ids_above(folder), folder.path, strict=True):
-            added[size_column(parent, name)] += size_bytes
-    return [AddToCell(column, size_bytes) for column, size_bytes in added.items()]
+        above = zip(_ids_above(folder), folder.names, strict=True)
+        counters = [ROOT_SIZE, *(size_column(parent, name) for parent, name in above)]
+        for counter in counters:
+            added[counter] += size_bytes
+        if now is not None:
+            for counter in counters[:TIMED_LEVELS] + counters[-TIMED_LEVELS:]:
+                times[time_column(counter)] = repr(now).encode()
+    return [
+        *(AddToCell(column, size_bytes) for column, size_bytes in added.items()),
+        *(PutCell(column, time) for column, time in times.items()),
+    ]
 
 
-def with_size(folder: Entry, counter: Cell | None) -> Entry:
-    """Return the folder with the total size and version that its counter has."""
+def delete_counter(folder: Entry) -> list[SubOperation]:
+    """Return operations that delete the size and time of a folder, if nothing below it has changed."""
+    counter = size_column(folder.folder, folder.name)
+    return [
+        IfVersion(counter, folder.tree_version),
+        DeleteCell(counter),
+        DeleteCell(time_column(counter)),
+    ]
+
+
+def with_size(folder: Entry, counter: Cell | None, time: Cell | None = None) -> Entry:
+    """Return the folder with the total size, version and time that these cells have."""
     if counter is None:
         return folder
-    size = max(0, int(counter.value))
-    return msgspec.structs.replace(folder, size=size, tree_version=counter.version)
+    is_newer = time is not None and time.version > folder.version
+    return msgspec.structs.replace(
+        folder,
+        size=max(0, int(counter.value)),
+        tree_version=counter.version,
+        modified=float(time.value) if time and is_newer else folder.modified,
+    )
 
 
 async def with_sizes(
@@ -76,12 +115,12 @@ async def with_sizes(
     folders = list(itertools.takewhile(lambda entry: entry.is_folder, entries))
     if not folders:
         return tuple(entries)
-    first, last = (size_column(folder_id, entry.name) for entry in (folders[0], folders[-1]))
-    counters = {
-        cell.col: cell async for cell in scan_all(table, row, start=first, stop=last + b"\0")
-    }
+    counters = [size_column(folder_id, folder.name) for folder in folders]
+    stop = after(time_column(counters[-1]))
+    cells = {cell.col: cell async for cell in scan_all(table, row, start=counters[0], stop=stop)}
     sized = (
-        with_size(folder, counters.get(size_column(folder_id, folder.name))) for folder in folders
+        with_size(folder, cells.get(counter), cells.get(time_column(counter)))
+        for folder, counter in zip(folders, counters, strict=True)
     )
     return (*sized, *entries[len(folders) :])
 

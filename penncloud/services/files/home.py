@@ -19,7 +19,7 @@ from attrs import define, evolve, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.services.blobs import INLINE_BYTES, BlobRef, Blobs
-from penncloud.services.concurrency import gather
+from penncloud.services.concurrency import both, gather
 from penncloud.services.files.entries import (
     ROOT,
     AlreadyStored,
@@ -37,8 +37,9 @@ from penncloud.services.files.file_tree import BatchResult, FileTree, Item
 from penncloud.services.files.locks import Locks, Path
 from penncloud.services.files.name_search import NameSearch
 from penncloud.services.files.partial_uploads import PartialUploads
-from penncloud.services.files.shares import OpenLink, Shares, find_grant, open_link
-from penncloud.services.files.trash import Trash
+from penncloud.services.files.restored_folders import reunite
+from penncloud.services.files.shares import OpenLink, Shares, open_link, valid_grant
+from penncloud.services.files.trash import Trash, TrashPage
 from penncloud.services.files.tree import MOUNTS, Listing
 from penncloud.services.files.uploads import RecentUpload, Upload, UploadedContent
 from penncloud.services.files.versions import FileVersion
@@ -148,7 +149,7 @@ class _SharedUpload(Upload):
 
     async def finish_with(self, ref: BlobRef, content: UploadedContent) -> Entry:
         tree, shared = self.place.tree, self.place.shared
-        grant = await find_grant(tree.table, tree.user, shared, self.user)
+        grant = await valid_grant(tree.table, tree.user, shared, self.user)
         if grant is None:
             raise NoSuchEntry("this is no longer shared with you")
         if not grant.can_edit:
@@ -189,12 +190,12 @@ class Home:
     async def root(self) -> Entry:
         """Return the root with its total size, and an ETag that includes everything shared with the user.
 
-        This takes two reads, and more only if something is shared.
+        This takes two reads, and more only if something is shared. `lookup` also returns its time.
         """
-        root = await self._own.root()
-        etags = [entry.etag for entry in await self._shared_entries()]
-        if not etags:
+        root, shared = await both(self._own.root(), self._shared_entries())
+        if not shared:
             return root
+        etags = [entry.etag for entry in shared]
         digest = hashlib.sha256(repr((root.tree_version, etags)).encode()).digest()
         return msgspec.structs.replace(root, tree_version=int.from_bytes(digest[:7], "big"))
 
@@ -227,7 +228,8 @@ class Home:
     async def lookup(self, names: Sequence[str]) -> Entry:
         """Return the file or folder at a path from the root, folders with size and ETag."""
         if not names:
-            return await self.root()
+            root, modified = await both(self.root(), self._own.root_time())
+            return msgspec.structs.replace(root, modified=modified)
         place, _, entry = await self._walk(names)
         return self._renamed(place, await place.tree.with_size(entry), names)
 
@@ -284,6 +286,14 @@ class Home:
         """Return the earlier contents of a file, oldest first."""
         place, _ = await self._locate(Item(file.folder, file.name))
         return await place.tree.versions(file)
+
+    async def trashed(self, cursor: str | None = None, limit: int = 200) -> TrashPage:
+        """Return a page of the user's trash, without what is no longer shared with the user."""
+        page = await self._own.trash.entries(cursor, limit)
+        place = _Place(self._own, ROOT)
+        seen = await gather(self._as_seen(place, each.entry) for each in page.entries)
+        entries = (each for each, entry in zip(page.entries, seen, strict=True) if entry)
+        return evolve(page, entries=tuple(entries))
 
     async def uploaded(self, upload_id: str) -> Entry | None:
         """Return the file that an upload to the user's own folders created in the last days, or None."""
@@ -353,10 +363,20 @@ class Home:
 
     # -- changes ---------------------------------------------------------------------------------------
 
-    async def create_folder(self, folder_id: str, name: str) -> Entry:
+    async def create_folder(
+        self,
+        folder_id: str,
+        name: str,
+        *,
+        modified: float | None = None,
+        created: float | None = None,
+    ) -> Entry:
         place = await self._place(folder_id, to_edit=True)
         with place.errors_as_seen():
-            return place.seen(await place.tree.create_folder(place.folder_id, name))
+            folder = await place.tree.create_folder(
+                place.folder_id, name, modified=modified, created=created
+            )
+        return place.seen(folder)
 
     async def upload(
         self,
@@ -367,6 +387,7 @@ class Home:
         overwrite: bool = False,
         keep_both: bool = False,
         modified: float | None = None,
+        created: float | None = None,
         checksum: str = "",
         upload_id: str = "",
         size_bytes: int = 0,
@@ -386,6 +407,7 @@ class Home:
                 overwrite=overwrite,
                 keep_both=keep_both,
                 modified=modified,
+                created=created,
                 checksum=checksum,
                 upload_id=upload_id,
                 size_bytes=size_bytes,
@@ -492,7 +514,9 @@ class Home:
         """Restore a deleted entry, also one that the user has deleted in a shared folder."""
         shared, _, own_id = trash_id.rpartition(_SEPARATOR)
         if not shared:
-            return await self._own.trash.restore(trash_id)
+            old_name = (await self._own.trash.find(trash_id)).entry.name
+            restored = await self._own.trash.restore(trash_id)
+            return await reunite(self._own, self._files.shares(self._user), restored, old_name)
         place = await self._shared_place(shared)
         place.check_edit()
         trashed = await place.tree.trash.find(own_id)
@@ -504,11 +528,14 @@ class Home:
         item: Item,
         *,
         modified: float | None = None,
+        created: float | None = None,
         properties: Mapping[str, str | None] | None = None,
     ) -> Entry:
         place, original = await self._locate(item)
         place.check_edit()
-        changed = await place.tree.change(original, modified=modified, properties=properties)
+        changed = await place.tree.change(
+            original, modified=modified, created=created, properties=properties
+        )
         return place.seen(changed)
 
     async def restore_version(self, item: Item, number: int) -> Entry:
@@ -535,7 +562,7 @@ class Home:
         owner = await self._own.table.get(self._own.row, MOUNTS + shared.encode())
         if owner is not None:
             tree = self._files.tree(owner.value.decode())
-            grant = await find_grant(tree.table, owner.value.decode(), shared, self._user)
+            grant = await valid_grant(tree.table, owner.value.decode(), shared, self._user)
             if grant is not None:
                 return _Place(tree, shared, shared, grant.can_edit)
         raise NoSuchEntry("this is no longer shared with you")

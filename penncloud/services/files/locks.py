@@ -38,6 +38,7 @@ class Lock(msgspec.Struct, frozen=True):
     is_deep: bool  # includes everything below a folder
     owner: str  # XML in which the client describes who has the lock
     expires: float  # Unix seconds
+    user: str = ""  # who created it; "" for a lock of version 0.3
 
     def covers(self, path: Path) -> bool:
         return path == self.path or (self.is_deep and is_below(path, self.path))

@@ -1,7 +1,7 @@
 """Sharing files and folders with other users and by links.
 
 A share refers to the id of a file or folder, so it survives renames and moves. It ends when the entry is
-deleted, and works again when it is restored.
+deleted, and works again when it is restored. Likewise, it does not work while its owner is disabled.
 
 Sharing with a user
     The file or folder appears in the root of that user's files, as an entry with the name of its owner.
@@ -66,7 +66,7 @@ class CannotShare(FilesError):
 
 
 class NoSuchLink(FilesError):
-    """The link does not exist, has expired, or its file or folder has been deleted."""
+    """The link does not exist, has expired, leads to something deleted, or its owner is disabled."""
 
     def __init__(self) -> None:
         super().__init__("this link does not exist or has expired")
@@ -226,6 +226,7 @@ class Shares:
         current = await self._tree.find(entry.folder, entry.name)
         if current is None or current.id != entry.id:
             raise NoSuchEntry(f"“{entry.name}” does not exist")
+        current = await self._tree.with_size(current)
         operations = [if_unchanged(current), *put_entry(current)]
         result = await self._table.mutate(self._row, operations)
         return msgspec.structs.replace(current, version=result.version)
@@ -243,7 +244,7 @@ class Shares:
             PutCell(column, self._user.encode()),
             *if_name_unchanged(ROOT, name, None),
             *put_entry(mounted),
-            *add_to_sizes((await recipient.folder(ROOT), 0)),
+            *add_to_sizes((await recipient.folder(ROOT), 0), now=self._environment.now()),
         ]
         await self._table.mutate(recipient.row, operations)
 
@@ -252,6 +253,14 @@ async def find_grant(table: Table, owner: str, entry_id: str, user: str) -> Gran
     """Return the right of a user to access a file or folder, or None."""
     cell = await table.get(files_row(owner), _grant_column(entry_id, user))
     return None if cell is None else msgspec.json.decode(cell.value, type=Grant)
+
+
+async def valid_grant(table: Table, owner: str, entry_id: str, user: str) -> Grant | None:
+    """Return the right of a user like `find_grant`, but None while the owner is disabled."""
+    grant, is_disabled = await both(
+        find_grant(table, owner, entry_id, user), _is_disabled(table, owner)
+    )
+    return None if is_disabled else grant
 
 
 async def unmount(recipient: Tree, entry_id: str) -> None:
@@ -283,8 +292,10 @@ async def open_link(table: Table, token: str, now: float) -> OpenLink:
     if owner is None:
         raise NoSuchLink
     tree = Tree(table, owner.value.decode())
-    cell = await table.get(tree.row, _LINKS + token.encode())
-    if cell is None:
+    cell, is_disabled = await both(
+        table.get(tree.row, _LINKS + token.encode()), _is_disabled(table, tree.user)
+    )
+    if cell is None or is_disabled:
         raise NoSuchLink
     link = _link(cell)
     if link.expires is not None and link.expires <= now:
@@ -294,6 +305,11 @@ async def open_link(table: Table, token: str, now: float) -> OpenLink:
     except NoSuchEntry as error:
         raise NoSuchLink from error
     return OpenLink(link, owner.value.decode(), await tree.with_size(entry))
+
+
+async def _is_disabled(table: Table, user: str) -> bool:
+    account = await find_account(table, user)
+    return account is not None and account.disabled
 
 
 def _link(cell: Cell) -> Link:

@@ -2,8 +2,8 @@
 
     trash/TIME/ID    `TrashedEntry` of the file or folder ID, deleted at TIME in Unix seconds
 
-A deleted folder keeps its contents: only its entry moves here. Nothing below it can change until it is
-restored, because its node says that it is in the trash. Deleted entries count in the user's quota.
+A deleted folder keeps its contents: only its entry moves here. Only `separate` can change anything below
+it, because its node says that it is in the trash. Deleted entries count in the user's quota.
 
 Deleting a folder permanently replaces its entry by `detached/ID`. Its contents are deleted in batches, now
 or by the next cleanup.
@@ -13,21 +13,30 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
+from itertools import pairwise
 from typing import Final
 
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.environment import Environment
 from penncloud.services.blobs import Blobs
 from penncloud.services.concurrency import gather, retry_on_conflict
 from penncloud.services.files.entries import (
     ROOT,
     Entry,
     Folder,
+    NameTaken,
     NoSuchEntry,
+    numbered_name,
 )
-from penncloud.services.files.folder_sizes import add_to_sizes, size_column
+from penncloud.services.files.folder_sizes import (
+    add_to_sizes,
+    delete_counter,
+    size_column,
+    time_column,
+)
 from penncloud.services.files.tree import (
     DETACHED,
     MOUNTS,
@@ -38,12 +47,15 @@ from penncloud.services.files.tree import (
     delete_node,
     if_name_unchanged,
     if_unchanged,
+    new_id,
     put_entry,
+    put_new_folder,
     put_node,
 )
 from penncloud.services.files.versions import delete_version, read_versions
 from penncloud.services.quotas import add_to_used
 from penncloud.store.table import (
+    AddToCell,
     Cell,
     Conflict,
     DeleteCell,
@@ -100,8 +112,7 @@ def move_to_trash(
         PutCell(_column(trashed.id), msgspec.json.encode(trashed)),
     ]
     if entry.is_folder:
-        column = size_column(entry.folder, entry.name)
-        operations += [IfVersion(column, entry.tree_version), DeleteCell(column)]
+        operations += delete_counter(entry)
     return trashed, operations
 
 
@@ -122,12 +133,13 @@ async def take_from_trash(tree: Tree, entry_id: str) -> list[SubOperation]:
 class Trash:
     """The deleted files and folders of one user."""
 
-    def __init__(self, tree: Tree, blobs: Blobs, now: Callable[[], float]) -> None:
+    def __init__(self, tree: Tree, blobs: Blobs, environment: Environment) -> None:
         self._tree = tree
         self._table = tree.table
         self._row = tree.row
         self._blobs = blobs
-        self._now = now
+        self._environment = environment
+        self._now = environment.now
 
     async def entries(self, cursor: str | None = None, limit: int = 200) -> TrashPage:
         """Return up to `limit` deleted entries, the latest first. Raises NoSuchEntry for a bad cursor."""
@@ -145,31 +157,68 @@ class Trash:
 
     @retry_on_conflict
     async def restore(self, trash_id: str) -> Entry:
-        """Put a deleted entry back into its folder, or into the root if that no longer exists.
+        """Put a deleted entry back into its folder. If that no longer exists, its path is created again.
 
-        A number is added to the name if it is taken. Raises NoSuchEntry, NameTaken.
+        A number is added to the name if it is taken. Raises NoSuchEntry.
         """
         trashed = await self.find(trash_id)
         tree_version = await self._tree.version()
         try:
             folder = await self._tree.folder(trashed.entry.folder)
         except NoSuchEntry:
-            folder = await self._tree.folder(ROOT)
-        name = await self._tree.free_name(folder.id, trashed.entry.name)
-        entry = msgspec.structs.replace(trashed.entry, folder=folder.id, name=name)
+            folder = await self._create_path(trashed.path, tree_version)
+        name = await self._free_name(folder.id, trashed.entry.name)
+        entry = msgspec.structs.replace(
+            trashed.entry,
+            folder=folder.id,
+            name=name,
+            awaits_folder=folder.id != trashed.entry.folder,
+        )
         operations = [
             IfVersion(TREE, tree_version),
             IfVersion(_column(trash_id), trashed.version),
             DeleteCell(_column(trash_id)),
             *if_name_unchanged(folder.id, name, None),
             *put_entry(entry),
-            *add_to_sizes((folder, entry.size)),
+            *add_to_sizes((folder, entry.size), now=self._now()),
             *add_to_used(0),
         ]
         if entry.is_folder:
             operations.append(PutCell(size_column(folder.id, name), str(entry.size).encode()))
         result = await self._table.mutate(self._row, operations)
         return msgspec.structs.replace(entry, version=result.version)
+
+    @retry_on_conflict
+    async def separate(self, trash_id: str, names: Sequence[str]) -> str:
+        """Make something in a deleted folder an entry of the trash, and return its id. Raises NoSuchEntry.
+
+        `names` is its path in that folder. If it is empty, the result is `trash_id`.
+        """
+        if not names:
+            return trash_id
+        trashed = await self.find(trash_id)
+        top = trashed.entry
+        below, found = await self._tree.walk(names, top.id)
+        assert found is not None
+        entry = await self._tree.with_size(found)
+        between = below.path[: len(names) - 1]
+        above = [*(("", name) for name in trashed.path), (top.id, top.name), *between]
+        separated, operations = move_to_trash(
+            entry, Folder(entry.folder, tuple(above)), trashed.deleted
+        )
+        smaller = msgspec.structs.replace(top, size=max(0, top.size - entry.size))
+        rest = msgspec.structs.replace(trashed, entry=smaller, version=0)
+        operations += [
+            IfVersion(_column(trash_id), trashed.version),
+            PutCell(_column(trash_id), msgspec.json.encode(rest)),
+            *(
+                AddToCell(size_column(parent, name), -entry.size)
+                for (parent, _), (_, name) in pairwise([(top.id, top.name), *between])
+            ),
+            *add_to_used(0),
+        ]
+        await self._table.mutate(self._row, operations)
+        return separated.id
 
     async def delete_forever(self, trash_ids: Iterable[str]) -> None:
         """Permanently delete entries of the trash. Missing entries are ignored."""
@@ -201,6 +250,33 @@ class Trash:
             trashed = _decode(cell)
             if not trashed.entry.is_folder:
                 yield trashed.entry.size
+
+    async def _create_path(self, names: Sequence[str], tree_version: int) -> Folder:
+        """Return the user's own folder at a path, and create the missing ones. Raises Conflict."""
+        folder = Folder(ROOT, ())
+        for name in names:
+            entry = await self._tree.find(folder.id, name)
+            if entry is None or not entry.is_folder or entry.owner:
+                now = self._now()
+                entry = Entry(
+                    new_id(self._environment),
+                    await self._free_name(folder.id, name),
+                    "folder",
+                    now,
+                    folder=folder.id,
+                    created=now,
+                    awaits_folder=True,
+                )
+                operations = [IfVersion(TREE, tree_version), *put_new_folder(entry, folder, now)]
+                await self._table.mutate(self._row, operations)
+            folder = Folder(entry.id, (*folder.path, (entry.id, entry.name)))
+        return folder
+
+    async def _free_name(self, folder_id: str, name: str) -> str:
+        try:
+            return await self._tree.free_name(folder_id, name)
+        except NameTaken:
+            return numbered_name(name, int.from_bytes(self._environment.entropy(4), "big"))
 
     async def _delete_until(self, time: float) -> None:
         """Permanently delete entries that were deleted at this time or before."""
@@ -270,7 +346,8 @@ class Trash:
                 *self._discard_operations(entry),
             ]
             if entry.is_folder:
-                operations.append(DeleteCell(size_column(folder_id, entry.name)))
+                counter = size_column(folder_id, entry.name)
+                operations += [DeleteCell(counter), DeleteCell(time_column(counter))]
         if contents.cursor is None:
             operations.append(DeleteCell(mark.col))
         try:

@@ -5,10 +5,11 @@ Row `files/NAME`
     e/FOLDER/f/KEY/NAME    a file in FOLDER, likewise
     n/ID                   `_Node`: where the file or folder ID is; missing for the root
     tree                   rewritten whenever folders are moved, renamed or deleted
-    size, size/...         total sizes and versions of folders, see `folder_sizes`
+    size, size/...         total sizes, versions and times of folders, see `folder_sizes`
     trash/TIME/ID          a deleted file or folder, see `trash`
     version/ID/NUMBER      an earlier content of the file ID, see `versions`
     locks                  locks of WebDAV clients, see `locks`
+    favourite/ID           a favourite of the user, see `favourites`
     detached/FOLDER        a folder whose contents have to be deleted permanently
     grant/, link/, mount/  files and folders that are shared, see `shares`
     used, counted          size of everything stored here, see `services.quotas`
@@ -36,7 +37,9 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 from attrs import frozen
 
+from penncloud.platform.environment import Environment
 from penncloud.services import base64url
+from penncloud.services.accounts import find_account
 from penncloud.services.concurrency import gather
 from penncloud.services.files.entries import (
     ROOT,
@@ -52,8 +55,10 @@ from penncloud.services.files.entries import (
 )
 from penncloud.services.files.folder_sizes import (
     ROOT_SIZE,
+    add_to_sizes,
     size_column,
     sort_key,
+    time_column,
     with_size,
     with_sizes,
 )
@@ -148,11 +153,14 @@ class Tree:
         return await self.root() if entry is None else await self.with_size(entry)
 
     async def with_size(self, entry: Entry) -> Entry:
-        """Return an entry, with its size and ETag if it is a folder."""
+        """Return an entry, with its size, ETag and time if it is a folder."""
         if not entry.is_folder:
             return entry
         column = size_column(entry.folder, entry.name)
-        return with_size(entry, await self.table.get(self.row, column))
+        cells = await gather(
+            self.table.get(self.row, each) for each in (column, time_column(column))
+        )
+        return with_size(entry, *cells)
 
     async def walk(self, names: Sequence[str], start_id: str = ROOT) -> tuple[Folder, Entry | None]:
         """Follow a path that begins in the folder `start_id`.
@@ -177,9 +185,17 @@ class Tree:
         return Folder(folder_id, tuple(path)), entry
 
     async def root(self) -> Entry:
-        """Return the root with its total size and ETag. This takes one read."""
+        """Return the root with its total size and ETag, but no time. This takes one read."""
         counter = await self.table.get(self.row, ROOT_SIZE)
         return with_size(Entry(ROOT, "", "folder", 0.0), counter)
+
+    async def root_time(self) -> float:
+        """Return when the files were last changed, or if that is unknown, when the account was created."""
+        cell = await self.table.get(self.row, time_column(ROOT_SIZE))
+        if cell is not None:
+            return float(cell.value)
+        account = await find_account(self.table, self.user)
+        return 0.0 if account is None else account.created
 
     async def find_id(self, entry_id: str) -> tuple[Folder, Entry]:
         """Return the file or folder with this id and the folder that contains it. Raises NoSuchEntry."""
@@ -268,6 +284,11 @@ async def list_all(files: Tree | Home, folder_id: str) -> AsyncIterator[Entry]:
             return
 
 
+def new_id(environment: Environment) -> str:
+    """Return an id for a file, a folder or an upload."""
+    return environment.entropy(12).hex()
+
+
 def files_row(user: str) -> bytes:
     return f"files/{user}".encode()
 
@@ -295,6 +316,16 @@ def put_entry(entry: Entry) -> list[SubOperation]:
         stored = msgspec.structs.replace(stored, size=0)
     column = entry_column(entry.folder, entry.kind, entry.name)
     return [PutCell(column, msgspec.json.encode(stored)), put_node(entry, entry.folder)]
+
+
+def put_new_folder(entry: Entry, parent: Folder, now: float) -> list[SubOperation]:
+    """Return operations that create an empty folder if its name is free."""
+    return [
+        *if_name_unchanged(parent.id, entry.name, None),
+        *put_entry(entry),
+        PutCell(size_column(parent.id, entry.name), b"0"),
+        *add_to_sizes((parent, 0), now=now),
+    ]
 
 
 def put_node(entry: Entry, parent: str) -> PutCell:

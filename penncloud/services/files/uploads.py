@@ -29,6 +29,7 @@ from penncloud.services.files.tree import (
     UPLOADED,
     Tree,
     if_name_unchanged,
+    new_id,
     put_entry,
 )
 from penncloud.services.files.versions import (
@@ -64,7 +65,8 @@ class NewFile:
 
     If the name is taken: `replace` is the version of the existing file that may be replaced; with `overwrite`
     it may have any version; with `keep_both` the new file gets a numbered name; otherwise NameTaken is
-    raised. `modified` is a Unix time (None: now).
+    raised. `modified` is a Unix time (None: now), and so is `created` (None: now, or that of the replaced
+    file).
     """
 
     folder_id: str
@@ -74,6 +76,7 @@ class NewFile:
     keep_both: bool = False
     modified: float | None = None
     checksum: str = ""
+    created: float | None = None
 
 
 class UploadedContent(Protocol):
@@ -117,7 +120,7 @@ class UploadTree(Tree):
         self, table: Table, environment: Environment, blobs: Blobs, quotas: Quotas, user: str
     ) -> None:
         super().__init__(table, user)
-        self.trash = Trash(self, blobs, environment.now)
+        self.trash = Trash(self, blobs, environment)
         self._quotas = quotas
         self._environment = environment
         self._blobs = blobs
@@ -132,6 +135,7 @@ class UploadTree(Tree):
         overwrite: bool = False,
         keep_both: bool = False,
         modified: float | None = None,
+        created: float | None = None,
         checksum: str = "",
         upload_id: str = "",
         size_bytes: int = 0,
@@ -144,11 +148,11 @@ class UploadTree(Tree):
         Raises AlreadyStored, BadName, NameTaken, Changed, NoSuchEntry, QuotaExceeded.
         """
         file = NewFile(
-            folder_id, clean_name(name), replace, overwrite, keep_both, modified, checksum
+            folder_id, clean_name(name), replace, overwrite, keep_both, modified, checksum, created
         )
         free_bytes = await self.check_upload(file, upload_id, size_bytes)
         writer = await self._blobs.create(self.row)
-        return Upload(upload_id or self._new_id(), writer, file, free_bytes, self)
+        return Upload(upload_id or new_id(self._environment), writer, file, free_bytes, self)
 
     async def check_upload(self, file: NewFile, upload_id: str, size_bytes: int) -> int:
         """Return how many bytes a new file can have. Raises the errors of `upload`."""
@@ -182,7 +186,7 @@ class UploadTree(Tree):
         """
         file = NewFile(folder_id, clean_name(name), **options)
         blob = self._blobs.create_inline(self.row, content)
-        return await self.store_file(file, upload_id or self._new_id(), blob.ref, blob)
+        return await self.store_file(file, upload_id or new_id(self._environment), blob.ref, blob)
 
     async def uploaded(self, upload_id: str) -> Entry | None:
         """Return the file that an upload created in the last days, as it was then, or None."""
@@ -254,7 +258,7 @@ class UploadTree(Tree):
         folder, (name, replaced), usage = found
         now = self._environment.now()
         entry = Entry(
-            self._new_id() if replaced is None else replaced.id,
+            new_id(self._environment) if replaced is None else replaced.id,
             name,
             "file",
             now if file.modified is None else file.modified,
@@ -262,6 +266,8 @@ class UploadTree(Tree):
             content,
             folder=folder.id,
             checksum=file.checksum,
+            created=now if file.created is None else file.created,
+            uploaded=now,
         )
         replaced_bytes = 0 if replaced is None else replaced.size
         if not uploaded.counted_bytes:
@@ -274,6 +280,7 @@ class UploadTree(Tree):
                 entry,
                 has_versions=replaced.has_versions or keeps_version,
                 properties=replaced.properties,
+                created=replaced.created if file.created is None else file.created,
             )
         mark = msgspec.json.encode(
             _UploadedFile(folder.id, msgspec.structs.replace(entry, folder=""), now)
@@ -285,7 +292,7 @@ class UploadTree(Tree):
             AppendCell(RECENT, mark),
             *if_name_unchanged(folder.id, name, replaced),
             *put_entry(entry),
-            *add_to_sizes((folder, content.size - replaced_bytes)),
+            *add_to_sizes((folder, content.size - replaced_bytes), now=now),
             *add_to_used(added_bytes, usage.max_files_bytes),
         ]
         try:
@@ -367,9 +374,6 @@ class UploadTree(Tree):
         entry = await self.uploaded(upload_id) if upload_id else None
         if entry is not None:
             raise AlreadyStored(entry)
-
-    def _new_id(self) -> str:
-        return self._environment.entropy(12).hex()
 
 
 @define(eq=False)

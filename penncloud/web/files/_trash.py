@@ -24,10 +24,10 @@ class TrashActions:
         self._files = files
 
     async def page(self, request: WebRequest) -> bytes:
-        trash = self._files.home(request.login.name).trash
+        home = self._files.home(request.login.name)
         cursor = request.query.text("from", "")
         try:
-            listing = await trash.entries(cursor or None, _PAGE_ENTRIES)
+            listing = await home.trashed(cursor or None, _PAGE_ENTRIES)
         except FilesError as error:
             return error_response(request, error)
         return self._context.page(

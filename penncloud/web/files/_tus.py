@@ -43,7 +43,7 @@ from penncloud.web.files._actions import Actions
 from penncloud.web.files._arguments import folder_at
 from penncloud.web.files._downloads import http_date
 from penncloud.web.files._entries import error_response
-from penncloud.web.files._uploads import MAX_TIME, in_background
+from penncloud.web.files._uploads import in_background, modified_time
 from penncloud.web.forms import Form, parse_number
 from penncloud.web.request import WebRequest
 
@@ -202,7 +202,7 @@ async def _new_file(home: Home, header: str) -> NewFile:
         folder_id,
         name,
         replace=metadata.integer("replace", 0, 0, 2**63 - 1) or None,
-        modified=metadata.integer("modified", 0, 0, MAX_TIME) or None,
+        modified=modified_time(metadata),
     )
 
 

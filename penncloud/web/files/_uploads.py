@@ -6,6 +6,7 @@ Bodies are written to the store while they arrive. A file becomes visible only w
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Coroutine
 from typing import Any, Final
 
@@ -28,15 +29,17 @@ from penncloud.services.files import (
 from penncloud.web.application import json_response, see_other
 from penncloud.web.errors import WebError, sentence
 from penncloud.web.files._entries import describe, error_response, upload_id, url_of
-from penncloud.web.forms import MultipartFormParser, PartBegins, PartData, PartEvent
+from penncloud.web.forms import Form, MultipartFormParser, PartBegins, PartData, PartEvent
 from penncloud.web.request import WebRequest
 
 # Limits for the fields of a form, except files.
 _MAX_FIELDS: Final = 20
 _MAX_FIELD_BYTES: Final = 4096
 _MAX_ERRORS_SHOWN: Final = 20
-# The year 9999.
-MAX_TIME: Final = 253_370_764_800
+_TIME: Final = re.compile(r"-?[0-9]{1,12}(\.[0-9]{1,9})?")
+# The years 2 and 9999.
+_MIN_TIME: Final = -62_104_060_800
+_MAX_TIME: Final = 253_370_764_800
 
 _log = Logger()
 
@@ -67,7 +70,7 @@ class Uploads:
         options: dict[str, Any] = {
             "replace": replace or None,
             "keep_both": query.text("keep", "") == "both",
-            "modified": query.integer("modified", 0, 0, MAX_TIME) or None,
+            "modified": modified_time(query),
             "upload_id": upload_id(request),
         }
         content = await small_content(request)
@@ -231,6 +234,16 @@ async def small_content(request: WebRequest) -> bytes | None:
         return None
     await request.load()
     return request.data
+
+
+def modified_time(fields: Form) -> float | None:
+    """Return the field `modified` in Unix seconds, or None if it is missing. Raises WebError."""
+    text = fields.text("modified", "")
+    if not text:
+        return None
+    if not (_TIME.fullmatch(text) and _MIN_TIME <= float(text) <= _MAX_TIME):
+        raise WebError(400, "The field “modified” must be a time in seconds since 1970.")
+    return float(text)
 
 
 def _check_size(size_bytes: int, expected: int) -> None:

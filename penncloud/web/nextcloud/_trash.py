@@ -59,8 +59,8 @@ class TrashAndVersions:
         route(f"{_TRASH}/trash", ["PROPFIND"], self._list_trash)
         route(f"{_TRASH}/trash", ["DELETE"], self._empty_trash)
         route(f"{_TRASH}/trash/<path:path>", ["PROPFIND"], self._list_deleted_folder)
-        route(f"{_TRASH}/trash/<name>", ["DELETE"], self._delete_forever)
-        route(f"{_TRASH}/trash/<name>", ["MOVE"], self._restore)
+        route(f"{_TRASH}/trash/<path:path>", ["DELETE"], self._delete_forever)
+        route(f"{_TRASH}/trash/<path:path>", ["MOVE"], self._restore)
         version = f"{_VERSIONS}/versions/<number>/<version>"
         route(f"{_VERSIONS}/versions/<number>", ["PROPFIND"], self._list_versions)
         route(version, ["GET"], self._download_version)
@@ -72,11 +72,11 @@ class TrashAndVersions:
     # Trash. A deleted entry has its `trash_id` as name, with a hyphen instead of the slash.
 
     async def _list_trash(self, request: WebRequest) -> bytes:
-        trash = self._tree(request).trash
+        home = self._files.home(request.login.name)
         found: list[TrashedEntry] = []
         cursor: str | None = None
         while request.getHeader("depth") != "0" and len(found) < _MAX_ENTRIES:
-            page = await trash.entries(cursor)
+            page = await home.trashed(cursor)
             found += page.entries
             cursor = page.cursor
             if cursor is None:
@@ -104,17 +104,22 @@ class TrashAndVersions:
         request.setResponseCode(204)
         return b""
 
-    async def _delete_forever(self, request: WebRequest, name: str) -> bytes:
-        await self._tree(request).trash.delete_forever([_trash_id(name)])
+    async def _delete_forever(self, request: WebRequest, path: str) -> bytes:
+        await self._tree(request).trash.delete_forever([await self._separate(request, path)])
         request.setResponseCode(204)
         return b""
 
-    async def _restore(self, request: WebRequest, name: str) -> bytes:
+    async def _restore(self, request: WebRequest, path: str) -> bytes:
         if b"/restore/" not in (request.getHeader(b"destination") or b""):
             raise WebError(403, "Deleted files can only be restored.")
-        await self._tree(request).trash.restore(_trash_id(name))
+        await self._files.home(request.login.name).restore(await self._separate(request, path))
         request.setResponseCode(201)
         return b""
+
+    async def _separate(self, request: WebRequest, path: str) -> str:
+        """Return the `trash_id` of a deleted entry, which can be in a deleted folder."""
+        name, *names = path.strip("/").split("/")
+        return await self._tree(request).trash.separate(_trash_id(name), names)
 
     def _respond(self, request: WebRequest, parent: Entry, entries: Sequence[Entry]) -> bytes:
         return list_entries(request, parent, entries, _PROPERTIES)

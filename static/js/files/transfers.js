@@ -20,7 +20,7 @@ export function createTransfer(upload, options, onProgress) {
 }
 
 function modifiedS(file) {
-  return Math.max(0, Math.round(file.lastModified / 1000));
+  return Math.round(file.lastModified / 1000);
 }
 
 class SimpleTransfer {
