@@ -6,7 +6,7 @@
 - `_uploads.py`: uploads in one request
 - `_tus.py`: resumable uploads
 - `_shares.py`: sharing with others, and the public pages of links
-- `_zip.py`: downloads of folders and selections
+- `_zip.py`, `_zip_format.py`: downloads of folders and selections
 - `_trash.py`, `_search.py`: the pages "Trash", "Recent" and search results
 - `_details.py`: details of a file or folder, and the versions of a file
 """
@@ -21,7 +21,15 @@ from penncloud.web.context import WebContext
 from penncloud.web.events import RowHint
 from penncloud.web.files._actions import Actions
 from penncloud.web.files._details import Details
-from penncloud.web.files._downloads import has_etag, http_date, is_modified_since, send_content
+from penncloud.web.files._downloads import (
+    check_unchanged,
+    has_etag,
+    http_date,
+    is_modified_since,
+    list_header,
+    parse_http_date,
+    send_content,
+)
 from penncloud.web.files._entries import describe, has_thumbnail, icon, media_type, url_of
 from penncloud.web.files._previews import MAX_TEXT_BYTES, Previews
 from penncloud.web.files._search import SearchPages
@@ -34,6 +42,7 @@ from penncloud.web.files._zip import ZipDownloads
 __all__ = [
     "MAX_TEXT_BYTES",
     "Previews",
+    "check_unchanged",
     "describe",
     "end_of_day",
     "has_etag",
@@ -42,8 +51,10 @@ __all__ = [
     "icon",
     "in_background",
     "is_modified_since",
+    "list_header",
     "media_type",
     "mount",
+    "parse_http_date",
     "send_content",
     "send_share_notice",
     "small_content",
