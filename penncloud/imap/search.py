@@ -73,12 +73,13 @@ class Search:
 
     key: Key
     texts: Sequence[tuple[str, bool]]
+    has_modseq: bool  # RFC 7162, 3.1.6
 
 
 def parse_search(arguments: Arguments, selected: SelectedFolder) -> Search:
     """Read the keys of a SEARCH command, up to its end. Raises BadCommand."""
     parser = _Parser(arguments, selected)
-    return Search(parser.all_keys(), parser.texts)
+    return Search(parser.all_keys(), parser.texts, parser.has_modseq)
 
 
 @define
@@ -86,6 +87,7 @@ class _Parser:
     _arguments: Arguments
     _selected: SelectedFolder
     texts: list[tuple[str, bool]] = field(factory=list, init=False)
+    has_modseq: bool = field(default=False, init=False)
     _count: int = field(default=0, init=False)
     _depth: int = field(default=0, init=False)
 
@@ -155,7 +157,7 @@ class _Parser:
                     arguments.space()
                     arguments.atom()
                     arguments.space()
-                modseq = arguments.number()
+                modseq, self.has_modseq = arguments.number(), True
                 return lambda each: each.flags.modseq >= modseq
             case "LARGER" | "SMALLER":
                 size = arguments.number()
