@@ -84,7 +84,9 @@ def person(sender: str, is_external: bool = False, *, domain: str) -> str:
 
     `is_external`: another server has sent the message, so it may not be from a user of this domain.
     """
-    name = sender.rpartition(" <")[0].strip('"')
+    name = sender.rpartition(" <")[0]
+    if name.startswith('"'):
+        name = re.sub(r"\\(.)", r"\1", name[1:].removesuffix('"'))
     address = sender.strip("<>")
     return name or (address if is_external else address.removesuffix(f"@{domain}"))
 

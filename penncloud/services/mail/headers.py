@@ -12,10 +12,14 @@ import codecs
 import re
 import unicodedata
 from collections.abc import Mapping
+from email.utils import parsedate_to_datetime
+from itertools import groupby, islice
 
 from attrs import frozen
 
 from penncloud.services.mail.addresses import NamedAddress, parse_address_list
+from penncloud.services.mail.charset_labels import codec_of, decode_bytes, decode_header_bytes
+from penncloud.services.mail.transfer_encodings import decode_base64
 
 # Bytes and fields of one header section; the rest is ignored.
 MAX_HEADER_BYTES = 256 * 1024
@@ -24,37 +28,49 @@ MAX_FIELDS = 2000
 MAX_VALUE_CHARS = 32 * 1024
 # Parameters of one Content-Type or Content-Disposition.
 MAX_PARAMETERS = 64
+# Encoded words of one value; further ones stay as they are.
+_MAX_ENCODED_WORDS = 500
+# Runs of encoded words in one value whose charset may be guessed, which takes milliseconds.
+_MAX_GUESSES = 2
 
 # Lines that begin with "--" are delimiters of multiparts.
 _FIELD = re.compile(rb"(?!--)([!-9;-~]+)[ \t]*:(.*)", re.S)
-_WHOLE_FIELD = re.compile(rb"([!-9;-~]+)[ \t]*:[^\n]*\n?(?:[ \t][^\n]*\n?)*")
-_ENCODED_WORD = re.compile(r"=\?([!-)+-<>@-~]{1,60})(?:\*[^?]{0,60})?\?([bBqQ])\?([^?\s]*)\?=")
-_PARAMETER = re.compile(
-    r'\s*([^\s=;"]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"?|([^;]*))[^;]*;?|[^;]*;?', re.S
+_WHOLE_FIELD = re.compile(
+    rb"(?m)(?:^|(?<=^\xef\xbb\xbf))([!-9;-~]+)[ \t]*:[^\n]*\n?(?:[ \t][^\n]*\n?)*"
 )
+# The line that separates the messages of an mbox file, if a field follows it.
+_MBOX_LINE = re.compile(rb">?From [^\n]*+\n(?=(?:\xef\xbb\xbf)?[!-9;-~]++:)")
+# Lines without an empty one or a delimiter among them, up to a field that says how to read the body.
+_BEFORE_MIME_FIELD = re.compile(
+    rb"(?i)(?:(?!--)[^\r\n][^\n]{0,2000}+\n){1,20}?"
+    rb"(mime-version|content-type|content-transfer-encoding):"
+)
+# Real encoded words also contain spaces and question marks, and the last one may have been cut off.
+_ENCODED_WORD = re.compile(
+    r"=\?([!-)+-<>@-~]{0,60})(?:\*[^?]{0,60})?\?([bBqQ])\?((?:[^?]|(?<!=)\?(?!=))*)(\?=|\Z)"
+)
+# Base64 that ends with bits of a further byte, so that it lacks more than its padding.
+_CUT_BASE64 = re.compile(rb"(?:[^=]{4})*(?:[^=]|[^=][^=AQgw]|[^=]{2}[^=AEIMQUYcgkosw048])")
+# Some programs leave out the semicolon before these parameters.
+_KNOWN_PARAMETER = r"\s(?i:charset|boundary|format|delsp|(?:file)?name)[*0-9]{0,5}="
+_PARAMETER = re.compile(
+    rf"""\s*+([^\s=;"]++)\s*+=\s*+(?:"((?:[^"\\]|\\.)*)"?|((?:(?!{_KNOWN_PARAMETER})[^;])*))"""
+    rf"(?:(?!{_KNOWN_PARAMETER})[^;])*;?|[^;]*+;?",
+    re.S,
+)
+_END_OF_VALUE = re.compile(rf";|(?={_KNOWN_PARAMETER})|\Z")
 _MESSAGE_ID = re.compile(r"<[^<>\s\x00-\x1f\x7f-\x9f]{1,900}>")
-# Codecs that are not character sets or take quadratic time.
-_REFUSED_CHARSETS = frozenset({"idna", "punycode", "unicode-escape", "raw-unicode-escape", "utf-7"})
-# Python's codec name -> the codec to use instead, because senders mean the larger character set
-# (https://encoding.spec.whatwg.org/#names-and-labels).
-_SUPERSETS = {
-    "iso8859-1": "cp1252",
-    "iso8859-9": "cp1254",
-    "iso8859-11": "cp874",
-    "tis-620": "cp874",
-    "gb2312": "gb18030",
-    "gbk": "gb18030",
-    "euc_kr": "cp949",
-    "shift_jis": "cp932",
-    "big5": "big5hkscs",
-}
 
 
 @frozen
 class Headers:
-    """Fields in the order of the message: (name in lower case, value with its line breaks)."""
+    """Fields in the order of the message: (name in lower case, value with its line breaks).
+
+    `charset` is that of the message's text. Old programs also write the fields in it.
+    """
 
     fields: tuple[tuple[str, bytes], ...]
+    charset: str = ""
 
     def raw(self, name: str) -> bytes | None:
         """Return the first field of this name, unfolded."""
@@ -66,7 +82,7 @@ class Headers:
     def text(self, name: str) -> str:
         """Return the first field of this name, decoded (RFC 2047) and without control characters."""
         value = self.raw(name)
-        return "" if value is None else decode_text(value)
+        return "" if value is None else decode_text(value, self.charset)
 
     def addresses(self, name: str, at_most: int = 1000) -> list[NamedAddress]:
         """Return the addresses in a field such as To. Entries without an address have only a name.
@@ -74,13 +90,15 @@ class Headers:
         Names are decoded after the list was parsed, because an encoded name may contain commas and
         angle brackets, which do not separate addresses (RFC 2047, 6.2).
         """
-        value = decode_bytes(self.raw(name) or b"", "")[:MAX_VALUE_CHARS]
+        value = _field_text(self.raw(name) or b"", self.charset)
+        if "=?" in value:
+            value = _ENCODED_WORD.sub(_without_separators, value)
         found = []
         for each in parse_address_list(clean_text(value), at_most):
             if "@" in each.address:
-                found.append(NamedAddress(decode_text(each.name.encode()), each.address))
+                found.append(NamedAddress(_display_name(each.name), each.address))
             else:
-                found.append(NamedAddress(decode_text((each.name or each.address).encode()), ""))
+                found.append(NamedAddress(_display_name(each.name or each.address), ""))
         return found
 
     def message_ids(self, name: str, at_most: int = 50) -> list[str]:
@@ -89,14 +107,36 @@ class Headers:
         return _MESSAGE_ID.findall(value.decode("utf-8", "replace"))[-at_most:]
 
 
+def _without_separators(word: re.Match[str]) -> str:
+    """Encode the commas and the like that a sender has left in an encoded name (RFC 2047, 5)."""
+    if word[2] in "bB" or not word[4] or "@" in word[3]:
+        return word[0]
+    text = re.sub(r'[,;:()"]', lambda char: f"={ord(char[0]):02X}", word[3])
+    return f"=?{word[1]}?Q?{text}?="
+
+
+def _display_name(name: str) -> str:
+    """Decode a name. Some programs encode it together with its quotes."""
+    text = clean_text(_decode_words(name))
+    quoted = re.fullmatch(r'"((?:[^"\\]|\\.)+)"', text) if "=?" in name else None
+    return re.sub(r"\\(.)", r"\1", quoted[1]) if quoted else text
+
+
 def parse_headers(data: bytes, start: int = 0, end: int | None = None) -> tuple[Headers, int]:
     """Return the header section that begins at `start`, and the offset of the body.
 
     The section ends at an empty line, before a line that is not part of a field, at `end`, or after
     `MAX_HEADER_BYTES`. Lines may end in a bare LF, which occurs in messages that are attached to others.
+
+    A message that was sent from a file may begin with a byte order mark or an mbox line. Servers add their
+    fields above that, so both are skipped anywhere. So is a badly folded line before the MIME fields.
     """
     stop = min(len(data) if end is None else end, start + MAX_HEADER_BYTES)
     found: list[tuple[str, list[bytes]]] = []
+    # Other programs see no field after a byte order mark, so it must not hide one that they have verified.
+    marked: list[tuple[str, list[bytes]]] = []
+    lines: list[bytes] | None = None  # of the last field
+    seen: set[str] = set()
     at = start
     while at < stop:
         next_line = data.find(b"\n", at, stop) + 1 or stop
@@ -104,14 +144,22 @@ def parse_headers(data: bytes, start: int = 0, end: int | None = None) -> tuple[
         if not line:
             at = next_line
             break
-        if line[:1] in (b" ", b"\t") and found:
-            found[-1][1].append(line)
-        elif match := _FIELD.fullmatch(line):
-            found.append((match[1].decode("ascii").lower(), [match[2]]))
+        unmarked = line.removeprefix(codecs.BOM_UTF8)
+        if line[:1] in (b" ", b"\t") and lines is not None:
+            lines.append(line)
+        elif match := _FIELD.fullmatch(unmarked):
+            name, lines = match[1].decode("ascii").lower(), [match[2]]
+            (found if len(unmarked) == len(line) else marked).append((name, lines))
+            seen.add(name)
+        elif _MBOX_LINE.match(data, at + len(line) - len(unmarked), stop) or (
+            (later := _BEFORE_MIME_FIELD.match(data, at, stop))
+            and later[1].decode().lower() not in seen
+        ):
+            lines = []
         else:
             break
         at = next_line
-    fields = ((name, b"\r\n".join(parts).strip()) for name, parts in found[:MAX_FIELDS])
+    fields = ((name, b"\r\n".join(parts).strip()) for name, parts in (found + marked)[:MAX_FIELDS])
     return Headers(tuple(fields)), at
 
 
@@ -128,73 +176,52 @@ def select_fields(header: bytes, names: frozenset[str], *, excluded: bool) -> by
     return b"".join(found) + b"\r\n"
 
 
-def decode_bytes(data: bytes, charset: str, *, is_cut: bool = False) -> str:
-    """Decode text that is labelled with `charset`, or "" without label.
+def decode_text(value: bytes, charset: str = "") -> str:
+    """Decode an unstructured field (RFC 2047). Control characters and bidi overrides are removed.
 
-    Text without a usable or with a wrong label is UTF-8 if it is valid UTF-8. Text without a label is
-    otherwise windows-1252. `is_cut`: `data` may end in the middle of a character.
+    `charset` is for 8-bit text that is not UTF-8.
     """
-    try:
-        name = codecs.lookup(charset).name if charset else "ascii"
-    except (LookupError, ValueError):
-        name = "ascii"
-    if name not in _REFUSED_CHARSETS and name != "ascii":
-        name = _SUPERSETS.get(name, name)
-        try:
-            return data.decode(name)
-        except ValueError:
-            if not _is_utf8(data, is_cut=is_cut):
-                return data.decode(name, "replace")
-    try:
-        return codecs.utf_8_decode(data, "strict", not is_cut)[0]
-    except UnicodeDecodeError:
-        return data.decode("cp1252", "replace")
+    return clean_text(_decode_words(_field_text(value, charset)))
 
 
-def _is_utf8(data: bytes, *, is_cut: bool) -> bool:
-    try:
-        codecs.utf_8_decode(data, "strict", not is_cut)
-    except UnicodeDecodeError:
-        return False
-    return True
-
-
-def decode_text(value: bytes) -> str:
-    """Decode an unstructured field (RFC 2047). Control characters and bidi overrides are removed."""
+def _field_text(value: bytes, charset: str) -> str:
     limit = MAX_VALUE_CHARS * 4
-    text = decode_bytes(value[:limit], "", is_cut=len(value) > limit)[:MAX_VALUE_CHARS]
+    return decode_header_bytes(value[:limit], charset, is_cut=len(value) > limit)[:MAX_VALUE_CHARS]
+
+
+def _decode_words(text: str) -> str:
     if "=?" not in text:
-        return clean_text(text)
-    pieces: list[str] = []
-    pending: tuple[str, bytes] | None = None  # encoded words of one charset may split a character
+        return text
+    # The text before adjacent words of one charset, its codec, and the words. They may split a character.
+    runs: list[tuple[str, str, list[re.Match[str]]]] = []
     at = 0
-    for match in _ENCODED_WORD.finditer(text):
-        between = text[at : match.start()]
-        charset, word = match.group(1).lower(), _encoded_word(match.group(2), match.group(3))
-        adjacent = pending is not None and not between.strip()
-        if pending is not None and adjacent and pending[0] == charset:
-            pending = (charset, pending[1] + word)
+    for word in islice(_ENCODED_WORD.finditer(text), _MAX_ENCODED_WORDS):
+        between, codec = text[at : word.start()], codec_of(word[1])
+        is_adjacent = bool(runs) and not between.strip()
+        if is_adjacent and runs[-1][1] == codec and codec != "utf-7":
+            runs[-1][2].append(word)
         else:
-            if pending is not None:
-                pieces.append(decode_bytes(pending[1], pending[0]))
-            if not adjacent:
-                pieces.append(between)
-            pending = (charset, word)
-        at = match.end()
-    if pending is not None:
-        pieces.append(decode_bytes(pending[1], pending[0]))
-    pieces.append(text[at:])
-    return clean_text("".join(pieces))
+            runs.append(("" if is_adjacent else between, codec, [word]))
+        at = word.end()
+    may_guess = len(runs) <= _MAX_GUESSES
+    pieces = (
+        before + decode_bytes(_word_bytes(words), codec, may_guess=may_guess)
+        for before, codec, words in runs
+    )
+    return "".join(pieces) + text[at:]
 
 
-def _encoded_word(encoding: str, text: str) -> bytes:
-    raw = text.encode("utf-8")
-    if encoding in "qQ":
-        return binascii.a2b_qp(raw, header=True)
-    try:
-        return binascii.a2b_base64(raw + b"=" * (-len(raw) % 4))
-    except binascii.Error:
-        return raw
+def _word_bytes(words: list[re.Match[str]]) -> bytes:
+    """Return the bytes of adjacent encoded words. Some programs encode first, and then cut anywhere."""
+    found = b""
+    for method, group in groupby(words, lambda word: word[2].lower()):
+        texts = [word[3].encode("utf-8", "replace") for word in group]
+        if method == "q":
+            found += binascii.a2b_qp(b"".join(texts), header=True)
+        else:
+            is_cut = any(_CUT_BASE64.fullmatch(each) for each in texts[:-1])
+            found += b"".join(decode_base64([(b"" if is_cut else b"=").join(texts)]))
+    return found
 
 
 def clean_text(text: str) -> str:
@@ -209,10 +236,22 @@ def clean_text(text: str) -> str:
     return (re.sub(r" {2,}", " ", text) if "  " in text else text).strip()
 
 
-def parse_parameters(value: bytes) -> tuple[str, Mapping[str, str]]:
-    """Split `text/plain; charset=utf-8; name="x"` into value and parameters (RFC 2045, 2231)."""
-    text = decode_bytes(value[: MAX_VALUE_CHARS * 4], "")[:MAX_VALUE_CHARS]
-    main, _, rest = text.partition(";")
+def parse_date(text: str) -> float | None:
+    """Return the time in a Date field in Unix seconds, or None if it is invalid."""
+    try:
+        return parsedate_to_datetime(text[:100]).timestamp()
+    except (ValueError, OverflowError):
+        return None
+
+
+def parse_parameters(value: bytes, charset: str = "") -> tuple[str, Mapping[str, str]]:
+    """Split `text/plain; charset=utf-8; name="x"` into value and parameters (RFC 2045, 2231).
+
+    `charset` is for 8-bit text that is not UTF-8.
+    """
+    main, rest = _END_OF_VALUE.split(_field_text(value, charset), 1)
+    if "(" in main:
+        main = re.sub(r"\([^()]*+\)", "", main)
     plain: dict[str, str] = {}
     parts: dict[str, dict[int, tuple[str, bool]]] = {}
     for name, given in _pairs(rest):
@@ -232,7 +271,7 @@ def parse_parameters(value: bytes) -> tuple[str, Mapping[str, str]]:
 
 def raw_parameters(value: bytes) -> list[tuple[str, str]]:
     """Return names and values of the parameters of a field as they are written, without decoding them."""
-    return _pairs(decode_bytes(value[: MAX_VALUE_CHARS * 4], "").partition(";")[2])
+    return _pairs(_END_OF_VALUE.split(_field_text(value, ""), 1)[1])
 
 
 def _pairs(text: str) -> list[tuple[str, str]]:
@@ -257,7 +296,7 @@ def _continued(numbered: Mapping[int, tuple[str, bool]]) -> str:
         value, is_encoded = numbered[number]
         if position == 0 and is_encoded and value.count("'") >= 2:
             charset, _, value = value.split("'", 2)
-        raw = value.encode("utf-8")
+        raw = value.encode("utf-8", "replace")
         if is_encoded:
             raw = re.sub(rb"%([0-9A-Fa-f]{2})", lambda m: bytes.fromhex(m.group(1).decode()), raw)
         joined += raw

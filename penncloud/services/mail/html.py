@@ -36,6 +36,7 @@ _REMOTE_IMAGE = re.compile(
     r"""(?i)(?:\b(?:src|background)\s*+=|url\s*+\()\s*+["']?+\s*+(?:https?:)?//"""
 )
 _EMBEDDED_IMAGE = re.compile(r"""(?i)\bsrc\s*+=\s*+["']?+\s*+cid:([^\s"'>]++)""")
+_DATA_IMAGE = re.compile(rf"(?i)data:(?:{'|'.join(SHOWN_IMAGES)});base64,[a-z0-9+/=\s]*+")
 _COLOUR = re.compile(r"(?i)(?:color|background(?:-[a-z]++)?+)\s*+[:=]|<style")
 # How mail programs mark the message to which somebody replies.
 _QUOTE = re.compile(r'<(?:(blockquote)\b|(div) class="gmail_quote)')
@@ -69,6 +70,9 @@ _RAW = {"script", "style", "title", "iframe", "noembed", "noframes"}
 _LINES = _names(
     "address article blockquote br center dd div dl dt h1 h2 h3 h4 h5 h6 hr li ol p pre section"
     " table tr ul"
+)
+_SEPARATORS = dict.fromkeys(_LINES, "\n") | dict.fromkeys(
+    _names("aside caption figcaption footer header main nav option summary td th"), " "
 )
 # Start tag -> elements that it ends if their end tag was omitted, and elements that protect them.
 _ENDED_BY: Mapping[str, tuple[Collection[str], Collection[str]]] = {
@@ -156,6 +160,8 @@ def sanitise(
             return safe_css(value)
         if name != "src":
             return value
+        if _DATA_IMAGE.fullmatch(value):
+            return value
         if not value.lower().startswith("cid:"):
             return remote_url(value)
         content_type, data = images.get(unquote(value[4:]).strip(), ("", b""))
@@ -232,11 +238,11 @@ def _fold_quote(body: str) -> str:
     return f"{body[: start.start()]}<details>{summary}{quote}</details>{body[end:]}"
 
 
-def as_text(source: str) -> str:
-    """Return the text of `source` with its line breaks, for quotes in replies."""
+def as_text(source: str, at_most: int = MAX_HTML_CHARS) -> str:
+    """Return the text in the first `at_most` characters of `source`, with its line breaks."""
     pieces = [
-        re.sub(r"[ \t\r\n\f]+", " ", value) if kind == "text" else "\n" if name in _LINES else ""
-        for kind, name, value in tokens(source[:MAX_HTML_CHARS])
+        re.sub(r"[ \t\r\n\f]+", " ", value) if kind == "text" else _SEPARATORS.get(name, "")
+        for kind, name, value in tokens(source[:at_most])
     ]
     lines = unescape("".join(pieces)).replace("\xa0", " ").split("\n")
     return re.sub(r"\n{3,}", "\n\n", "\n".join(" ".join(line.split()) for line in lines)).strip()
@@ -300,7 +306,9 @@ def _balance(sources: Iterable[str]) -> _Balanced:
                 continue
             if tag == "style":
                 css.append(value)
-            name = "div" if tag == "body" else tag  # keeps the colours of <body>
+            # This keeps the colours of <body>, and the direction of <html>.
+            is_directed = tag == "html" and kind == "start" and "dir" in attributes(value)
+            name = "div" if tag == "body" or is_directed else tag
             if name not in _TAGS:
                 continue
             nesting_sum += len(open_tags) + 1

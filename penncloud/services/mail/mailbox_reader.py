@@ -39,7 +39,12 @@ from penncloud.services.mail.mailbox_upgrade import upgrade
 from penncloud.store.table import Cell, Subscription, Table, appended_column, prefix_stop, scan_all
 from penncloud.store.wire.limits import MAX_SCAN_CELLS
 
-MAX_THREAD: Final = 200
+# Messages of a thread that are returned before a message, and after it.
+THREAD_NEIGHBOURS: Final = 101
+# A thread of at most this many messages is read completely.
+_SHORT_THREAD: Final = 400
+# Folders in which the messages of a longer thread are searched, besides the message's own.
+_MAX_THREAD_FOLDERS: Final = 8
 # In the order of the fields of `FolderStatus`. Every change of a folder changes their versions.
 _COUNTERS: Final = ("last-uid", "messages", "unread")
 _MESSAGES_PER_READ: Final = 200
@@ -212,20 +217,75 @@ class MailboxReader:
         return [uid_of(cell) async for cell in scan_all(self._table, self._row, prefix)]
 
     async def thread(self, message: MailboxMessage) -> list[MailboxMessage]:
-        """Return the thread of a message, oldest first. Of a long thread, return `MAX_THREAD` messages."""
+        """Return a message and up to `THREAD_NEIGHBOURS` on each side in its thread, oldest first."""
         prefix = thread_prefix(message.entry.thread)
-        page = await self._table.scan(self._row, prefix, prefix_stop(prefix), limit=MAX_THREAD)
-        found = []
-        for cell in page.cells:
-            folder_id = cell.col[len(prefix) :].decode().partition("/")[0]
-            if (folder_id, uid_of(cell)) == (message.folder, message.uid):
-                found.append(message)
-                continue
-            try:
-                found.append(await self.get(folder_id, uid_of(cell)))
-            except NoSuchEntry:
-                continue  # It was deleted between the two reads.
-        return sorted(found, key=lambda message: message.entry.date)
+        page = await self._table.scan(self._row, prefix, prefix_stop(prefix), limit=_SHORT_THREAD)
+        cells = await self._thread_cells_near(message) if page.more else page.cells
+        uids: dict[str, list[int]] = {}
+        for cell in cells:
+            if (_thread_folder(cell), uid_of(cell)) != (message.folder, message.uid):
+                uids.setdefault(_thread_folder(cell), []).append(uid_of(cell))
+        found = [message]
+        for folder_id, each in uids.items():
+            found += [_message(folder_id, cell) for cell in await self._selected(folder_id, each)]
+        found.sort(key=lambda each: (each.entry.date, each.folder, each.uid))
+        position = found.index(message)
+        return found[max(0, position - THREAD_NEIGHBOURS) : position + THREAD_NEIGHBOURS + 1]
+
+    async def _thread_cells_near(self, message: MailboxMessage) -> list[Cell]:
+        """Return the cells `thread` around a message in a long thread, sorted within each folder.
+
+        The cells have no dates. This assumes that the UIDs in a folder follow the dates, in either direction.
+        """
+        prefix = thread_prefix(message.entry.thread)
+        middles = {message.folder: message.uid}
+        start = prefix
+        while len(middles) <= _MAX_THREAD_FOLDERS:
+            page = await self._table.scan(self._row, start, prefix_stop(prefix), limit=1)
+            if not page.cells:
+                break
+            folder_id = _thread_folder(page.cells[0])
+            if folder_id not in middles:
+                middles[folder_id] = await self._uid_near(message.entry, folder_id)
+            start = prefix + folder_id.encode() + b"0"  # "0" follows "/"
+        found: list[Cell] = []
+        for folder_id, uid in middles.items():
+            for reverse in (True, False):
+                found += await self._thread_cells(
+                    message.entry, folder_id, uid, THREAD_NEIGHBOURS + 1, reverse=reverse
+                )
+        return sorted(found, key=lambda cell: cell.col)
+
+    async def _uid_near(self, entry: Entry, folder_id: str) -> int:
+        """Return the UID at which the thread of `entry` reaches its date in another folder, by bisection."""
+
+        async def probe(uid: int, *, reverse: bool = False) -> MailboxMessage | None:
+            cells = await self._thread_cells(entry, folder_id, uid, 1, reverse=reverse)
+            found = await self._selected(folder_id, [uid_of(cell) for cell in cells])
+            return _message(folder_id, found[0]) if found else None
+
+        first, last = await probe(0), await probe(MAX_UID + 1, reverse=True)
+        if first is None or last is None:
+            return 0  # It was deleted between two reads.
+        is_rising = first.entry.date <= last.entry.date
+        low, high = first.uid, last.uid + 1
+        while low < high:
+            middle = (low + high) // 2
+            found = await probe(middle)
+            if found is not None and (found.entry.date < entry.date) == is_rising:
+                low = found.uid + 1
+            else:
+                high = middle
+        return low
+
+    async def _thread_cells(
+        self, entry: Entry, folder_id: str, uid: int, limit: int, *, reverse: bool
+    ) -> Sequence[Cell]:
+        """Return a folder's cells `thread` from `uid` on, or those before it."""
+        prefix = thread_prefix(entry.thread) + folder_id.encode() + b"/"
+        middle = appended_column(prefix, uid)
+        start, stop = (prefix, middle) if reverse else (middle, prefix_stop(prefix))
+        return (await self._table.scan(self._row, start, stop, limit=limit, reverse=reverse)).cells
 
     async def unread(self, limit: int) -> list[MailboxMessage]:
         """Return the newest unread messages of the inbox."""
@@ -344,6 +404,10 @@ def batches(uids: Iterable[int], size: int) -> Iterator[Sequence[int]]:
 
 def decode_folders(cell: Cell) -> list[Folder]:
     return msgspec.json.decode(cell.value, type=list[Folder])
+
+
+def _thread_folder(cell: Cell) -> str:
+    return cell.col.split(b"/")[-2].decode()
 
 
 def _message(folder_id: str, cell: Cell) -> MailboxMessage:

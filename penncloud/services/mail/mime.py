@@ -1,22 +1,23 @@
 """Bounded parser for the MIME parts of a message.
 
 `parse` reads the lines of a message once, however its multiparts are nested. A part is a byte range of the
-message, so nothing is copied until its content is needed.
+message, so nothing is copied until its content is needed. Parts have the types that they declare;
+`contents` corrects them for readers.
 """
 
 from __future__ import annotations
 
-import binascii
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from itertools import pairwise
 
-from attrs import define, field, frozen
+from attrs import define, evolve, field, frozen
 
+from penncloud.services.mail import flowed, transfer_encodings
+from penncloud.services.mail.charset_labels import codec_of, decode_bytes, header_charset
 from penncloud.services.mail.headers import (
     Headers,
     clean_text,
-    decode_bytes,
     decode_text,
     parse_headers,
     parse_parameters,
@@ -32,13 +33,13 @@ MAX_PART_HEADER_BYTES = 16 * 1024
 MAX_DASH_LINES = 200_000
 # Characters of an attachment's name.
 MAX_NAME_CHARS = 150
-# Bytes decoded by one call of the C codecs, which hold the interpreter's lock.
-_DECODED_AT_ONCE = 256 * 1024
+# Bytes at the beginning of a text that are examined to find its character set.
+_SAMPLE_BYTES = 8 * 1024
 
 _OPAQUE = "application/octet-stream"
 _TEXT_TYPES = ("text/plain", "text/html")
-_NOT_BASE64 = bytes(
-    set(range(256)) - set(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/")
+_META_CHARSET = re.compile(
+    rb"""(?i)<(?:meta\s[^<>]*?charset|\?xml\s[^<>]*?encoding)\s*+=[\s"']*+([\w.:-]++)"""
 )
 
 
@@ -60,6 +61,7 @@ class Part:
     header_start: int
     start: int
     end: int
+    parameters: Mapping[str, str] = field(factory=dict, hash=False)  # of Content-Type
 
     @property
     def is_attachment(self) -> bool:
@@ -73,10 +75,15 @@ class Part:
         if self.filename:
             return self.filename
         ending = {
+            "application/pdf": ".pdf",
+            "message/delivery-status": ".txt",
+            "message/disposition-notification": ".txt",
+            "message/global": ".eml",
             "message/rfc822": ".eml",
             "text/calendar": ".ics",
             "text/html": ".html",
             "text/plain": ".txt",
+            "text/rfc822-headers": ".txt",
         }
         kind, _, subtype = self.content_type.partition("/")
         if kind == "image":
@@ -160,8 +167,12 @@ class _Entity:
 
 
 class _Parser:
-    def __init__(self, message: bytes) -> None:
+    def __init__(self, message: bytes, start: int, stop: int, max_parts: int) -> None:
         self._message = message
+        self._start = start
+        self._stop = stop
+        self._max_parts = max_parts
+        self._charset = ""  # of the first part that has one
         self._parts: list[Part] = []
         self._alternatives: list[tuple[int, ...]] = []
         self._open: list[_Multipart] = []
@@ -171,10 +182,11 @@ class _Parser:
         self._is_cut = False
 
     def parse(self) -> Structure:
-        headers, at = parse_headers(self._message)
-        self._begin(headers, 0, at, "text/plain")
+        headers, body = parse_headers(self._message, self._start, self._stop)
+        self._begin(headers, self._start, body, "text/plain")
+        at = body
         for _ in range(MAX_DASH_LINES):
-            start = self._message.find(b"\n--", at - 1) + 1 if self._open else 0
+            start = self._message.find(b"\n--", at - 1, self._stop) + 1 if self._open else 0
             if not start:
                 break
             at = self._line_end(start)
@@ -190,29 +202,36 @@ class _Parser:
                 self._close(level, start)
                 continue
             self._close(level + 1, start)
-            if len(self._parts) == MAX_PARTS - 1:
+            if len(self._parts) >= self._max_parts - 1:
                 self._is_cut = True
                 self._entity = _Entity(Headers(()), _OPAQUE, {}, start, start)
                 break
             at = self._begin_part(at, self._open[level])
         else:
             self._is_cut = True
-        self._end(len(self._message))
-        self._close(0, len(self._message))
+        self._end(self._stop)
+        self._close(0, self._stop)
+        if not self._message[self._start : body].isascii():
+            fields = b"\n".join(value for _, value in headers.fields if not value.isascii())
+            sample = self._message[body : min(body + _SAMPLE_BYTES, self._stop)]
+            headers = evolve(headers, charset=header_charset(fields, self._charset, sample))
         parts, alternatives = tuple(self._parts), tuple(self._alternatives)
         return Structure(headers, self._roots[0], parts, alternatives, self._is_cut)
 
     def _begin_part(self, at: int, parent: _Multipart) -> int:
         """Read the headers of the part at `at`. Return the offset of its body."""
         parent.first_parts.append(len(self._parts))
-        limit = min(at + MAX_PART_HEADER_BYTES, len(self._message))
+        limit = min(at + MAX_PART_HEADER_BYTES, self._stop)
         headers, body = parse_headers(self._message, at, limit)
         is_digest = parent.content_type == "multipart/digest"
         self._begin(headers, at, body, "message/rfc822" if is_digest else "text/plain")
         return body
 
     def _begin(self, headers: Headers, at: int, body: int, default_type: str) -> None:
-        given, params = parse_parameters(headers.raw("content-type") or default_type.encode())
+        given, params = parse_parameters(
+            headers.raw("content-type") or default_type.encode(), self._charset
+        )
+        self._charset = self._charset or params.get("charset", "")
         content_type = given if re.fullmatch(r"[\w.+-]+/[\w.+-]+", given) else default_type
         boundary = params.get("boundary", "").rstrip()
         is_open = False
@@ -237,7 +256,7 @@ class _Parser:
         if level >= 0:
             # The line break before a delimiter belongs to the delimiter.
             at -= 2 if self._message[at - 2 : at] == b"\r\n" else 1
-        self._parts.append(_leaf(len(self._parts), entity, max(entity.start, at)))
+        self._parts.append(_leaf(len(self._parts), entity, max(entity.start, at), self._charset))
         self._siblings().append(self._parts[-1])
 
     def _siblings(self) -> list[Part | Multipart]:
@@ -263,17 +282,24 @@ class _Parser:
         self._levels = {each.delimiter: n for n, each in enumerate(self._open)}
 
     def _line_end(self, at: int) -> int:
-        return self._message.find(b"\n", at) + 1 or len(self._message)
+        return self._message.find(b"\n", at, self._stop) + 1 or self._stop
 
 
-def parse(message: bytes) -> Structure:
-    """Find the parts of a message. Accepts any bytes."""
-    return _Parser(message).parse()
+def parse(
+    message: bytes, start: int = 0, end: int | None = None, max_parts: int = MAX_PARTS
+) -> Structure:
+    """Find the parts of the message from `start` to `end`. Offsets are those in `message`.
+
+    Accepts any bytes.
+    """
+    return _Parser(message, start, len(message) if end is None else end, max_parts).parse()
 
 
-def _leaf(number: int, entity: _Entity, end: int) -> Part:
+def _leaf(number: int, entity: _Entity, end: int, charset: str) -> Part:
     headers = entity.headers
-    disposition, disposition_params = parse_parameters(headers.raw("content-disposition") or b"")
+    disposition, disposition_params = parse_parameters(
+        headers.raw("content-disposition") or b"", charset
+    )
     name = disposition_params.get("filename") or entity.parameters.get("name", "")
     encoding, _ = parse_parameters(headers.raw("content-transfer-encoding") or b"7bit")
     return Part(
@@ -288,62 +314,57 @@ def _leaf(number: int, entity: _Entity, end: int) -> Part:
         header_start=entity.header_start,
         start=entity.start,
         end=end,
+        parameters=entity.parameters,
     )
 
 
 def content(message: bytes, part: Part) -> bytes:
     """Return the decoded content of a part. Invalid characters of its encoding are ignored."""
-    return b"".join(_decoded(message, part.start, part.end, part.encoding))
+    return b"".join(transfer_encodings.decoded(message, part.start, part.end, part.encoding))
 
 
 def decode(data: bytes, encoding: str) -> bytes:
     """Decode the content of a part. `encoding` is its Content-Transfer-Encoding in lower case."""
-    return b"".join(_decoded(data, 0, len(data), encoding))
-
-
-def _decoded(message: bytes, start: int, end: int, encoding: str) -> Iterator[bytes]:
-    held = b""
-    at = start
-    while at < end:
-        # Cut after a line, because quoted-printable is decoded line by line.
-        stop = message.find(b"\n", at + _DECODED_AT_ONCE, end) + 1 or end
-        raw = message[at:stop]
-        at = stop
-        if encoding == "base64":
-            held += raw.translate(None, _NOT_BASE64)
-            whole = len(held) - len(held) % 4
-            yield binascii.a2b_base64(held[:whole])
-            held = held[whole:]
-        elif encoding == "quoted-printable":
-            yield binascii.a2b_qp(raw)
-        else:
-            yield raw
-    if len(held) > 1:
-        yield binascii.a2b_base64(held + b"=" * (4 - len(held)))
+    return b"".join(transfer_encodings.decoded(data, 0, len(data), encoding))
 
 
 def decoded_size(message: bytes, part: Part) -> int:
     """Return the size of the decoded content, which is approximate for quoted-printable."""
-    size = part.end - part.start
-    if part.encoding != "base64":
-        return size
-    # Line breaks and padding encode no data.
-    size -= sum(message.count(byte, part.start, part.end) for byte in (b"\r", b"\n", b"="))
-    return size * 3 // 4
+    return transfer_encodings.decoded_size(message, part.start, part.end, part.encoding)
 
 
 def text(message: bytes, part: Part, at_most: int) -> tuple[str, bool]:
-    """Return the first `at_most` characters of a text part with LF line ends, and whether it was cut."""
-    data = b""
+    """Return the first `at_most` characters of a text part, and whether it was cut.
+
+    Lines end in LF, and flowed lines are joined.
+    """
+    data = bytearray()
     is_cut = False
-    for piece in _decoded(message, part.start, part.end, part.encoding):
+    for piece in transfer_encodings.decoded(message, part.start, part.end, part.encoding):
         data += piece
         if len(data) > at_most * 4:
-            data, is_cut = data[: at_most * 4], True
+            del data[at_most * 4 :]
+            is_cut = True
             break
-    decoded = decode_bytes(data, part.charset, is_cut=is_cut)
+    decoded = decode_bytes(bytes(data), _charset(part, data), is_cut=is_cut)
     decoded = decoded.replace("\r\n", "\n").replace("\r", "\n").replace("\x00", "")
+    if part.content_type == "text/plain" and _has(part, "format", "flowed"):
+        decoded = flowed.join_lines(decoded, deletes_space=_has(part, "delsp", "yes"))
     return decoded[:at_most], is_cut or len(decoded) > at_most
+
+
+def _has(part: Part, parameter: str, value: str) -> bool:
+    return part.parameters.get(parameter, "").lower().startswith(value)
+
+
+def _charset(part: Part, data: bytearray) -> str:
+    """Return the label of a text. HTML may name it itself."""
+    if part.content_type != "text/html" or codec_of(part.charset):
+        return part.charset
+    meta = _META_CHARSET.search(data, 0, _SAMPLE_BYTES)
+    codec = codec_of(meta[1].decode()) if meta else ""
+    # The element was found as ASCII, so the text cannot be UTF-16.
+    return "" if codec.startswith(("utf-16", "utf-32")) else codec
 
 
 def clean_name(name: str) -> str:

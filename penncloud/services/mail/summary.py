@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from email.utils import parsedate_to_datetime
 from typing import Final
 
 from attrs import frozen
 
-from penncloud.services.mail import html, mime
-from penncloud.services.mail.headers import Headers, select_fields
+from penncloud.services.mail import contents, mime
+from penncloud.services.mail.headers import Headers, parse_date, select_fields
 
 # Part of a message that is read: normal headers and the beginning of the text fit.
 HEAD_BYTES = 64 * 1024
@@ -47,6 +46,9 @@ _ADDRESSES_CHARS = 500
 _SNIPPET_CHARS = 140
 # Part of the text that is searched for the snippet. HTML mail often begins with style sheets.
 _SNIPPET_SOURCE_CHARS = 20_000
+# Summaries are made in the reactor's thread, so they get a smaller budget than pages.
+_MAX_PARTS = 16
+_MAX_RTF_BYTES = 4 * 1024
 
 
 @frozen
@@ -76,7 +78,9 @@ class Summary:
 
 def summarize(head: bytes, size: int) -> Summary:
     """Summarize a message of `size` bytes that starts with `head`. Accepts any bytes."""
-    structure = mime.parse(head[:HEAD_BYTES])
+    structure = mime.parse(head[:HEAD_BYTES], max_parts=_MAX_PARTS)
+    budget = contents.Budget(_MAX_PARTS, 2 * HEAD_BYTES, _MAX_RTF_BYTES)
+    found = contents.read(head[:HEAD_BYTES], structure, budget)
     headers = structure.headers
     senders = headers.addresses("from", 1) or headers.addresses("sender", 1)
     to = ", ".join(str(shown) for shown in headers.addresses("to", 20))
@@ -85,19 +89,21 @@ def summarize(head: bytes, size: int) -> Summary:
         sender=str(senders[0])[:_ADDRESSES_CHARS] if senders else "",
         to=to[:_ADDRESSES_CHARS],
         subject=headers.text("subject")[:_SUBJECT_CHARS],
-        snippet=_snippet(head, structure),
+        snippet=_snippet(found),
         size=size,
         message_id=next(iter(headers.message_ids("message-id")), ""),
         in_reply_to=tuple(headers.message_ids("in-reply-to", 5)),
         references=tuple(headers.message_ids("references", 20)),
-        has_attachments=b"multipart/mixed" in mixed.lower()
+        # Further parts may follow after the head.
+        has_attachments=(size > len(head[:HEAD_BYTES]) and b"multipart/mixed" in mixed.lower())
         or any(
-            not (each.content_id and each.disposition == "inline") for each in structure.attachments
+            not (each.part.content_id and each.part.disposition == "inline")
+            for each in found.attachments
         ),
         is_automatic=_is_automatic(headers),
         # Our SMTP server adds Received above all other fields; messages written here begin with Date.
         is_external=any(name == "received" for name, _ in headers.fields[:1]),
-        sent=_sent(headers.text("date")),
+        sent=parse_date(headers.text("date")),
         fields=_listed_fields(head, structure.root.start, size),
     )
 
@@ -117,20 +123,11 @@ def _is_automatic(headers: Headers) -> bool:
     )
 
 
-def _sent(date: str) -> float | None:
-    try:
-        return parsedate_to_datetime(date[:100]).timestamp()
-    except (ValueError, OverflowError):
-        return None
-
-
-def _snippet(head: bytes, structure: mime.Structure) -> str:
+def _snippet(found: contents.Contents) -> str:
     """Return the beginning of the text, without quoted lines."""
     snippet = ""
-    for part in structure.texts("text/plain"):
-        text = mime.text(head, part, _SNIPPET_SOURCE_CHARS)[0]
-        if part.content_type == "text/html":
-            text = html.as_text(text)
+    for item in found.plain:
+        text = item.plain_text(_SNIPPET_SOURCE_CHARS)
         for line in text.split("\n"):
             if not line.startswith(">") and (words := line.split()):
                 snippet = " ".join((snippet, *words)).lstrip()

@@ -9,6 +9,7 @@ from urllib.parse import quote
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.files import ROOT, FilesError
 from penncloud.services.mail import mime
+from penncloud.services.mail.contents import Item
 from penncloud.services.previews.renderer import CannotRender
 from penncloud.web.application import see_other
 from penncloud.web.context import WebContext, size_text
@@ -38,23 +39,22 @@ class AttachmentPages:
         `?picture=1` an image that browsers can decode.
         """
         parsed = await self._messages.open(request.login.name, folder_id, uid)
-        part = _find(parsed, number)
+        item = _find(parsed, number)
+        part = item.part
         if request.query.text("preview", ""):
-            return await self._viewer(request, f"/mail/{folder_id}/{uid}", parsed, part)
+            return await self._viewer(request, f"/mail/{folder_id}/{uid}", item)
         if request.query.text("picture", ""):
-            return await self._picture(request, parsed, part)
+            return await self._picture(request, item)
         shown_type = preview_type(part) if request.query.text("view", "") == "1" else None
         if shown_type is None:
             set_download_headers(request, part.download_name, download_type(part.content_type))
         else:
             _set_headers(request, "inline", part.download_name, shown_type)
             request.setHeader(b"content-security-policy", _IMAGE_POLICY.encode())
-        return await self._messages.content(parsed, part)
+        return await self._messages.content(item)
 
-    async def _viewer(
-        self, request: WebRequest, message_url: str, parsed: ParsedMessage, part: mime.Part
-    ) -> bytes:
-        content = await self._messages.content(parsed, part)
+    async def _viewer(self, request: WebRequest, message_url: str, item: Item) -> bytes:
+        content, part = await self._messages.content(item), item.part
         name, url = part.download_name, f"{message_url}/attachments/{part.number}"
         file = {
             "name": name,
@@ -69,8 +69,8 @@ class AttachmentPages:
             request, file, message_url, _pieces(content[:MAX_TEXT_BYTES])
         )
 
-    async def _picture(self, request: WebRequest, parsed: ParsedMessage, part: mime.Part) -> bytes:
-        content = _pieces(await self._messages.content(parsed, part))
+    async def _picture(self, request: WebRequest, item: Item) -> bytes:
+        content = _pieces(await self._messages.content(item))
         try:
             picture = await self._renderer.render(request.login.name, "picture", "", content)
         except CannotRender as error:
@@ -91,11 +91,11 @@ class AttachmentPages:
         parsed = await self._messages.open(request.login.name, folder_id, uid)
         if number == -1:
             view = await self._messages.view(parsed, as_text=False)
-            parts = [_find(parsed, each.number) for each in view.attachments]
+            items = [_find(parsed, each.number) for each in view.attachments]
         else:
-            parts = [_find(parsed, number)]
-        for part in parts:
-            await self._save(request.login.name, part, await self._messages.content(parsed, part))
+            items = [_find(parsed, number)]
+        for item in items:
+            await self._save(request.login.name, item.part, await self._messages.content(item))
         return see_other(request, f"/mail/{folder_id}/{uid}?saved=1#attached")
 
     async def _save(self, user: str, part: mime.Part, content: bytes) -> None:
@@ -118,11 +118,13 @@ async def _pieces(content: bytes) -> AsyncGenerator[bytes, None]:
     yield content
 
 
-def _find(parsed: ParsedMessage, number: int) -> mime.Part:
-    for part in parsed.structure.attachments:
-        if part.number == number:
-            return part
-    raise WebError(404, "The message has no such attachment.")
+def _find(parsed: ParsedMessage, number: int) -> Item:
+    """Return a file at any depth. Those that are not listed, such as winmail.dat, have an address too."""
+    item = parsed.contents.find(number)
+    declared = parsed.structure.parts[number : number + 1]
+    if item is None or not any(each.is_attachment for each in (item.part, *declared)):
+        raise WebError(404, "The message has no such attachment.")
+    return item
 
 
 def set_download_headers(request: WebRequest, name: str, content_type: str) -> None:

@@ -9,12 +9,13 @@ from penncloud.services.concurrency import both
 from penncloud.services.mail import mime
 from penncloud.services.mail.addresses import parse_address_list
 from penncloud.services.mail.bodies import NoSuchMessage
+from penncloud.services.mail.contents import Contents
 from penncloud.services.mail.folders import DRAFTS, INBOX, JUNK, TRASH
 from penncloud.services.mail.image_senders import ImageSenders
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import EXPIRE_DAYS
 from penncloud.services.mail.mailbox_cells import SEEN, added_fields
-from penncloud.services.mail.mailbox_reader import FolderStatus, MailboxMessage
+from penncloud.services.mail.mailbox_reader import THREAD_NEIGHBOURS, FolderStatus, MailboxMessage
 from penncloud.services.mail.outbox import Outbox
 from penncloud.web.application import json_response, see_other
 from penncloud.web.context import WebContext, claimed_local_sender, person
@@ -28,6 +29,8 @@ from penncloud.web.request import WebRequest
 
 # New messages in one response. More notifications at the same time would not be read.
 _MAX_ANNOUNCED = 5
+# Messages of a conversation on each side of the open one. A link leads to the next.
+_SHOWN_NEIGHBOURS = THREAD_NEIGHBOURS - 1
 _POSITION = re.compile("[0-9a-f]{12}/[0-9a-f]{16}")
 # Content security policy of the frame that shows HTML mail. The message cannot run scripts, submit forms or
 # load anything except images and our font. With "allow-same-origin", the script of the page can measure the
@@ -39,17 +42,23 @@ _FRAME_POLICY = (
 )
 _FRAME = (
     "<!doctype html><html lang><head><meta charset=utf-8><title>Message</title>"
-    '<link rel=stylesheet href="{fonts}"><style>{style}</style></head><body>'
+    '<link rel=stylesheet href="{fonts}"><style>{style}</style></head><body dir=auto>'
 )
 _STYLE = (
     ":root{color-scheme:light dark}html,body{height:auto!important}"
     "body{display:flow-root;margin:0;font:15px/1.6 Inter,system-ui,sans-serif;"
     "color:light-dark(#1a212c,#e7eaf0);overflow-wrap:anywhere}"
     "img{max-width:100%;height:auto}pre{white-space:pre-wrap}a{color:light-dark(#1d4ed8,#8ab0ff)}"
-    "blockquote{margin:0 0 0 0.5rem;padding-left:0.75rem;border-left:3px solid #8888}"
+    "blockquote{margin:0;margin-inline-start:0.5rem;padding-inline-start:0.75rem;"
+    "border-inline-start:3px solid #8888}"
     "summary{width:fit-content;padding:0 0.5rem;border-radius:0.5rem;background:#8883;cursor:pointer;"
     "list-style:none}"
 )
+# Each paragraph gets the direction of its text, unless the sender has chosen one.
+_OWN_DIRECTIONS = (
+    ":is(p,div,li,td,pre,h1,h2,h3,blockquote):not([dir],body [dir] *){unicode-bidi:plaintext}"
+)
+_CSS_DIRECTION = re.compile(r"(?i)(?<![\w-])direction\s*+:")
 # Messages with colours of their own expect a white page, also in the dark theme.
 _WHITE_PAGE = (
     ":root{color-scheme:light;background:#fff}"
@@ -148,6 +157,7 @@ class MailboxPages:
             return see_other(request, folder_path(folder_id))
         thread = await mailbox.thread(parsed.message)
         position = next((n for n, each in enumerate(thread) if _is_same(each, folder_id, uid)), 0)
+        earlier, later = thread[:position][::-1], thread[position + 1 :]
         as_text = request.query.text("view", "") == "text"
         view = await self._messages.view(parsed, as_text=as_text)
         image_sender = self._image_sender(parsed.message) if view.has_remote_images else ""
@@ -166,29 +176,31 @@ class MailboxPages:
             subject=parsed.subject,
             view=view,
             was_saved=request.query.text("saved", "") == "1",
-            text=with_links(view.text),
-            quote=with_links(view.quote),
-            place=with_links(view.invitation.place if view.invitation else ""),
-            has_html=parsed.has_html,
+            split_links=with_links,
+            has_html=any(each.has_html for each in parsed.contents.walk()),
+            as_text=as_text,
             image_sender=image_sender,
             always_shows_images=always_shows_images,
             shows_images=always_shows_images or request.query.text("images", "") == "1",
-            earlier=[each for each in thread[:position] if each.folder != TRASH],
-            later=[each for each in thread[position + 1 :] if each.folder != TRASH],
+            earlier=[each for each in earlier[:_SHOWN_NEIGHBOURS][::-1] if each.folder != TRASH],
+            later=[each for each in later[:_SHOWN_NEIGHBOURS] if each.folder != TRASH],
+            next_earlier=earlier[_SHOWN_NEIGHBOURS:],
+            next_later=later[_SHOWN_NEIGHBOURS:],
         )
 
     async def html(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
         """Return the HTML text of a message as a document for the frame in its page.
 
         The browser loads images from other servers with `?images=1`, or if the user always allows them for
-        this sender.
+        this sender. `?part=N` selects an attachment that is shown below the text.
         """
         user = request.login.name
         parsed = await self._messages.open(user, folder_id, uid)
         shows_images = request.query.text("images", "") == "1" or await self._image_senders(
             user
         ).contains(self._image_sender(parsed.message))
-        safe = await self._messages.safe_html(parsed, with_remote_images=shows_images)
+        shown = _shown(parsed.contents, request.query.integer("part", -1, 0, mime.MAX_PARTS))
+        safe = await self._messages.safe_html(shown, with_remote_images=shows_images)
         policy = _FRAME_POLICY.format(images="data: https:" if shows_images else "data:")
         request.setHeader(b"content-security-policy", policy.encode())
         request.setHeader(b"referrer-policy", b"no-referrer")
@@ -196,7 +208,9 @@ class MailboxPages:
         request.setHeader(b"content-type", b"text/html; charset=utf-8")
         head = _FRAME.format(
             fonts=self._context.static_url("css/fonts.css"),
-            style=_STYLE + (_WHITE_PAGE if safe.has_colours else ""),
+            style=_STYLE
+            + (_WHITE_PAGE if safe.has_colours else "")
+            + ("" if _CSS_DIRECTION.search(safe.body) else _OWN_DIRECTIONS),
         )
         notice = _CUT_NOTICE if safe.is_cut else ""
         return f"{head}{notice}{safe.body}</body></html>".encode()
@@ -253,6 +267,17 @@ def _find(folders: list[FolderStatus], folder_id: str) -> FolderStatus:
         if each.folder.id == folder_id:
             return each
     raise WebError(404, "There is no such folder.")
+
+
+def _shown(message: Contents, number: int) -> Contents:
+    """Return the contents of the enclosed part with this number, or the message's own for -1."""
+    if number == -1:
+        return message
+    for each in message.walk():
+        for item, inner in each.enclosed:
+            if item.part.number == number:
+                return inner
+    raise WebError(404, "The message has no such attachment.")
 
 
 def _is_same(message: MailboxMessage, folder_id: str, uid: int) -> bool:

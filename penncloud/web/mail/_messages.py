@@ -11,13 +11,16 @@ from itertools import islice
 from typing import Literal
 from zipfile import ZipFile, ZipInfo
 
-from attrs import frozen
+from attrs import define, frozen
 from twisted.internet.defer import DeferredSemaphore
 
 from penncloud.platform.environment import Environment
-from penncloud.services.mail import html, mime, plain_text
+from penncloud.services.mail import contents, html, mime, plain_text
 from penncloud.services.mail.addresses import NamedAddress
 from penncloud.services.mail.bodies import NoSuchMessage
+from penncloud.services.mail.contents import Budget, Contents, Item
+from penncloud.services.mail.folders import DRAFTS
+from penncloud.services.mail.headers import Headers, parse_date
 from penncloud.services.mail.invitation import MAX_CHARS, Invitation, parse_invitation
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox_cells import MAX_UID
@@ -34,25 +37,32 @@ MAX_TEXT_CHARS = 500_000
 _MAX_LINKS = 1000
 # Dates that ZIP archives can contain, 1980 to 2107, in Unix seconds.
 _ZIP_DATES = (315_532_800, 4_354_819_199)
+# Later dates of attached messages are shown as they are written.
+_LATEST_DATE_S = 2**32
 # For example "On 2 May 2026, Ada wrote:", in any language.
 _INTRODUCTION = re.compile(r"(?=.*[0-9@]).{1,500}:\s*+")
 # Addresses of one header field.
 _MAX_ADDRESSES = 100
+_PLAIN_STYLE = "white-space:pre-wrap;unicode-bidi:plaintext"
 
 
 @frozen
 class ParsedMessage:
-    """A parsed message. `raw` is the stored message, which has no Return-Path field."""
+    """A parsed message. `raw` is the stored message, which has no Return-Path field.
+
+    `structure` has its parts as they are declared, and `contents` as they are shown.
+    """
 
     message: MailboxMessage
     raw: bytes
     structure: mime.Structure
     subject: str
     addresses: Mapping[str, list[NamedAddress]]  # of From, Reply-To, To and Cc; names in lower case
+    contents: Contents
 
     @property
     def has_html(self) -> bool:
-        return any(part.content_type == "text/html" for part in self.structure.texts("text/html"))
+        return self.contents.has_html
 
 
 @frozen
@@ -70,7 +80,7 @@ class MessageView:
     """Contents of the page of a message. `text` is empty if the page has a frame with HTML instead.
 
     `quote` is the quoted message at the end of the text. `attachments` do not include the images that the
-    HTML contains.
+    HTML contains. `has_remote_images` includes those of `enclosed`.
     """
 
     shows_html: bool
@@ -80,6 +90,22 @@ class MessageView:
     has_remote_images: bool
     attachments: list[Attachment]
     invitation: Invitation | None
+    enclosed: list[EnclosedView]
+    is_signed: bool
+    is_encrypted: bool
+
+
+@frozen
+class EnclosedView:
+    """An attachment that is shown below the text. Only messages have a subject, date and addresses."""
+
+    number: int
+    label: str
+    subject: str
+    date: str
+    sent: float | None  # `date` in Unix seconds
+    addresses: Mapping[str, list[NamedAddress]]
+    view: MessageView
 
 
 class MessageNotFound(WebError):
@@ -118,9 +144,9 @@ class Messages:
         finally:
             self._slots.release()
 
-    async def content(self, parsed: ParsedMessage, part: mime.Part) -> bytes:
+    async def content(self, item: Item) -> bytes:
         """Return a part's decoded content."""
-        return await self._environment.run_in_thread(mime.content, parsed.raw, part)
+        return await self._environment.run_in_thread(item.content)
 
     async def archive(self, parsed: ParsedMessage) -> bytes:
         """Return a ZIP archive of the attachments in `MessageView`."""
@@ -128,7 +154,7 @@ class Messages:
 
     async def text(self, parsed: ParsedMessage) -> tuple[str, bool]:
         """Return the message's text, and whether it was cut. HTML is converted if there is no other text."""
-        return await self._environment.run_in_thread(_text, parsed)
+        return await self._environment.run_in_thread(_text, parsed.contents, MAX_TEXT_CHARS)
 
     async def editable_html(self, parsed: ParsedMessage) -> str:
         """Return the message's text as HTML that users can edit and quote."""
@@ -136,31 +162,35 @@ class Messages:
 
     async def view(self, parsed: ParsedMessage, *, as_text: bool) -> MessageView:
         """Return the contents of the message's page. `as_text`: show text even if there is HTML."""
-        return await self._environment.run_in_thread(_view, parsed, as_text)
+        return await self._environment.run_in_thread(_Viewer(as_text).view, parsed.contents)
 
-    async def safe_html(self, parsed: ParsedMessage, *, with_remote_images: bool) -> html.SafeHtml:
-        """Return the message's text as sanitised HTML."""
-        return await self._environment.run_in_thread(_safe_html, parsed, with_remote_images)
+    async def safe_html(self, shown: Contents, *, with_remote_images: bool) -> html.SafeHtml:
+        """Return the text of a message, or of something enclosed in it, as sanitised HTML."""
+        return await self._environment.run_in_thread(_safe_html, shown, with_remote_images)
 
 
 def _parse(message: MailboxMessage, raw: bytes) -> ParsedMessage:
     structure = mime.parse(raw)
     headers = structure.headers
-    addresses = {
-        name: headers.addresses(name, _MAX_ADDRESSES) for name in ("from", "reply-to", "to", "cc")
-    }
-    return ParsedMessage(message, raw, structure, headers.text("subject"), addresses)
+    # The files of a draft stay as the user has attached them, also a winmail.dat.
+    budget = Budget(copied_bytes=0) if message.folder == DRAFTS else Budget()
+    found = contents.read(raw, structure, budget)
+    return ParsedMessage(
+        message, raw, structure, headers.text("subject"), _addresses(headers), found
+    )
 
 
-def _text(parsed: ParsedMessage) -> tuple[str, bool]:
+def _addresses(headers: Headers) -> dict[str, list[NamedAddress]]:
+    names = ("from", "reply-to", "to", "cc")
+    return {name: headers.addresses(name, _MAX_ADDRESSES) for name in names}
+
+
+def _text(shown: Contents, remaining: int) -> tuple[str, bool]:
     texts: list[str] = []
     is_cut = False
-    remaining = MAX_TEXT_CHARS
-    for part in parsed.structure.texts("text/plain"):
-        is_html = part.content_type == "text/html"
-        limit = html.MAX_HTML_CHARS if is_html else remaining
-        text, was_cut = mime.text(parsed.raw, part, limit)
-        if is_html:
+    for item in shown.plain:
+        text, was_cut = item.text(html.MAX_HTML_CHARS if item.is_html and remaining else remaining)
+        if item.is_html:
             text = html.as_text(text)
         texts.append(text[:remaining])
         is_cut = is_cut or was_cut or len(text) > remaining
@@ -170,42 +200,71 @@ def _text(parsed: ParsedMessage) -> tuple[str, bool]:
 
 def _editable_html(parsed: ParsedMessage) -> str:
     sources: list[str] = []
-    for part in parsed.structure.texts("text/html"):
-        text = mime.text(parsed.raw, part, html.MAX_HTML_CHARS)[0]
-        sources.append(text if part.content_type == "text/html" else plain_text.to_html(text))
+    for item in parsed.contents.formatted:
+        text = item.text(html.MAX_HTML_CHARS)[0]
+        sources.append(text if item.is_html else plain_text.to_html(text))
     return html.clean(sources)[0].strip()
 
 
-def _view(parsed: ParsedMessage, as_text: bool) -> MessageView:
-    shows_html = parsed.has_html and not as_text
-    sources = _html_sources(parsed) if shows_html else []
-    text, is_cut = ("", False) if shows_html else _text(parsed)
-    text, quote = _split_quote(text)
-    embedded = [part.number for part in _embedded_images(parsed, sources).values()]
-    return MessageView(
-        shows_html=shows_html,
-        text=text,
-        quote=quote,
-        is_cut=is_cut or parsed.structure.is_cut,
-        has_remote_images=any(map(html.has_remote_images, sources)),
-        attachments=[
-            Attachment(
-                part.number,
-                part.download_name,
-                mime.decoded_size(parsed.raw, part),
-                file_icon(part.download_name, is_folder=False),
-            )
-            for part in parsed.structure.attachments
-            if part.number not in embedded
-        ],
-        invitation=_invitation(parsed),
-    )
+@define
+class _Viewer:
+    """Makes the views of a message and of all that is enclosed in it. They share one limit for text."""
+
+    _as_text: bool
+    _remaining_chars: int = MAX_TEXT_CHARS
+
+    def view(self, shown: Contents) -> MessageView:
+        shows_html = shown.has_html and not self._as_text
+        sources = _html_sources(shown) if shows_html else []
+        text, is_cut = ("", False) if shows_html else _text(shown, self._remaining_chars)
+        self._remaining_chars = max(0, self._remaining_chars - len(text))
+        text, quote = _split_quote(text)
+        embedded = [item.part.number for item in _embedded_images(shown, sources).values()]
+        enclosed = [self._enclosed(item.part, inner) for item, inner in shown.enclosed]
+        return MessageView(
+            shows_html=shows_html,
+            text=text,
+            quote=quote,
+            is_cut=is_cut or shown.is_cut,
+            has_remote_images=any(map(html.has_remote_images, sources))
+            or any(each.view.has_remote_images for each in enclosed),
+            attachments=[
+                Attachment(
+                    item.part.number,
+                    item.part.download_name,
+                    item.size,
+                    file_icon(item.part.download_name, is_folder=False),
+                )
+                for item in shown.attachments
+                if item.part.number not in embedded
+            ],
+            invitation=_invitation(shown),
+            enclosed=enclosed,
+            is_signed=shown.is_signed,
+            is_encrypted=shown.is_encrypted,
+        )
+
+    def _enclosed(self, part: mime.Part, inner: Contents) -> EnclosedView:
+        headers = inner.headers
+        is_report = part.content_type.startswith("message/")
+        label = "Report" if is_report else part.download_name
+        date = headers.text("date")[:100]
+        sent = parse_date(date)
+        return EnclosedView(
+            number=part.number,
+            label="Attached message" if headers.fields else label,
+            subject=headers.text("subject"),
+            date=date,
+            sent=sent if sent is not None and 0 <= sent <= _LATEST_DATE_S else None,
+            addresses=_addresses(headers),
+            view=self.view(inner),
+        )
 
 
-def _invitation(parsed: ParsedMessage) -> Invitation | None:
-    for part in parsed.structure.parts:
-        if part.content_type in ("text/calendar", "application/ics"):
-            return parse_invitation(mime.text(parsed.raw, part, MAX_CHARS)[0])
+def _invitation(shown: Contents) -> Invitation | None:
+    for item in shown.items:
+        if item.part.content_type in ("text/calendar", "application/ics"):
+            return parse_invitation(item.text(MAX_CHARS)[0])
     return None
 
 
@@ -239,50 +298,51 @@ def _archive(parsed: ParsedMessage) -> bytes:
     date_s = min(max(_ZIP_DATES[0], parsed.message.entry.date), _ZIP_DATES[1])
     date = datetime.fromtimestamp(date_s, UTC).timetuple()[:6]
     with ZipFile(result, "w") as archive:
-        for each in _view(parsed, as_text=False).attachments:
+        listed = _Viewer(as_text=False).view(parsed.contents).attachments
+        items = {item.part.number: item for item in parsed.contents.attachments}
+        for each in listed:
             name = f"{each.number + 1}-{each.name}" if each.name in names else each.name
             names.add(name)
-            content = mime.content(parsed.raw, parsed.structure.parts[each.number])
-            archive.writestr(ZipInfo(name, date), content)
+            archive.writestr(ZipInfo(name, date), items[each.number].content())
     return result.getvalue()
 
 
-def _safe_html(parsed: ParsedMessage, with_remote_images: bool) -> html.SafeHtml:
-    sources = _html_sources(parsed)
+def _safe_html(shown: Contents, with_remote_images: bool) -> html.SafeHtml:
+    sources = _html_sources(shown)
     images = {
-        content_id: (part.content_type, mime.content(parsed.raw, part))
-        for content_id, part in _embedded_images(parsed, sources).items()
+        content_id: (item.part.content_type, item.content())
+        for content_id, item in _embedded_images(shown, sources).items()
     }
     return html.sanitise(sources, images, with_remote_images=with_remote_images)
 
 
-def _embedded_images(parsed: ParsedMessage, sources: list[str]) -> dict[str, mime.Part]:
+def _embedded_images(shown: Contents, sources: list[str]) -> dict[str, Item]:
     """Return the images that are shown in the HTML, by Content-ID. Larger ones are only attachments."""
     wanted = set[str]().union(*map(html.embedded_images, sources))
     remaining_bytes = html.MAX_INLINE_BYTES
-    found: dict[str, mime.Part] = {}
-    for part in parsed.structure.parts:
-        if part.content_id in wanted and part.content_type in html.SHOWN_IMAGES:
-            size = mime.decoded_size(parsed.raw, part)
+    found: dict[str, Item] = {}
+    for item in shown.items:
+        if item.part.content_id in wanted and item.part.content_type in html.SHOWN_IMAGES:
+            size = item.size
             if size <= remaining_bytes:
                 remaining_bytes -= size
-                found.setdefault(part.content_id, part)
+                found.setdefault(item.part.content_id, item)
     return found
 
 
-def _html_sources(parsed: ParsedMessage) -> list[str]:
+def _html_sources(shown: Contents) -> list[str]:
     """Return the text parts as HTML."""
     sources: list[str] = []
-    for part in parsed.structure.texts("text/html"):
-        text = mime.text(parsed.raw, part, html.MAX_HTML_CHARS)[0]
-        if part.content_type == "text/plain":
+    for item in shown.formatted:
+        text = item.text(html.MAX_HTML_CHARS)[0]
+        if not item.is_html:
             pieces = (
                 escape(piece)
                 if kind == "text"
                 else f'<a href="{escape(piece)}">{escape(piece)}</a>'
                 for kind, piece in with_links(text)
             )
-            text = f'<div style="white-space:pre-wrap">{"".join(pieces)}</div>'
+            text = f'<div style="{_PLAIN_STYLE}" dir="auto">{"".join(pieces)}</div>'
         sources.append(text)
     return sources
 

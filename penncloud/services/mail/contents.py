@@ -1,0 +1,396 @@
+"""What a message contains for its reader: texts, files and attached messages.
+
+`mime` finds the parts as they are declared. This module corrects their types, chooses the texts, and opens
+parts that contain others: attached messages, winmail.dat, signed S/MIME and multiparts with a wrong boundary.
+
+The parts of the message itself keep their numbers. Those found inside them get the following numbers. One
+`Budget` covers a message with all that is nested in it; a part that exceeds it stays a file.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from attrs import define, evolve, field, frozen
+
+from penncloud.services.mail import html, mime, part_types, smime, tnef
+from penncloud.services.mail.headers import Headers, decode_text, parse_headers, parse_parameters
+from penncloud.services.mail.part_types import MESSAGE, SMIME, TNEF, UNSPLIT
+from penncloud.services.mail.transfer_encodings import method_of
+from penncloud.services.media_types import UNKNOWN
+
+# Messages and other containers inside each other.
+MAX_NESTING: Final = 20
+# Characters of two texts that are compared to find out whether one repeats the other.
+_COMPARED_CHARS: Final = 200_000
+_BODY_TYPES: Final = ("text/plain", "text/html")
+# Parts of reports (RFC 6522) that people can read.
+_REPORTS: Final = re.compile(
+    r"message/(?:global-)?(?:delivery-status|disposition-notification|feedback-report)"
+)
+_HEADER_SECTIONS: Final = ("text/rfc822-headers", "message/global-headers")
+_SIGNATURES: Final = re.compile(r"application/(?:x-)?(?:pkcs7|pgp)-signature")
+_SEARCHED_FIELDS: Final = ("from", "to", "cc", "subject", "date")
+# A line that is followed by a MIME field is the delimiter of a multipart.
+_DELIMITER: Final = re.compile(rb"(?mi)^--([ !#-\[\]-~]{1,200}+)\r?\n(?=content-[a-z-]++:)")
+
+
+@define
+class Budget:
+    """What may still be spent on a message."""
+
+    parts: int = mime.MAX_PARTS
+    copied_bytes: int = 256 * 1024 * 1024  # of containers that have to be decoded
+    rtf_bytes: int = 1024 * 1024  # compressed
+
+
+@frozen
+class Item:
+    """A part with its corrected type, and the bytes to which its offsets refer."""
+
+    source: bytes = field(repr=False, eq=False)
+    part: mime.Part
+
+    @property
+    def size(self) -> int:
+        return mime.decoded_size(self.source, self.part)
+
+    @property
+    def is_html(self) -> bool:
+        return self.part.content_type == "text/html"
+
+    def content(self) -> bytes:
+        return mime.content(self.source, self.part)
+
+    def text(self, at_most: int) -> tuple[str, bool]:
+        """Return the first characters, and whether the text was cut."""
+        text, is_cut = mime.text(self.source, self.part, at_most)
+        return _without_commands(text) if _is_enriched(self.part) else text, is_cut
+
+    def plain_text(self, at_most: int) -> str:
+        """Return the text in the first characters, without the markup of HTML."""
+        text = self.text(at_most)[0]
+        return html.as_text(text, at_most) if self.is_html else text
+
+
+@define
+class Contents:
+    """The contents of a message, or of something that is shown below its text.
+
+    `plain` and `formatted` are the texts to show if plain text or HTML is preferred. `items` are all parts,
+    also the hidden ones. `enclosed` are those attachments that are also shown, with their contents:
+    messages, reports, and text files that the sender wants to be shown.
+    """
+
+    headers: Headers
+    plain: list[Item] = field(factory=list)
+    formatted: list[Item] = field(factory=list)
+    attachments: list[Item] = field(factory=list)
+    items: list[Item] = field(factory=list)
+    enclosed: list[tuple[Item, Contents]] = field(factory=list)
+    opened: set[int] = field(factory=set)  # numbers of the parts whose own parts were read
+    is_signed: bool = False  # The signature has not been verified.
+    is_encrypted: bool = False
+    is_cut: bool = False
+
+    @property
+    def has_html(self) -> bool:
+        return any(each.is_html for each in self.formatted)
+
+    def walk(self) -> Iterator[Contents]:
+        """Yield these contents and all that are enclosed in them."""
+        yield self
+        for _, inner in self.enclosed:
+            yield from inner.walk()
+
+    def find(self, number: int) -> Item | None:
+        """Return the part with this number, at any depth."""
+        items = (item for each in self.walk() for item in each.items)
+        return next((item for item in items if item.part.number == number), None)
+
+
+def read(
+    message: bytes, structure: mime.Structure | None = None, budget: Budget | None = None
+) -> Contents:
+    """Return the contents of a message. `structure` saves parsing it again. Accepts any bytes."""
+    return _Reader(budget or Budget()).read(message, structure or mime.parse(message), 0)
+
+
+def all_texts(message: bytes) -> Iterator[str]:
+    """Yield all readable text of a message without cutting it, except for its own header fields.
+
+    These are all alternatives of the text, attached text files, and attached messages with their main
+    header fields. HTML is converted to text.
+    """
+    contents = read(message)
+    for each in contents.walk():
+        if each is not contents:
+            fields = each.headers.fields
+            for value in (value for name, value in fields if name in _SEARCHED_FIELDS):
+                yield decode_text(value, each.headers.charset)
+        for item in each.items:
+            part = item.part
+            is_readable = part.number not in each.opened and part_types.is_text(item.source, part)
+            if is_readable and not _is_cryptographic(part, each):
+                # No encoding has more characters than bytes, but joining flowed lines may add spaces.
+                yield item.plain_text(2 * (part.end - part.start))
+
+
+def _is_cryptographic(part: mime.Part, contents: Contents) -> bool:
+    if _SIGNATURES.fullmatch(part.content_type):
+        return True
+    return contents.is_encrypted and not part.content_type.startswith("text/")
+
+
+@define
+class _Reader:
+    _budget: Budget
+    _next_number: int = 0
+
+    def read(self, source: bytes, structure: mime.Structure, depth: int) -> Contents:
+        contents = Contents(structure.headers, is_cut=structure.is_cut)
+        layout = _Layout(contents, [part_types.corrected(source, each) for each in structure.parts])
+        layout.arrange(structure.root)
+        first = self._next_number
+        self._next_number += len(layout.parts)
+        self._budget.parts -= len(layout.parts)
+        items = [Item(source, evolve(each, number=first + each.number)) for each in layout.parts]
+        contents.items = list(items)
+        arranged = evolve(structure, parts=tuple(layout.parts))
+        contents.plain = [items[each.number] for each in arranged.texts("text/plain")]
+        contents.formatted = [items[each.number] for each in arranged.texts("text/html")]
+        for number, item in enumerate(items):
+            if number in layout.named_texts:
+                named = evolve(item.part, filename=structure.parts[number].filename)
+                contents.items[number] = Item(source, named)
+                if number in layout.also_listed:
+                    contents.attachments.append(contents.items[number])
+            elif item.part.is_attachment and number not in layout.hidden:
+                self._add_attachment(contents, item, depth)
+        return contents
+
+    def _add_attachment(self, contents: Contents, item: Item, depth: int) -> None:
+        part = item.part
+        if part.content_type in (MESSAGE, *_HEADER_SECTIONS, TNEF, SMIME, UNSPLIT):
+            size = 0 if _is_read_in_place(part) else part.end - part.start
+            if depth < MAX_NESTING and self._budget.parts > 0 and size <= self._budget.copied_bytes:
+                self._budget.copied_bytes -= size
+                self._open(contents, item, depth + 1)
+                return
+            contents.is_cut = True
+        contents.attachments.append(item)
+        if _is_shown_file(item, contents):
+            contents.enclosed.append((item, Contents(Headers(()), [item], [item])))
+
+    def _open(self, contents: Contents, item: Item, depth: int) -> None:
+        """Add a part that contains others."""
+        part = item.part
+        if part.content_type == TNEF:
+            converted = tnef.to_mime(item.content(), self._budget.rtf_bytes)
+            if converted is not None:
+                self._budget.rtf_bytes -= converted.rtf_bytes
+                inner = self._nested(converted.message, depth)
+                _merge(contents, item, inner)
+                if converted.is_complete and not inner.is_cut:
+                    return
+        elif part.content_type == SMIME:
+            data = item.content()
+            contents.is_encrypted |= smime.is_encrypted(data) and _is_whole_message(part)
+            signed = smime.signed_content(data)
+            # Other signed files, such as invoices, contain no MIME entity.
+            if signed is not None and _is_entity(signed, part):
+                contents.is_signed = True
+                _merge(contents, item, self._nested(signed, depth))
+                return
+        elif part.content_type == UNSPLIT:
+            _merge(contents, item, self._nested(_with_true_boundary(item), depth))
+            return
+        else:
+            if _is_read_in_place(part):
+                inner = self._nested(item.source, depth, part.start, part.end)
+            else:
+                inner = self._nested(item.content(), depth)
+            contents.enclosed.append((item, inner))
+            contents.opened.add(part.number)
+        contents.attachments.append(item)
+
+    def _nested(
+        self, source: bytes, depth: int, start: int = 0, end: int | None = None
+    ) -> Contents:
+        return self.read(source, mime.parse(source, start, end, self._budget.parts), depth)
+
+
+def _is_read_in_place(part: mime.Part) -> bool:
+    return part.content_type == MESSAGE and method_of(part.encoding) == "none"
+
+
+def _is_whole_message(part: mime.Part) -> bool:
+    """Tell an S/MIME message from a signed or encrypted file (RFC 8551, 3.2.1)."""
+    return part.filename.lower() in ("", "smime.p7m") or "smime-type" in part.parameters
+
+
+def _is_entity(signed: bytes, part: mime.Part) -> bool:
+    headers, body = parse_headers(signed)
+    if part.filename.lower() in ("", "smime.p7m"):
+        return bool(body) or b"\x00" not in signed[:1000]
+    return headers.raw("content-type") is not None
+
+
+def _is_shown_file(item: Item, contents: Contents) -> bool:
+    part = item.part
+    if _REPORTS.fullmatch(part.content_type):
+        return True
+    if part.content_type == UNKNOWN and not part.filename and part.disposition != "attachment":
+        return not contents.plain and part_types.is_text(item.source, part)
+    # RFC 2183, 2.1
+    is_text = part.content_type in (*_BODY_TYPES, "text/x-diff", "text/x-patch", "text/markdown")
+    return is_text and part.disposition == "inline" and not part.content_id
+
+
+def _with_true_boundary(item: Item) -> bytes:
+    """Return a multipart without parts as an entity with the boundary that it uses, or else as text."""
+    content = item.content()
+    if delimiter := _DELIMITER.search(content):
+        subtype = re.search(rb"/([\w.+-]+)", item.part.headers.raw("content-type") or b"")
+        kind = subtype[1] if subtype else b"mixed"
+        content_type = b'multipart/%b; boundary="%b"' % (kind, delimiter[1].rstrip())
+        return b"Content-Type: %b\r\n\r\n%b" % (content_type, content)
+    charset = re.sub(r"[^\w.:-]", "", item.part.charset).encode()
+    return b'Content-Type: text/plain; charset="%b"\r\n\r\n%b' % (charset, content)
+
+
+def _merge(outer: Contents, container: Item, inner: Contents) -> None:
+    """Put the contents of a part in its place."""
+    outer.opened |= inner.opened | {container.part.number}
+    outer.items += inner.items
+    outer.attachments += inner.attachments
+    outer.enclosed += inner.enclosed
+    outer.is_signed |= inner.is_signed
+    outer.is_encrypted |= inner.is_encrypted
+    outer.is_cut |= inner.is_cut
+    if container.part.content_type == TNEF:
+        # Outlook usually sends the same text without formatting next to winmail.dat.
+        own, packed = _words(outer.plain), _words(inner.plain)
+        if packed and own <= packed and not outer.has_html:
+            outer.formatted = inner.formatted
+            outer.plain = outer.plain if own == packed else inner.plain
+            return
+        if packed <= own:
+            return
+    for texts, added in ((outer.plain, inner.plain), (outer.formatted, inner.formatted)):
+        later = (
+            position
+            for position, each in enumerate(texts)
+            if each.source is container.source and each.part.start > container.part.start
+        )
+        at = next(later, len(texts))
+        texts[at:at] = added
+
+
+def _words(texts: list[Item]) -> set[str]:
+    found: set[str] = set()
+    remaining = _COMPARED_CHARS
+    for each in texts:
+        if remaining > 0:
+            found.update(re.findall(r"\w+", each.plain_text(remaining)))
+            remaining -= each.part.end - each.part.start
+    return found
+
+
+@define
+class _Layout:
+    """Decides by their places in the tree which parts are the text, and which are of no use to readers."""
+
+    _contents: Contents
+    parts: list[mime.Part]
+    hidden: set[int] = field(factory=set)
+    named_texts: set[int] = field(factory=set)  # They are the text, although they have a file name.
+    also_listed: set[int] = field(factory=set)  # those of them that may also be meant as a file
+
+    def arrange(self, root: mime.Part | mime.Multipart) -> None:
+        self._visit(root, "", is_first=True)
+        if all(each.is_attachment for each in self.parts):
+            for part in self.parts:
+                if self._use_as_text(part):
+                    break
+
+    def _visit(self, node: mime.Part | mime.Multipart, parent: str, *, is_first: bool) -> None:
+        if isinstance(node, mime.Part):
+            part = self.parts[node.number]
+            # As in RFC 8621, 4.1.4, a name does not make the first part a file.
+            if parent == "multipart/alternative" and part.content_type in _BODY_TYPES:
+                self._use_as_text(part, may_be_file=False)
+            elif is_first and (part.disposition == "inline" or parent == "multipart/related"):
+                self._use_as_text(part)
+            return
+        leaves = [self.parts[each.number] for each in node.children if isinstance(each, mime.Part)]
+        first = self._apply_rules(node, leaves)
+        for child in node.children:
+            self._visit(child, node.content_type, is_first=child is first)
+
+    def _apply_rules(
+        self, node: mime.Multipart, leaves: list[mime.Part]
+    ) -> mime.Part | mime.Multipart | None:
+        """Apply the rules of a kind of multipart to the parts in it. Return its main child."""
+        first = node.children[0] if node.children else None
+        others: list[mime.Part] = []
+        match node.content_type:
+            case "multipart/signed":
+                self._contents.is_signed = True
+                others = [each for each in leaves if _SIGNATURES.fullmatch(each.content_type)]
+            case "multipart/encrypted":
+                self._contents.is_encrypted = True
+                others = [each for each in leaves if each.content_type.endswith("/pgp-encrypted")]
+            case "multipart/appledouble":
+                # The first part has the file's icon and other data for the Finder (RFC 1740, 4).
+                others = [each for each in leaves if each.content_type == "application/applefile"]
+            case "multipart/alternative":
+                others = [each for each in leaves if _is_other_format(each)]
+            case "multipart/related":
+                first = _root_of(node) or first
+                for part in leaves:
+                    is_root = isinstance(first, mime.Part) and part.number == first.number
+                    if part.content_id and not is_root and not part.is_attachment:
+                        self.parts[part.number] = evolve(part, disposition="attachment")
+        if len(others) < len(node.children):
+            self.hidden.update(each.number for each in others)
+        return first
+
+    def _use_as_text(self, part: mime.Part, *, may_be_file: bool = True) -> bool:
+        if part.content_type not in _BODY_TYPES or part.disposition == "attachment":
+            return False
+        if part.filename:
+            self.parts[part.number] = evolve(part, filename="")
+            self.named_texts.add(part.number)
+            if may_be_file and (part.content_type == "text/plain" or not part.disposition):
+                self.also_listed.add(part.number)
+        return True
+
+
+def _root_of(related: mime.Multipart) -> mime.Part | mime.Multipart | None:
+    """Return the child that the parameter `start` names (RFC 2387, 3.2)."""
+    start = parse_parameters(related.headers.raw("content-type") or b"")[1].get("start", "")
+    named = (
+        each
+        for each in related.children
+        if start and each.headers.text("content-id").strip("<>") == start.strip("<>")
+    )
+    return next(named, None)
+
+
+def _is_other_format(part: mime.Part) -> bool:
+    """Return whether an alternative is the text for other programs, such as a watch."""
+    return not part.filename and part.content_type in ("text/watch-html", "text/x-amp-html")
+
+
+def _is_enriched(part: mime.Part) -> bool:
+    return (part.headers.raw("content-type") or b"").lower().startswith(b"text/enriched")
+
+
+def _without_commands(enriched: str) -> str:
+    """Return the plain text in text/enriched (RFC 1896). A single line break is a space."""
+    text = re.sub(r"\n(\n*)", lambda breaks: breaks[1] or " ", enriched)
+    commands = r"(?i)<(<)|<param>[^<]*+</param>|</?[a-z0-9-]{1,60}>"
+    return re.sub(commands, lambda command: command[1] or "", text)

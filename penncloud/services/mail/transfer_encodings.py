@@ -1,0 +1,90 @@
+"""Decoders for Content-Transfer-Encoding. They accept any bytes and ignore what is invalid."""
+
+from __future__ import annotations
+
+import binascii
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final, Literal
+
+# Bytes decoded by one call of the C codecs, which hold the interpreter's lock.
+_DECODED_AT_ONCE: Final = 256 * 1024
+_NOT_BASE64: Final = bytes(
+    set(range(256)) - set(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=")
+)
+_UU_BEGIN: Final = re.compile(rb"(?m)^begin [0-7]{3,4} [^\n]*\n")
+_UU_END: Final = re.compile(rb"(?m)^end[ \r]*$")
+
+Method = Literal["base64", "quoted-printable", "uuencode", "none"]
+
+
+def method_of(encoding: str) -> Method:
+    """Return what the value of a Content-Transfer-Encoding field means, in any of its spellings."""
+    short = re.sub(r"[^a-z0-9]", "", encoding[:40].lower()).removeprefix("x")
+    if short.startswith("base64"):
+        return "base64"
+    if short.startswith("quotedprintable"):
+        return "quoted-printable"
+    return "uuencode" if short.startswith("uue") else "none"
+
+
+def decoded(message: bytes, start: int, end: int, encoding: str) -> Iterator[bytes]:
+    """Yield the decoded bytes from `start` to `end` in pieces."""
+    method = method_of(encoding)
+    if method == "uuencode":
+        if begin := _UU_BEGIN.search(message, start, end):
+            start = begin.end()
+        if last := _UU_END.search(message, start, end):
+            end = last.start()
+        return (b"".join(map(_uu_line, each.splitlines())) for each in _lines(message, start, end))
+    pieces = _lines(message, start, end)
+    if method == "quoted-printable":
+        # Gateways add spaces at the ends of lines (RFC 2045, 6.7, rule 3).
+        return (binascii.a2b_qp(re.sub(rb"=[ \t]++(?=\r?\n)", b"=", each)) for each in pieces)
+    return decode_base64(pieces) if method == "base64" else pieces
+
+
+def decoded_size(message: bytes, start: int, end: int, encoding: str) -> int:
+    """Return the size of the decoded bytes, which is approximate for quoted-printable."""
+    method = method_of(encoding)
+    if method == "uuencode":
+        return sum(map(len, decoded(message, start, end, encoding)))
+    if method != "base64":
+        return end - start
+    # Line breaks and padding encode no data.
+    unused = sum(message.count(byte, start, end) for byte in (b"\r", b"\n", b"="))
+    return (end - start - unused) * 3 // 4
+
+
+def _lines(message: bytes, start: int, end: int) -> Iterator[bytes]:
+    """Yield pieces that consist of whole lines."""
+    while start < end:
+        stop = message.find(b"\n", start + _DECODED_AT_ONCE, end) + 1 or end
+        yield message[start:stop]
+        start = stop
+
+
+def decode_base64(pieces: Iterable[bytes]) -> Iterator[bytes]:
+    """Padding may be missing. It may also be followed by more data: some programs encode each line."""
+    held = b""
+    for piece in pieces:
+        *padded, held = (held + piece.translate(None, _NOT_BASE64)).replace(b"==", b"=").split(b"=")
+        whole = len(held) - len(held) % 4
+        yield b"".join(map(_unpadded, (*padded, held[:whole])))
+        held = held[whole:]
+    yield _unpadded(held)
+
+
+def _unpadded(data: bytes) -> bytes:
+    return binascii.a2b_base64((data[:-1] if len(data) % 4 == 1 else data) + b"==")
+
+
+def _uu_line(line: bytes) -> bytes:
+    if not line:
+        return b""
+    # Some encoders add a checksum after the characters that the first one counts.
+    size = (line[0] - 32) & 63
+    try:
+        return binascii.a2b_uu(line[: 1 + (size * 4 + 2) // 3])
+    except binascii.Error:
+        return b""
