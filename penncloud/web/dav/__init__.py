@@ -1,9 +1,10 @@
 """WebDAV: the files of a user for file managers, office programs and sync clients, at `/dav/`.
 
-- `_server.py`: the methods
-- `_properties.py`: properties of files and folders
-- `_conditions.py`: conditional requests
-- `_xml.py`, `_addresses.py`: bodies and addresses
+- `_server.py`: the routes, and GET, PUT and MKCOL
+- `_propfind.py`, `_proppatch.py`, `_moving.py`, `_locking.py`: the other methods
+- `_call.py`, `_conditions.py`: a request, and its conditions
+- `_properties.py`, `_times.py`, `_checksums.py`: properties of files and folders
+- `_xml.py`, `_addresses.py`, `_errors.py`: bodies, addresses and error responses
 """
 
 from __future__ import annotations
@@ -14,23 +15,31 @@ from penncloud.web.application import Application
 from penncloud.web.context import WebContext
 from penncloud.web.dav._addresses import Root
 from penncloud.web.dav._call import Call, Target
+from penncloud.web.dav._checksums import Checksum
+from penncloud.web.dav._errors import error_body
 from penncloud.web.dav._properties import (
+    OWNER_ID,
+    OWNER_NAME,
     PROPERTIES,
     QUOTA_AVAILABLE,
+    QUOTA_USED,
     Context,
     Property,
     Resource,
     Responses,
 )
-from penncloud.web.dav._server import WebDav, error_body, options, start_multistatus
+from penncloud.web.dav._server import WebDav, options
+from penncloud.web.dav._times import creation_time
 from penncloud.web.dav._xml import (
     CONTENT_TYPE,
     DECLARATIONS,
     HEADER,
     PropertyQuery,
     escape,
+    multistatus,
     parse,
     parse_propfind,
+    start_multistatus,
 )
 from penncloud.web.request import WebRequest
 
@@ -40,9 +49,13 @@ __all__ = [
     "CONTENT_TYPE",
     "DECLARATIONS",
     "HEADER",
+    "OWNER_ID",
+    "OWNER_NAME",
     "PROPERTIES",
     "QUOTA_AVAILABLE",
+    "QUOTA_USED",
     "Call",
+    "Checksum",
     "Context",
     "Property",
     "PropertyQuery",
@@ -51,9 +64,11 @@ __all__ = [
     "Root",
     "Target",
     "WebDav",
+    "creation_time",
     "error_body",
     "escape",
     "mount",
+    "multistatus",
     "parse",
     "parse_propfind",
     "start_multistatus",

@@ -19,7 +19,7 @@ _MAX_NAMES: Final = 512
 
 @frozen
 class Root:
-    """The address of a user's root folder, for example `/dav`."""
+    """The address of a user's root folder, for example `/dav`, percent-encoded."""
 
     address: str
 
@@ -27,9 +27,9 @@ class Root:
         """Return the path of a file or folder, given its address without host. Raises WebError."""
         if b"#" in address:
             raise WebError(400, "The address contains a fragment.")
-        root = self.address.strip("/").split("/")
+        root = _names(self.address.encode())
         names = _names(address.partition(b"?")[0])
-        if list(names[: len(root)]) != root:
+        if names[: len(root)] != root:
             raise WebError(404, "There is no file or folder at this address.")
         return names[len(root) :]
 
@@ -50,9 +50,15 @@ class Root:
     def path_of_url(self, request: WebRequest, url: bytes) -> Path:
         """Return the path for a URL with or without host. Raises WebError if it is on another server."""
         if not url.startswith(b"/"):
-            scheme, _, rest = url.partition(b"://")
-            host, slash, path = rest.partition(b"/")
-            if not is_same_origin(scheme + b"://" + host, request.getHeader(b"host") or b""):
+            scheme, separator, rest = url.partition(b"://")
+            if not separator:
+                raise WebError(
+                    400, "The destination must be a URL, or a path that begins with “/”."
+                )
+            authority, slash, path = rest.partition(b"/")
+            # RFC 3986, 3.1 and 3.2.1: a scheme can have capitals, and a username can precede the host.
+            origin = scheme.lower() + b"://" + authority.rpartition(b"@")[2]
+            if not is_same_origin(origin, request.getHeader(b"host") or b""):
                 raise WebError(502, "Files cannot be copied or moved to another server.")
             url = slash + path
         return self.path(url)

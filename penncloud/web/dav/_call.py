@@ -44,6 +44,18 @@ class Call:
         """Return the file or folder at the address."""
         return await self.home.lookup(self.path)
 
+    def depth(self, default: str) -> str:
+        """Return the header Depth: "0", "1" or "infinity". Raises WebError."""
+        depth = (self.request.getHeader("depth") or default).strip().lower()
+        if depth not in ("0", "1", "infinity"):
+            raise WebError(400, "The header Depth must be 0, 1 or infinity.")
+        return depth
+
+    def respond(self, status: int) -> bytes:
+        """Set the status of a response without a body."""
+        self.request.setResponseCode(status)
+        return b""
+
     @property
     def is_conditional(self) -> bool:
         """Whether the client has checked in which state the file or folder is."""
@@ -67,14 +79,27 @@ class Call:
         return Target(path, folder, await self.home.find(folder.id, path[-1]))
 
     async def locks_for(self, path: Path) -> Sequence[Lock]:
-        """Return the locks that can cover a path, which are read once after each `check_if_header`."""
+        """Return the locks that can cover a path, which are read once until `forget_locks`."""
         if path[:1] not in self._locks:
             self._locks[path[:1]] = await (await self.home.locks(path)).all()
         return self._locks[path[:1]]
 
+    def forget_locks(self) -> None:
+        """Read the locks again when they are needed, because time has passed."""
+        self._locks.clear()
+
+    async def own_locks(self, path: Path) -> Sequence[Lock]:
+        """Return those of `locks_for` whose tokens the client has sent, and which the user has created.
+
+        Everybody who can read a file sees its tokens, so a token alone is not enough (RFC 4918, 6.4).
+        """
+        tokens, users = self.if_header.tokens, ("", self.request.login.name)
+        locks = await self.locks_for(path)
+        return [lock for lock in locks if lock.token in tokens and lock.user in users]
+
     async def check_if_header(self) -> None:
         """Raise WebError (412) if the header If is false. Without lists it is true."""
-        self._locks.clear()
+        self.forget_locks()
         lists = self.if_header.lists
         for each in lists:
             if await self._is_true(each):
@@ -84,7 +109,11 @@ class Call:
 
     async def _is_true(self, conditions: ConditionList) -> bool:
         url = conditions.url.encode()
-        path = self.root.path_of_url(self.request, url) if url else self.path
+        try:
+            path = self.root.path_of_url(self.request, url) if url else self.path
+        except WebError:
+            # RFC 4918, 10.4.4: an address without a resource has no lock and no ETag.
+            return all(each.negated for each in conditions.conditions)
         tokens = {lock.token for lock in await self.locks_for(path) if lock.covers(path)}
         etag = ""
         if any(each.etag for each in conditions.conditions):
@@ -100,9 +129,8 @@ class Call:
     ) -> None:
         """Raise Locked unless the client has the locks for a change. See the function `check_locks`."""
         locks = await self.locks_for(path)
-        check_locks(
-            locks, self.if_header.tokens, path, changes_folder=changes_folder, is_tree=is_tree
-        )
+        tokens = {lock.token for lock in await self.own_locks(path)}
+        check_locks(locks, tokens, path, changes_folder=changes_folder, is_tree=is_tree)
 
     async def remove_locks(self, path: Path) -> None:
         """Remove the locks on a file or folder that was moved or deleted."""

@@ -10,13 +10,15 @@ from attrs import frozen
 
 from penncloud.services.files import Entry
 from penncloud.web.errors import WebError
-from penncloud.web.files import has_etag, is_modified_since
+from penncloud.web.files import check_unchanged, has_etag, list_header
 from penncloud.web.request import WebRequest
 
 _MAX_CONDITIONS: Final = 100
 _PART: Final = re.compile(
     r'\s*(?:(?P<open>\()|(?P<close>\))|(?P<not>(?i:not)\b)|<(?P<url>[^<>]*)>|\[(?P<etag>(?:W/)?"[^"]*")\])\s*'
 )
+# Some libraries send a lock token without the angle brackets, or without the parentheses.
+_ONLY_TOKEN: Final = re.compile(r"\(?<?(urn:uuid:[0-9a-f-]{36})>?\)?")
 
 
 def check_conditions(request: WebRequest, entry: Entry | None) -> None:
@@ -25,21 +27,12 @@ def check_conditions(request: WebRequest, entry: Entry | None) -> None:
     `entry` is None if it does not exist. If-None-Match of GET and HEAD is not checked here: it has another
     status.
     """
-    etag = None if entry is None else f'"{entry.etag}"'
-    if_match = request.getHeader("if-match")
-    if if_match is not None:
-        if not has_etag(if_match, etag):
-            raise WebError(412, "The file has been changed in the meantime.")
-    elif entry is not None and is_modified_since(
-        request.getHeader("if-unmodified-since"), entry.modified
-    ):
-        raise WebError(412, "The file has been changed in the meantime.")
-    if_none_match = request.getHeader("if-none-match")
-    if (
-        if_none_match is not None
-        and request.method not in (b"GET", b"HEAD")
-        and has_etag(if_none_match, etag)
-    ):
+    check_unchanged(request, entry)
+    if_none_match = list_header(request, "if-none-match")
+    if if_none_match is None or entry is None or request.method in (b"GET", b"HEAD"):
+        return
+    # RFC 9110, 13.1.2: weak ETags match, too.
+    if has_etag(if_none_match.replace("W/", ""), f'"{entry.etag}"'):
         raise WebError(412, "The file already exists.")
 
 
@@ -75,6 +68,8 @@ class IfHeader:
         negated = False
         position = count = 0
         header = header or ""
+        if only_token := _ONLY_TOKEN.fullmatch(header):
+            header = f"(<{only_token[1]}>)"
         while position < len(header):
             part = _PART.match(header, position)
             count += 1

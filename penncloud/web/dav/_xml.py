@@ -29,6 +29,8 @@ _PREFIXES: Final = {
 }
 _DECLARATIONS: Final = [f' xmlns:{prefix}="{namespace}"' for namespace, prefix in _PREFIXES.items()]
 DECLARATIONS: Final = "".join(_DECLARATIONS)
+MULTISTATUS_START: Final = f"{HEADER}<d:multistatus{DECLARATIONS}>\n"
+MULTISTATUS_END: Final = "</d:multistatus>\n"
 _LANGUAGE: Final = "{http://www.w3.org/XML/1998/namespace}lang"
 # So that the stored properties of clients have these prefixes, too.
 for _namespace, _prefix in _PREFIXES.items():
@@ -66,10 +68,11 @@ class Tag:
 
 def parse(request: WebRequest, root: str, namespace: str = "DAV:") -> Element | None:
     """Return the body, whose root element has to be `root`, or None if it is empty. Raises WebError."""
-    if not request.data:
+    if not request.data.strip():
         return None
     try:
-        element: Element = fromstring(request.data, forbid_dtd=True)
+        # XML allows no space before its declaration, but templates in programs often begin with a new line.
+        element: Element = fromstring(request.data.lstrip(b" \t\r\n"), forbid_dtd=True)
     except DefusedXmlException as error:
         raise WebError(400, "The XML contains a document type or entities.") from error
     except (ParseError, ValueError, LookupError) as error:
@@ -92,6 +95,22 @@ def serialize(element: Element, language: str | None = None) -> str:
     for declaration in _DECLARATIONS:
         start = start.replace(declaration, "")
     return start + end + rest
+
+
+def stored_text(xml: str) -> str:
+    """Return the text in an element that `serialize` has written."""
+    return "".join(fromstring(f"<stored{DECLARATIONS}>{xml}</stored>").itertext())
+
+
+def start_multistatus(request: WebRequest) -> None:
+    request.setResponseCode(207, b"Multi-Status")
+    request.setHeader("content-type", CONTENT_TYPE)
+
+
+def multistatus(request: WebRequest, responses: str) -> bytes:
+    """Set the status 207 and return the body for some `response` elements."""
+    start_multistatus(request)
+    return f"{MULTISTATUS_START}{responses}{MULTISTATUS_END}".encode()
 
 
 @frozen

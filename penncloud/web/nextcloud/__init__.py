@@ -30,7 +30,7 @@ def mount(app: Application, context: WebContext) -> None:
     synced.mount(app, "/remote.php/webdav")
     ChunkedUploads(context, synced).mount(app)
     TrashAndVersions(context.files).mount(app)
-    SearchRoutes(context.files).mount(app)
+    SearchRoutes(context.files, synced).mount(app)
     ShareRoutes(context).mount(app)
     PreviewRoutes(context).mount(app)
     LoginPages(context).mount(app)

@@ -11,14 +11,18 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, cast
 
-from attrs import frozen
+from attrs import asdict, evolve, frozen
 
 from penncloud.services.backups import get_restore_id
 from penncloud.services.files import ROOT, Entry, Home, NameTaken, NoSuchEntry
+from penncloud.services.files.favourites import is_shared
 from penncloud.web.context import WebContext
 from penncloud.web.dav import (
+    OWNER_ID,
+    OWNER_NAME,
     PROPERTIES,
     QUOTA_AVAILABLE,
+    QUOTA_USED,
     Call,
     Context,
     Property,
@@ -48,7 +52,6 @@ class ClientContext(Context):
     `share_types` and `restore_id` are empty unless they were requested.
     """
 
-    user: str = ""
     share_types: Mapping[str, Sequence[int]] = {}
     restore_id: str = ""
 
@@ -57,11 +60,10 @@ def permissions(entry: Entry) -> str:
     """Return what the user may do, as letters.
 
     G: read; W: change a file; CK: add files and folders; DNV: delete, rename, move; R: share;
-    S: it is shared with the user; M: it is the shared file or folder itself.
+    S: it is shared with the user. M is never among them: it means external storage, which the desktop app
+    does not sync unasked.
     """
-    is_shared = bool(entry.owner) or ":" in entry.folder
-    letters = "S" if is_shared else "R"
-    letters += "MG" if entry.owner else "G"
+    letters = "SG" if is_shared(entry) else "RG"
     if entry.id != ROOT and (entry.owner or not entry.is_read_only):
         letters += "DNV"
     if not entry.is_read_only:
@@ -81,10 +83,14 @@ def _share_types(entry: Entry, context: ClientContext) -> str:
     return "".join(f"<oc:share-type>{each}</oc:share-type>" for each in types)
 
 
-def _owner(entry: Entry, context: ClientContext) -> str | None:
-    if ":" in entry.folder:
-        return None  # Only the shared folder itself tells who the owner is.
-    return escape(entry.owner or context.user)
+def _owner(entry: Entry, context: ClientContext) -> str:
+    return escape(entry.owner or context.sharer or context.user)
+
+
+def _share_permissions(entry: Entry, _: ClientContext) -> str:
+    """Return the sum of the rights to read (1), change (2), add (4), delete (8) and share (16)."""
+    edit = 0 if entry.is_read_only else 2 + 4 + 8 if entry.is_folder else 2
+    return str(1 + edit + (0 if is_shared(entry) else 16))
 
 
 def _available(entry: Entry, context: ClientContext) -> str | None:
@@ -95,18 +101,24 @@ def _available(entry: Entry, context: ClientContext) -> str | None:
 
 CLIENT_PROPERTIES: Final[Mapping[str, Property]] = {
     **PROPERTIES,
-    QUOTA_AVAILABLE: _property(_available),
+    # Nextcloud includes these among all properties, and libraries ask for the free space in that way.
+    QUOTA_AVAILABLE: evolve(_property(_available), in_allprop=True),
+    QUOTA_USED: evolve(PROPERTIES[QUOTA_USED], in_allprop=True),
     f"{OC}id": _property(lambda entry, context: client_id(entry, context.user)),
     f"{OC}fileid": _property(lambda entry, context: str(file_number(entry, context.user))),
     f"{OC}size": _property(lambda entry, _: str(entry.size)),
     f"{OC}permissions": _property(lambda entry, _: permissions(entry)),
-    f"{OC}owner-id": _property(_owner),
-    f"{OC}owner-display-name": _property(_owner),
+    OWNER_ID: _property(_owner),
+    OWNER_NAME: _property(_owner),
+    "{http://open-collaboration-services.org/ns}share-permissions": _property(_share_permissions),
     _SHARE_TYPES: _property(_share_types),
     # Changes when the server was restored from a backup, so that clients do not delete newer files.
     _FINGERPRINT: _property(lambda _, context: context.restore_id),
+    f"{NC}upload_time": _property(
+        lambda entry, _: None if entry.uploaded is None else str(int(entry.uploaded))
+    ),
     f"{NC}is-encrypted": _property(lambda *_: "0"),
-    f"{NC}mount-type": _property(lambda entry, _: "shared" if entry.owner else ""),
+    f"{NC}mount-type": _property(lambda entry, _: "shared" if is_shared(entry) else ""),
     f"{NC}is-mount-root": _property(lambda entry, _: "true" if entry.owner else "false"),
     f"{NC}has-preview": _property(
         lambda entry, _: "true" if not entry.is_folder and has_thumbnail(entry) else "false"
@@ -157,6 +169,5 @@ class SyncedFiles(WebDav):
             for entry_id in {link.entry_id for link in await shares.links()}:
                 types[entry_id].append(BY_LINK)
         restore_id = await get_restore_id(self._table) if _FINGERPRINT in query.names else ""
-        return ClientContext(
-            basic.root, basic.now, basic.locks, basic.usage, user, types, restore_id
-        )
+        fields = asdict(basic, recurse=False)
+        return ClientContext(**fields, share_types=types, restore_id=restore_id)

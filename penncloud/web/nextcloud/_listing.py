@@ -7,15 +7,13 @@ from typing import Final
 
 from penncloud.services.files import ROOT, Entry
 from penncloud.web.dav import (
-    DECLARATIONS,
-    HEADER,
     PROPERTIES,
     Property,
     Responses,
     Root,
     escape,
+    multistatus,
     parse_propfind,
-    start_multistatus,
 )
 from penncloud.web.nextcloud._files import CLIENT_PROPERTIES, NC, ClientContext
 from penncloud.web.request import WebRequest
@@ -46,8 +44,7 @@ def list_entries(
     responses = Responses(properties, query, context)
     if request.getHeader("depth") != "0":
         text += "".join(responses.response(entry, (entry.name,)) for entry in entries)
-    start_multistatus(request)
-    return f"{HEADER}<d:multistatus{DECLARATIONS}>\n{text}</d:multistatus>\n".encode()
+    return multistatus(request, text)
 
 
 def nc_properties(**values: object) -> dict[str, str]:

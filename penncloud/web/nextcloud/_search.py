@@ -18,23 +18,23 @@ from xml.etree.ElementTree import Element
 from attrs import frozen
 
 from penncloud.services.concurrency import gather
-from penncloud.services.files import Entry, Files, FilesError, Folder, Home, NoSuchEntry, list_all
+from penncloud.services.files import Entry, Files, Folder, Home, NoSuchEntry, list_all
+from penncloud.services.files.favourites import FAVOURITE, Favourites, is_shared
 from penncloud.web.application import Application
 from penncloud.web.dav import (
-    DECLARATIONS,
-    HEADER,
+    Call,
     PropertyQuery,
-    Responses,
     Root,
+    creation_time,
     error_body,
+    multistatus,
     parse,
-    start_multistatus,
 )
-from penncloud.web.errors import ClientGone, WebError, sentence
+from penncloud.web.errors import ClientGone, WebError
 from penncloud.web.files import media_type
 from penncloud.web.forms import parse_number
 from penncloud.web.nextcloud._addresses import base_url
-from penncloud.web.nextcloud._files import CLIENT_PROPERTIES, NC, OC, ClientContext
+from penncloud.web.nextcloud._files import NC, OC, SyncedFiles
 from penncloud.web.nextcloud._ids import file_number
 from penncloud.web.nextcloud._ocs import ocs_route
 from penncloud.web.request import WebRequest
@@ -44,7 +44,6 @@ _Condition = Callable[[Entry], bool]
 
 _DAV: Final = "{DAV:}"
 _FILES: Final = "/remote.php/dav/files/"
-_FAVOURITE: Final = f"{OC}favorite"
 _MAX_RESULTS: Final = 5000
 # Results of a search for names in one response.
 _MAX_NAMES: Final = 100
@@ -52,15 +51,15 @@ _MAX_CONDITIONS: Final = 100
 # Folders that are read at the same time.
 _PARALLEL: Final = 8
 
-# Photos have no date of their own, but clients upload them with the time at which they were taken.
-_TIMES: Final = frozenset(
-    {
-        f"{_DAV}getlastmodified",
-        f"{NC}metadata-photos-original_date_time",
-        f"{NC}creation_time",
-        f"{NC}upload_time",
-    }
-)
+# How a time is read from an entry. If it is not known, the time of modification counts.
+_TIMES: Final[Mapping[str, Callable[[Entry], float | None]]] = {
+    f"{_DAV}getlastmodified": lambda entry: entry.modified,
+    # Photos have no date of their own, but clients upload them with the time at which they were taken.
+    f"{NC}metadata-photos-original_date_time": lambda entry: entry.modified,
+    f"{_DAV}creationdate": creation_time,
+    f"{NC}creation_time": creation_time,
+    f"{NC}upload_time": lambda entry: entry.uploaded,
+}
 _COMPARISONS: Final[Mapping[str, Callable[[float, float], bool]]] = {
     f"{_DAV}lt": operator.lt,
     f"{_DAV}lte": operator.le,
@@ -71,8 +70,9 @@ _COMPARISONS: Final[Mapping[str, Callable[[float, float], bool]]] = {
 
 
 class SearchRoutes:
-    def __init__(self, files: Files) -> None:
+    def __init__(self, files: Files, synced: SyncedFiles) -> None:
         self._files = files
+        self._synced = synced
 
     def mount(self, app: Application) -> None:
         for url, method, function in (
@@ -84,7 +84,7 @@ class SearchRoutes:
         ocs_route(app, "/search/providers")(self.providers)
         ocs_route(app, "/search/providers/files/search")(self.find_names)
 
-    async def search(self, request: WebRequest) -> bytes:
+    async def search(self, request: WebRequest) -> bytes | None:
         """Respond to a query for files below a folder."""
         query = parse(request, "searchrequest")
         query = None if query is None else query.find(f"{_DAV}basicsearch")
@@ -94,25 +94,33 @@ class SearchRoutes:
         user = request.login.name
         scope = query.findtext(f"{_DAV}from/{_DAV}scope/{_DAV}href", "")
         names = [name for name in scope.partition("/files/")[2].split("/") if name]
-        if names[:1] != [user]:
+        if not names or not self._synced.is_own_name(request, names[0]):
             raise WebError(403, "Only your own files can be searched.")
         limit = parse_number(query.findtext(f"{_DAV}limit/{_DAV}nresults", ""))
+        favourites = Favourites(self._files.tree(user))
+        condition = _Compiler(user, favourites).condition(where[0])
+        if where.find(f".//{FAVOURITE}") is not None:
+            await favourites.load_all()
         return await self._respond(
             request,
+            self._synced.root(request, f"{_FILES}<user>", names[0]),
             query.find(f"{_DAV}select/{_DAV}prop"),
             tuple(names[1:]),
-            _Compiler(user).condition(where[0]),
-            _MAX_RESULTS if limit is None else min(limit, _MAX_RESULTS),
+            condition,
+            limit=_MAX_RESULTS if limit is None else min(limit, _MAX_RESULTS),
         )
 
-    async def report(self, request: WebRequest, **_: str) -> bytes:
-        """Respond to a request for the favourites of the user."""
+    async def report(self, request: WebRequest, user: str, **_: str) -> bytes | None:
+        """Respond to a request for the favourites of the user below a folder."""
         rules = parse(request, "filter-files", OC.strip("{}"))
-        favourite = None if rules is None else rules.find(f"{OC}filter-rules/{_FAVOURITE}")
+        favourite = None if rules is None else rules.find(f"{OC}filter-rules/{FAVOURITE}")
         if rules is None or favourite is None:
             raise WebError(400, "Only favourites can be listed.")
+        favourites = Favourites(self._files.tree(request.login.name))
+        await favourites.load_all()
+        root = self._synced.root(request, f"{_FILES}<user>", user)
         return await self._respond(
-            request, rules.find(f"{_DAV}prop"), (), _is_favourite, _MAX_RESULTS
+            request, root, rules.find(f"{_DAV}prop"), root.path(request.path), favourites.includes
         )
 
     def providers(self, request: WebRequest) -> list[dict[str, Any]]:
@@ -136,34 +144,30 @@ class SearchRoutes:
     async def _respond(
         self,
         request: WebRequest,
+        root: Root,
         prop: Element | None,
         scope: _Path,
         condition: _Condition,
-        limit: int,
-    ) -> bytes:
+        *,
+        limit: int = _MAX_RESULTS,
+    ) -> bytes | None:
         """Return the latest entries below a folder that fulfil the condition."""
-        home = self._files.home(request.login.name)
-        found: list[_Found] = []
-        try:
-            async for path, entry in _walk(home, scope):
+        query = PropertyQuery("prop", [] if prop is None else [each.tag for each in prop])
+
+        async def respond(call: Call) -> bytes:
+            found: list[_Found] = []
+            async for path, entry in _walk(call.home, scope):
                 if request.is_gone:
                     raise ClientGone("the client closed the connection")
                 if condition(entry):
                     heapq.heappush(found, _Found(entry.modified, path, entry))
                     if len(found) > limit:
                         heapq.heappop(found)
-        except FilesError as error:
-            raise WebError(404, sentence(error)) from error
-        names = [] if prop is None else [each.tag for each in prop]
-        context = ClientContext(
-            Root(f"{_FILES}{request.login.name}"), now=0.0, user=request.login.name
-        )
-        responses = Responses(CLIENT_PROPERTIES, PropertyQuery("prop", names), context)
-        text = "".join(
-            responses.response(each.entry, each.path) for each in sorted(found, reverse=True)
-        )
-        start_multistatus(request)
-        return f"{HEADER}<d:multistatus{DECLARATIONS}>\n{text}</d:multistatus>\n".encode()
+            describer = await self._synced.describer(call, query)
+            latest = [(each.path, each.entry) for each in sorted(found, reverse=True)]
+            return multistatus(request, await describer.describe(latest))
+
+        return await self._synced.call(request, root, scope, respond)
 
 
 def _describe(request: WebRequest, folder: Folder, entry: Entry) -> dict[str, Any]:
@@ -207,15 +211,12 @@ async def _read(home: Home, folder_id: str) -> list[Entry]:
         return []  # It has just been deleted.
 
 
-def _is_favourite(entry: Entry) -> bool:
-    return ">1<" in entry.properties.get(_FAVOURITE, "")
-
-
 class _Compiler:
     """Turns the condition of a query into a function."""
 
-    def __init__(self, user: str) -> None:
+    def __init__(self, user: str, favourites: Favourites) -> None:
         self._user = user
+        self._favourites = favourites
         self._count = 0
 
     def condition(self, element: Element) -> _Condition:
@@ -239,16 +240,16 @@ class _Compiler:
         return self._comparison(kind, name, literal)
 
     def _comparison(self, kind: str, name: str, literal: str) -> _Condition:
-        if name == _FAVOURITE:
+        if name == FAVOURITE:
             expected = literal.lower() in ("1", "yes", "true")
-            return lambda entry: _is_favourite(entry) == expected
+            return lambda entry: self._favourites.includes(entry) == expected
         if name == f"{OC}fileid":
             # Some clients send the whole id, which begins with the number.
             number = re.match(r"\d*", literal, re.ASCII)
             expected_number = int(number[0] or 0) if number and len(number[0]) < 20 else 0
             return lambda entry: file_number(entry, self._user) == expected_number
         if name == f"{OC}owner-id":
-            return lambda entry: (entry.owner or self._user) == literal
+            return lambda entry: (entry.owner if is_shared(entry) else self._user) == literal
         if name in (f"{_DAV}displayname", f"{_DAV}getcontenttype"):
             pattern = glob.escape(literal)
             if kind == f"{_DAV}like":
@@ -260,13 +261,18 @@ class _Compiler:
         compare = _COMPARISONS.get(kind)
         if compare is not None and name in _TIMES:
             time = _parse_time(literal)
-            return lambda entry: compare(entry.modified, time)
+            return lambda entry: compare(_time(entry, name), time)
         if compare is not None and name in (f"{OC}size", f"{_DAV}getcontentlength"):
             size = parse_number(literal)
             if size is None:
                 raise WebError(400, "The query has an invalid size.")
             return lambda entry: compare(entry.size, size)
         raise WebError(400, "The query has a condition that is not supported.")
+
+
+def _time(entry: Entry, name: str) -> float:
+    time = _TIMES[name](entry)
+    return entry.modified if time is None else time
 
 
 def _parse_time(text: str) -> float:

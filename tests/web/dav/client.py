@@ -15,6 +15,10 @@ from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import Answer, start_frontend
 
 DAV = "{DAV:}"
+LOCK = (
+    '<lockinfo xmlns="DAV:"><lockscope><{}/></lockscope><locktype><write/></locktype>'
+    "<owner>Ann's editor</owner></lockinfo>"
+)
 
 
 class DavCase(TestCase):
@@ -79,3 +83,19 @@ def properties(answer: Answer) -> dict[str, dict[str, ElementTree.Element]]:
                 values = {each.tag: each for each in propstat.find(f"{DAV}prop") or ()}
         found[response.findtext(f"{DAV}href") or ""] = values
     return found
+
+
+def statuses(answer: Answer) -> dict[str, int]:
+    """Return the status of each property in a response about one file or folder."""
+    return {
+        each.tag: int((propstat.findtext(f"{DAV}status") or "").split()[1])
+        for propstat in ElementTree.fromstring(answer.body).iter(f"{DAV}propstat")
+        for each in propstat.find(f"{DAV}prop")
+    }
+
+
+def proppatch(properties: str, action: str = "set") -> bytes:
+    return (
+        f'<propertyupdate xmlns="DAV:" xmlns:x="urn:x"><{action}><prop>{properties}</prop></{action}>'
+        "</propertyupdate>"
+    ).encode()

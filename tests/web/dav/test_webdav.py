@@ -17,20 +17,9 @@ from penncloud.rpc.endpoints import client_endpoint, connect
 from penncloud.services.files import Files
 from tests.harness.memory_table import MemoryTable
 from tests.waiting import PATIENCE_S
-from tests.web.dav.client import DAV, DavCase, properties
+from tests.web.dav.client import DAV, LOCK, DavCase, properties, proppatch
 
 ODD_NAMES = ("a b", ";%#?&=+", "100%25", "日本語.txt", "<b>&\"'", "..x", "x...", "C:\\x", "\ufffe")
-LOCK = (
-    '<lockinfo xmlns="DAV:"><lockscope><{}/></lockscope><locktype><write/></locktype>'
-    "<owner>Ann's editor</owner></lockinfo>"
-)
-
-
-def proppatch(properties: str, action: str = "set") -> bytes:
-    return (
-        f'<propertyupdate xmlns="DAV:" xmlns:x="urn:x"><{action}><prop>{properties}</prop></{action}>'
-        "</propertyupdate>"
-    ).encode()
 
 
 class LoginTests(DavCase):
@@ -448,6 +437,18 @@ class SharedFolderTests(DavCase):
         self.assertEqual(root, "/dav/team/new")
         self.log_in("ann", self.password)
         await self.check(423, "PUT", "/dav/work/team/new", b"2")
+
+    async def test_token_of_another_user_is_not_enough(self) -> None:
+        """Only the owner of the files can remove the locks of others."""
+        body = LOCK.format("exclusive").encode()
+        token = (await self.check(200, "LOCK", "/dav/work/team/plan", body)).header("lock-token")
+        await self.share(can_edit=True)
+        await self.check(423, "PUT", "/dav/team/plan", b"2", If=f"({token})")
+        await self.check(403, "LOCK", "/dav/team/plan", If=f"({token})")
+        await self.check(403, "UNLOCK", "/dav/team/plan", lock_token=token)
+        token = (await self.check(201, "LOCK", "/dav/team/new", body)).header("lock-token")
+        self.log_in("ann", self.password)
+        await self.check(204, "UNLOCK", "/dav/work/team/new", lock_token=token)
 
     async def test_viewers_cannot_change_or_lock(self) -> None:
         await self.share(can_edit=False)

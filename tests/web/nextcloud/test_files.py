@@ -63,7 +63,7 @@ class PropertyTests(ClientCase):
         folder = await files.home("bob").create_folder("root", "Photos")
         await files.home("bob").create_folder(folder.id, "2026")
         await files.shares("bob").share(folder, "ann", can_edit=False)
-        self.assertEqual(await self.text(f"{FILES}/Photos", "oc:permissions"), "SMGDNV")
+        self.assertEqual(await self.text(f"{FILES}/Photos", "oc:permissions"), "SGDNV")
         self.assertEqual(await self.text(f"{FILES}/Photos", "oc:owner-id"), "bob")
         self.assertEqual(await self.text(f"{FILES}/Photos/2026", "oc:permissions"), "SG")
         await files.shares("bob").share(folder, "ann", can_edit=True)

@@ -52,6 +52,15 @@ class SearchTests(ClientCase):
         media = _MEDIA.format(before=1_600_000_001)
         self.assertEqual(await self.search(media), ["a.jpg"])
 
+    async def test_recent_uploads_include_old_photos(self) -> None:
+        self.now += 100
+        await self.put("old.jpg", b"x", x_oc_mtime="1000")
+        where = (
+            f"<d:gt><d:prop><nc:upload_time/></d:prop><d:literal>{self.now - 1}</d:literal></d:gt>"
+        )
+        self.assertEqual(await self.search(where), ["old.jpg"])
+        self.assertEqual(await self.text(f"{FILES}/old.jpg", "nc:upload_time"), "1700000100")
+
     async def test_names(self) -> None:
         self.assertEqual(await self.search(_NAME.format("TRIP")), ["2026/trip/"])
         self.assertEqual(await self.search(_NAME.format("*")), [])
