@@ -1,4 +1,8 @@
-"""Parser for the arguments of MAIL and RCPT (RFC 5321, 4.1.1). No I/O."""
+"""Parser for the arguments of MAIL and RCPT (RFC 5321, 4.1.1). No I/O.
+
+Devices and scripts write paths as in a header field, so those forms are accepted, too: without angle
+brackets, with a name or a comment, and without a domain.
+"""
 
 from __future__ import annotations
 
@@ -9,10 +13,25 @@ from attrs import frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.mail.addresses import Address, BadAddress, parse_address
 
-# `<path>` and the parameters after it.
-_PATH = re.compile(r'\s*<((?:"(?:[^"\\]|\\.)*"|[^<>"])*)>((?:\s.*)?)', re.S)
+_QUOTED = r'"(?:[^"\\]|\\.)*"'
+# `<path>`, possibly after a name, or a path without brackets. Then a comment and the parameters.
+# Comments have no "@": `Maria (maria@example.org)` must not be read as the local user maria.
+_PATH = re.compile(
+    rf"""(?: (?:{_QUOTED}|[^>"=@])* < ((?:{_QUOTED}|[^<>"])*) >+
+           | ((?:{_QUOTED}|[^\s<>"])+) >? )
+         (?:\s*\([^()@]*\))? ((?:\s.*)?)""",
+    re.S | re.X,
+)
+_QUOTED_OR_COMMENT = re.compile(rf"({_QUOTED}|\\.)|\([^()@]*\)")
+_SOURCE_ROUTE = re.compile(r"\A@(?:\[[^\[\]]*\]|[^:\[])*:")
+_MAILBOX = re.compile(rf'((?:{_QUOTED}|\\.|[^\s"\\])+?)(?:@([^@"]*))?')
+_QUOTING = re.compile(r'\\(.)|"')
 # `KEYWORD=value` (RFC 5321, 4.1.2, esmtp-param).
 _PARAMETER = re.compile(r"([A-Za-z0-9][A-Za-z0-9-]*)(?:=([!-<>-~\u0080-\U0010ffff]+))?")
+# AUTH (RFC 4954, 5) names the author for trusted servers, of which we have none. Some clients request status
+# notifications (RFC 3461) although we do not offer them. These parameters are ignored.
+_MAIL_PARAMETERS = frozenset({"SIZE", "BODY", "SMTPUTF8", "AUTH", "RET", "ENVID"})
+_RCPT_PARAMETERS = frozenset({"NOTIFY", "ORCPT"})
 
 
 class Refusal(PennCloudError):
@@ -34,8 +53,7 @@ class MailCommand:
 
 def parse_mail(argument: bytes) -> MailCommand:
     """Parse `FROM:<path> [parameters]`. Raises Refusal."""
-    # AUTH (RFC 4954, 5) names the author for trusted servers, of which we have none.
-    path, parameters = _parse(argument, "FROM:", {"SIZE", "BODY", "SMTPUTF8", "AUTH"})
+    path, parameters = _parse(argument, "FROM:", _MAIL_PARAMETERS)
     size = parameters.get("SIZE", "0")
     if not (size.isascii() and size.isdecimal() and len(size) <= 20):
         raise Refusal(501, "5.5.4", "SIZE must be a number of bytes")
@@ -44,62 +62,64 @@ def parse_mail(argument: bytes) -> MailCommand:
     if parameters.get("SMTPUTF8"):
         raise Refusal(501, "5.5.4", "SMTPUTF8 takes no value")
     has_smtputf8 = "SMTPUTF8" in parameters
-    if path == "":
-        return MailCommand(None, int(size), has_smtputf8)
     try:
-        sender = parse_address(path)
+        sender = _parse_mailbox(path) if path else None
     except BadAddress as error:
         raise Refusal(553, "5.1.7", f"Invalid sender address: {error}") from error
-    _check_encoding(sender, has_smtputf8)
     return MailCommand(sender, int(size), has_smtputf8)
 
 
-def parse_rcpt(argument: bytes, has_smtputf8: bool) -> Address:
-    """Parse `TO:<path>`. Raises Refusal.
-
-    Obsolete ways to name a system behind this one (source routes, `%`, `!`, a second `@`) are
-    refused as relaying.
-    """
-    path, _ = _parse(argument, "TO:", set())
-    if path.lower() == "postmaster":  # valid without a domain (RFC 5321, 4.5.1)
-        return Address("postmaster", "")
-    if path.startswith("@"):
-        raise Refusal(550, "5.7.1", "Relaying denied: source routes are not supported")
+def parse_rcpt(argument: bytes) -> Address:
+    """Parse `TO:<path>`. Raises Refusal."""
+    path, _ = _parse(argument, "TO:", _RCPT_PARAMETERS)
     try:
-        recipient = parse_address(path)
+        return _parse_mailbox(path)
     except BadAddress as error:
-        if path.count("@") > 1 and '"' not in path:
-            raise Refusal(550, "5.7.1", "Relaying denied") from error
         raise Refusal(553, "5.1.3", f"Invalid recipient address: {error}") from error
-    if re.search(r"[%!@]", recipient.local):
-        raise Refusal(550, "5.7.1", "Relaying denied: use the recipient's own domain")
-    _check_encoding(recipient, has_smtputf8)
-    return recipient
 
 
-def _check_encoding(address: Address, has_smtputf8: bool) -> None:
-    if not has_smtputf8 and not address.is_ascii:
-        raise Refusal(553, "5.6.7", "Non-ASCII addresses require SMTPUTF8")
+def qualified(address: Address, domain: str) -> Address:
+    """Return the address, in `domain` if it has none."""
+    return address if address.domain else Address(address.local, domain)
 
 
-def _parse(argument: bytes, keyword: str, accepted: set[str]) -> tuple[str, dict[str, str]]:
+def _parse_mailbox(path: str) -> Address:
+    """Return the address in a path. Its domain is empty if the path has none. Raises BadAddress."""
+    match = _MAILBOX.fullmatch(path)
+    if match is None or re.search("[,;]", re.sub(_QUOTED, "", match[1])):
+        raise BadAddress("expected one address, as in name@example.org")
+    local, domain = _QUOTING.sub(r"\1", match[1]), match[2]
+    if domain is None and "@" in local:  # The whole address is in quotes.
+        local, _, domain = local.rpartition("@")
+    if not local:
+        raise BadAddress("the part before the @ is missing")
+    if domain is None:
+        return Address(parse_address(f"{Address(local, '')}@invalid").local, "")
+    return parse_address(f"{Address(local, '')}@{domain.removesuffix('.')}")
+
+
+def _bare_path(path: str) -> str:
+    """Return a path without comments and surrounding spaces. Routes are ignored (RFC 5321, appendix C)."""
+    path = _QUOTED_OR_COMMENT.sub(r"\1", path).strip().removesuffix(";")
+    return "" if path == '""' else _SOURCE_ROUTE.sub("", path) or path
+
+
+def _parse(argument: bytes, keyword: str, accepted: frozenset[str]) -> tuple[str, dict[str, str]]:
     """Return the path and the parameters, whose names must be in `accepted`."""
     try:
         text = argument.decode("utf-8")
     except UnicodeDecodeError as error:
         raise Refusal(501, "5.5.2", "The address is not valid UTF-8") from error
-    match = _PATH.fullmatch(text[len(keyword) :])
+    match = _PATH.fullmatch(text[len(keyword) :].lstrip())
     if text[: len(keyword)].upper() != keyword or match is None:
         raise Refusal(501, "5.5.4", f"Expected {keyword}<address>")
     parameters: dict[str, str] = {}
-    for word in match[2].split():
+    for word in match[3].split():
         parameter = _PARAMETER.fullmatch(word)
         if parameter is None:
             raise Refusal(501, "5.5.4", "Invalid parameter")
         name = parameter[1].upper()
         if name not in accepted:
             raise Refusal(555, "5.5.4", f"Unknown parameter {name}")
-        if name in parameters:
-            raise Refusal(501, "5.5.4", f"Duplicate parameter {name}")
         parameters[name] = parameter[2] or ""
-    return match[1], parameters
+    return _bare_path(match[1] or match[2] or ""), parameters

@@ -1,73 +1,54 @@
 """Encoding of message data in SMTP: CRLF line ends, doubled leading dots, a final dot. No I/O.
 
-Both directions are strict about line ends. Servers disagree on a bare CR or LF, which allows to
-smuggle a second message into the data of the first. So only CRLF.CRLF ends a received message, a
-message with a bare CR or LF is invalid, and a sent message never contains one.
+Servers disagree on a bare CR or LF, which allows to smuggle a second message into the data of the first. So
+only CRLF.CRLF ends a received message, and neither a stored nor a sent message contains a bare CR or LF.
 """
 
 from __future__ import annotations
 
 import re
 
-# Bytes of a line without its CRLF. RFC 5321, 4.5.3.1.6 allows 998, but some real messages exceed
-# that.
-MAX_LINE_BYTES = 16_384
-
-_BARE_NEWLINE = re.compile(rb"\r(?!\n)|(?<!\r)\n")
+_LONE_DOT = re.compile(rb"[\r\n]\.[\r\n]")
+# After a bare LF, some clients double a dot and others do not.
+_ADDED_DOT = re.compile(rb"(\r\n|\n(?=\.\.))\.")
+# The last bytes of the input, if their meaning depends on the next ones.
+_UNDECIDED = re.compile(rb"(?:\r{0,2}\n|\r{1,2})(?:\.\r?)?\Z")
+_MAX_UNDECIDED_BYTES = 5
 
 
 class DataDecoder:
-    """Decodes received data incrementally.
+    """Decodes received data incrementally. Lines have any length, and all line ends become CRLF.
 
-    `has_bare_newline` and `has_long_line` report errors. After an error, decoding continues only to
-    find the end.
+    `has_false_end`: a dot stands between line ends that are not both CRLF. Other servers may end the message
+    there.
     """
 
-    def __init__(self, max_line_bytes: int = MAX_LINE_BYTES) -> None:
-        self.has_bare_newline = False
-        self.has_long_line = False
-        self._max_line_bytes = max_line_bytes
-        self._buffer = b""
-        self._at_line_start = True
+    def __init__(self) -> None:
+        self.has_false_end = False
+        self._undecided = b"\r\n"  # the end of the command DATA
+        self._has_content = False
 
     def feed(self, data: bytes) -> tuple[bytes, bytes | None]:
-        """Return the complete lines, and after the end of the message the bytes that follow it (or None)."""
-        buffer = self._buffer + data
+        """Return the next content, and after the end of the message the bytes that follow it (or None)."""
+        data = self._undecided + data
         rest: bytes | None = None
-        if self._at_line_start and buffer.startswith(b".\r\n"):
-            size, rest = 0, buffer[3:]
-        elif (end := buffer.find(b"\r\n.\r\n")) >= 0:
-            size, rest = end + 2, buffer[end + 5 :]
+        if (end := data.find(b"\r\n.\r\n")) >= 0:
+            data, rest = data[: end + 2], data[end + 5 :]
+            size = len(data)
         else:
-            size = buffer.rfind(b"\r\n") + 2 if b"\r\n" in buffer else 0
-        content = self._decode(buffer[:size])
-        self._buffer = b"" if rest is not None else buffer[size:]
-        if len(self._buffer.removesuffix(b"\r")) > self._max_line_bytes:
-            self._discard_long_line()
+            undecided = _UNDECIDED.search(data, max(0, len(data) - _MAX_UNDECIDED_BYTES))
+            size = undecided.start() if undecided else len(data)
+        content, self._undecided = data[:size], data[size:]
+        if _has_bare_newline(data.removesuffix(b"\r")):
+            self.has_false_end |= _LONE_DOT.search(data.removesuffix(b"\r")) is not None
+            # CR CR LF is a line end that was converted for Windows twice.
+            content = with_crlf(_ADDED_DOT.sub(rb"\1", content.replace(b"\r\r\n", b"\r\n")))
+        else:
+            content = content.replace(b"\r\n.", b"\r\n")  # RFC 5321, 4.5.2
+        if content and not self._has_content:
+            self._has_content = True
+            content = content[2:]
         return content, rest
-
-    def _decode(self, lines: bytes) -> bytes:
-        if not lines:
-            return b""
-        if _has_bare_newline(lines):
-            self.has_bare_newline = True
-        if len(lines) > self._max_line_bytes and any(
-            len(line) > self._max_line_bytes for line in lines.split(b"\r\n")
-        ):
-            self.has_long_line = True
-        if self._at_line_start:
-            lines = lines.removeprefix(b".")
-        self._at_line_start = True
-        return lines.replace(b"\r\n.", b"\r\n")
-
-    def _discard_long_line(self) -> None:
-        """Discard the buffer, except a CR that may be the first half of the line end."""
-        self.has_long_line = True
-        last = self._buffer[-1:]
-        if b"\n" in self._buffer or b"\r" in self._buffer[:-1]:
-            self.has_bare_newline = True
-        self._buffer = last if last == b"\r" else b""
-        self._at_line_start = False
 
 
 class NewlineEncoder:
@@ -79,8 +60,7 @@ class NewlineEncoder:
     def feed(self, chunk: bytes) -> bytes:
         chunk = self._pending_cr + chunk
         self._pending_cr = b"\r" if chunk.endswith(b"\r") else b""
-        chunk = chunk.removesuffix(b"\r")
-        return _BARE_NEWLINE.sub(b"\r\n", chunk) if _has_bare_newline(chunk) else chunk
+        return with_crlf(chunk.removesuffix(b"\r"))
 
     def finish(self) -> bytes:
         return b"\r\n" if self._pending_cr else b""
@@ -110,6 +90,13 @@ class DataEncoder:
         return b"." + data if has_leading_dot else data
 
 
+def with_crlf(data: bytes) -> bytes:
+    """Return the data with CRLF in place of each bare CR or LF."""
+    if not _has_bare_newline(data):
+        return data
+    return data.replace(b"\r\n", b"\n").replace(b"\r", b"\n").replace(b"\n", b"\r\n")
+
+
 def _has_bare_newline(data: bytes) -> bool:
-    # Counting is several times faster than the regular expression.
+    # Counting is several times faster than a regular expression.
     return not data.count(b"\r\n") == data.count(b"\r") == data.count(b"\n")

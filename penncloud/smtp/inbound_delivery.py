@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+from codecs import BOM_UTF8
 from collections.abc import Collection, Iterable, Sequence
 from email.utils import formatdate
 from typing import Any, Final
@@ -24,7 +25,7 @@ from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import NewEntry, mailbox_reference
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
-from penncloud.smtp.commands import Refusal
+from penncloud.smtp.commands import Refusal, qualified
 from penncloud.smtp.mx import is_public
 from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd, SpamVerdict
 from penncloud.smtp.sender_check import SenderCheck, SenderVerdict
@@ -40,6 +41,8 @@ _FORGET_AFTER_S: Final = 1.0
 _MAX_DIRECT_BYTES: Final = 16 * 1024
 
 _FIELD = re.compile(rb"([!-9;-~]+)[ \t]*:")
+# The line that begins a message in an mbox file.
+_MBOX_LINE = re.compile(rb">?From \S+ .*\d:\d\d")
 _MESSAGE_ID = re.compile(rb"[ \t]*(<[^<>\s]+>)")
 _COMMENT_PART = re.compile(rb"\\.|[()]|[^()\\]+", re.S)
 _QUOTED_PAIR = re.compile(rb"\\(.)", re.S)
@@ -79,15 +82,6 @@ class InboundDelivery:
     async def stop(self) -> None:
         await self.confirmed.stop()
 
-    async def authorize_sender(self, sender: Address | None) -> None:
-        """Raise Refusal for senders of the local domain: its users have to log in.
-
-        Asynchronous like `UserDelivery.authorize_sender`, which reads the user's addresses.
-        """
-        if sender is not None and self.local_delivery.is_local(sender):
-            domain = sender.domain or self.hostname
-            raise Refusal(550, "5.7.1", f"Mail from {domain} is not accepted from other servers")
-
     async def find_users(self, recipient: Address, size_bytes: int = 0) -> list[str]:
         """Return the accounts that receive mail for this address. Raises Refusal, Unavailable.
 
@@ -95,7 +89,11 @@ class InboundDelivery:
         """
         if not self.local_delivery.is_local(recipient):
             raise Refusal(550, "5.7.1", "Relaying denied")
-        found = await self.local_delivery.find_users(recipient)
+        if re.search(r"[%!@]", recipient.local):  # obsolete ways to name a system behind this one
+            raise Refusal(550, "5.7.1", "Relaying denied: use the recipient's own domain")
+        found = await self.local_delivery.find_users(
+            qualified(recipient, self.local_delivery.domain)
+        )
         if not found:
             raise Refusal(550, "5.1.1", "No such user here")
         enabled = [each for each in found if not each.is_disabled]
@@ -155,12 +153,12 @@ class IncomingMessage:
         self._may_be_delivered = False
         self._token = ""
 
-    async def write(self, lines: bytes) -> None:
-        """Store complete lines. Raises Refusal, Unavailable."""
-        self.size_bytes += len(lines)
-        self._digest.update(lines)
+    async def write(self, content: bytes) -> None:
+        """Store the next part of the message. Raises Refusal, Unavailable."""
+        self.size_bytes += len(content)
+        self._digest.update(content)
         had_header = self._headers.is_finished
-        data = self._headers.feed(lines)
+        data = self._headers.feed(content)
         if had_header:
             self._check_body(data)
         elif self._headers.is_finished:
@@ -176,7 +174,7 @@ class IncomingMessage:
                 delivery.environment,
                 delivery.dns,
                 delivery.hostname,
-                delivery.local_delivery.domain,
+                (delivery.local_delivery.domain, *delivery.local_delivery.other_domains),
                 self._headers.original_fields,
             )
 
@@ -344,7 +342,8 @@ class HeaderFilter:
 
     Removed are Return-Path (the mailbox keeps the envelope's sender), Authentication-Results in our name
     (RFC 8601, 5), and the results of other spam filters if there is one here. If the first lines are not a
-    header section, an empty line is inserted before them.
+    header section, an empty line is inserted before them. Scripts send files as they are: a byte order mark
+    before the first field is removed, and the first line of an mbox file becomes a field.
 
     `original_fields` are all fields as the client sent them. `stored_bytes` is the size of the resulting
     header section with the empty line, once `is_finished`.
@@ -359,35 +358,40 @@ class HeaderFilter:
         self._has_spam_filter = has_spam_filter
         self._fields = [received]
         self._field = bytearray()  # possibly continued by the next line
+        self._line = bytearray()  # incomplete
         self._received_count = 0
         self._size_bytes = 0
 
-    def feed(self, lines: bytes) -> bytes:
-        """Return the data to store for these lines, none until the header section ends. Raises Refusal."""
+    def feed(self, data: bytes) -> bytes:
+        """Return the data to store for this part, none until the header section ends. Raises Refusal."""
         if self.is_finished:
-            return lines
+            return data
         start = 0
-        while start < len(lines):
-            end = lines.find(b"\r\n", start) + 2
-            line = lines[start:end]
+        while start < len(data):
+            end = data.find(b"\n", start) + 1 or len(data)
+            self._line += data[start:end]
+            start = end
+            if not self._line.endswith(b"\n") and len(self._line) <= MAX_HEADER_BYTES:
+                break
+            line = bytes(self._line) if self._size_bytes else _first_line(bytes(self._line))
+            self._line.clear()
             if line == b"\r\n":
-                return self._finish() + lines[start:]
+                return self._finish() + line + data[end:]
             if line[:1] in (b" ", b"\t") and self._field:
                 self._field += line
             elif _FIELD.match(line):
                 self._end_field()
                 self._field = bytearray(line)
             else:
-                return self._finish() + b"\r\n" + lines[start:]
+                return self._finish() + b"\r\n" + line + data[end:]
             self._size_bytes += len(line)
             if self._size_bytes > MAX_HEADER_BYTES:
                 raise Refusal(554, "5.6.0", "The header section is too large")
-            start = end
         return b""
 
     def finish(self) -> bytes:
         """Return the data that remains to be stored at the end of the message. Raises Refusal."""
-        return b"" if self.is_finished else self._finish() + b"\r\n"
+        return b"" if self.is_finished else self._finish() + b"\r\n" + self._line
 
     def _finish(self) -> bytes:
         self._end_field()
@@ -417,6 +421,14 @@ class HeaderFilter:
                 found = _MESSAGE_ID.match(value.replace(b"\r\n", b""))
                 self.message_id = found[1] if found else b""
         self._fields.append(field)
+
+
+def _first_line(line: bytes) -> bytes:
+    """Return the first line of a message, as a field if it is one in a file."""
+    text = line.removeprefix(BOM_UTF8)
+    if _FIELD.match(text):
+        return text
+    return b"X-Mailbox-Line: " + text if _MBOX_LINE.match(text) else line
 
 
 def _authentication_server(results: bytes) -> bytes:

@@ -31,6 +31,7 @@ from penncloud.services.certificates import (
     read_certificate,
 )
 from penncloud.services.cleanup import PeriodicCleanup
+from penncloud.services.mail.addresses import BadAddress, ascii_domain
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.garbage_collector import GarbageCollector
@@ -169,7 +170,11 @@ class SmtpNode:
         self._certificate_updates: CertificateUpdates | None = None
 
     def _with_hostname(self, role: Smtp) -> Smtp:
-        return msgspec.structs.replace(role, hostname=role.hostname or self._cluster.domain)
+        name = role.hostname or self._cluster.domain
+        try:
+            return msgspec.structs.replace(role, hostname=ascii_domain(name))  # RFC 6531, 3.7.1
+        except BadAddress as error:
+            raise ConfigurationError(f"[smtp]: hostname {name}: {error}") from error
 
     @property
     def port(self) -> int:

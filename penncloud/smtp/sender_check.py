@@ -107,14 +107,14 @@ class SenderCheck:
         environment: Environment,
         dns: DnsClient,
         hostname: str,
-        local_domain: str,
+        local_domains: Sequence[str],
         fields: Sequence[bytes],
     ) -> None:
         """`fields` are all header fields as received."""
         self._environment = environment
         self._dns = dns
         self._hostname = hostname
-        self._local_domain = _valid_domain(local_domain)
+        self._local_domains = local_domains
         self._fields = fields
         self._signatures: list[Signature] = []
         self._invalid: list[_DkimResult] = []
@@ -186,8 +186,8 @@ class SenderCheck:
             policy = await self._limit_time(dmarc.find_policy(self._dns, domain))
         except (LookupFailed, TimeoutError):
             return _PolicyLookup(has_failed=True)
-        if policy is None and domain == self._local_domain:
-            # Without a policy of its own, the local domain is protected against forged mail, too.
+        if policy is None and domain in map(_valid_domain, self._local_domains):
+            # Without a policy of its own, a local domain is protected against forged mail, too.
             policy = dmarc.Policy("quarantine")
         return _PolicyLookup(policy)
 

@@ -11,6 +11,7 @@ an equal message counts as a repetition and is not delivered twice.
 from __future__ import annotations
 
 import binascii
+import re
 import sys
 from collections.abc import Coroutine
 from typing import Any, Final
@@ -129,7 +130,7 @@ class SmtpSession(LineReceiver, TimeoutMixin):
     """
 
     log = Logger()
-    # Lines end in CRLF. Splitting at LF finds a bare LF, which is refused.
+    # Scripts and devices also end commands with a bare LF.
     delimiter = b"\n"
     MAX_LENGTH = sys.maxsize  # `dataReceived` enforces MAX_COMMAND_BYTES
     transport: Any
@@ -286,13 +287,12 @@ class SmtpSession(LineReceiver, TimeoutMixin):
             self._unconfirmed = None
         verb = b""
         try:
-            verb, _, argument = self._check_line(line).strip(b" \t").partition(b" ")
-            verb = verb.upper()
+            verb, argument = _split_word(self._check_line(line))
             if verb in _NOT_IMPLEMENTED:
                 raise Refusal(502, "5.5.1", "Command not implemented")
             if verb not in _COMMANDS:
                 raise Refusal(500, "5.5.1", "Unknown command")
-            await getattr(self, f"do_{verb.decode()}")(argument.strip(b" \t"))
+            await getattr(self, f"do_{verb.decode()}")(argument)
         except PennCloudError as error:
             self._refuse(self._as_refusal(error))
             if verb == b"DATA" and self._buffer:
@@ -314,11 +314,12 @@ class SmtpSession(LineReceiver, TimeoutMixin):
         is_too_long, self._is_line_too_long = self._is_line_too_long, False
         if is_too_long or len(line) >= MAX_COMMAND_BYTES:
             raise Refusal(500, "5.5.2", f"Line longer than {MAX_COMMAND_BYTES} bytes")
-        if not line.endswith(b"\r") or b"\r" in line[:-1]:
-            raise Refusal(500, "5.5.2", "Lines must end in CRLF and contain no other CR or LF")
+        line = line.rstrip(b"\r")
+        if b"\r" in line:
+            raise Refusal(500, "5.5.2", "Line contains a bare CR")
         if b"\x00" in line:
             raise Refusal(500, "5.5.2", "Line contains NUL")
-        return line[:-1]
+        return line
 
     async def do_EHLO(self, argument: bytes) -> None:
         self._start_session(argument, "ESMTP")
@@ -375,14 +376,15 @@ class SmtpSession(LineReceiver, TimeoutMixin):
             raise Refusal(502, "5.5.1", "Command not implemented")
         if not self._can_log_in:
             raise Refusal(538, "5.7.11", "Use STARTTLS to log in")
-        if self._delivery is not None or not self._helo:
-            raise Refusal(503, "5.5.1", "Send EHLO first, and log in once")
-        mechanism, _, initial = argument.partition(b" ")
+        if self._delivery is not None:
+            raise Refusal(503, "5.5.1", "Already logged in")
+        mechanism, initial = _split_word(argument)
+        initial = initial.lstrip(b"=")  # stands for an empty response (RFC 4954, 4)
         try:
-            if mechanism.upper() == b"PLAIN":
+            if mechanism == b"PLAIN":
                 response = initial or await self._ask("")
                 _, login, password = _decode(response).split("\0")
-            elif mechanism.upper() == b"LOGIN":
+            elif mechanism == b"LOGIN":
                 login = _decode(initial or await self._ask("VXNlcm5hbWU6"))  # "Username:"
                 password = _decode(await self._ask("UGFzc3dvcmQ6"))  # "Password:"
             else:
@@ -418,14 +420,13 @@ class SmtpSession(LineReceiver, TimeoutMixin):
             response.callback(line)
 
     async def do_MAIL(self, argument: bytes) -> None:
-        if not self._helo:
-            raise Refusal(503, "5.5.1", "Send EHLO first")
         if self._mail is not None:
             raise Refusal(503, "5.5.1", "Nested MAIL command")
         if self._delivery is None:
             raise Refusal(530, "5.7.0", "Authentication required")
         mail = parse_mail(argument)
-        await self._delivery.authorize_sender(mail.sender)
+        if isinstance(self._delivery, UserDelivery):
+            await self._delivery.authorize_sender(mail.sender)
         self._check_size(mail.size_bytes)
         self._mail = mail
         self._reply(250, "2.1.0 Sender accepted")
@@ -435,7 +436,7 @@ class SmtpSession(LineReceiver, TimeoutMixin):
             raise Refusal(503, "5.5.1", "Send MAIL first")
         if len(self._recipients) >= self._server.config.max_recipients:
             raise Refusal(452, "4.5.3", "Too many recipients, send them separately")
-        recipient = parse_rcpt(argument, self._mail.has_smtputf8)
+        recipient = parse_rcpt(argument)
         users = await self._delivery.find_users(recipient, self._mail.size_bytes)
         self._recipients.append((recipient, users))
         self._reply(250, "2.1.5 Recipient accepted")
@@ -507,10 +508,9 @@ class SmtpSession(LineReceiver, TimeoutMixin):
         if message is None or self._message_error is not None:
             return
         try:
-            if self._decoder.has_bare_newline:
-                raise Refusal(554, "5.6.0", "The message contains a bare CR or LF")
-            if self._decoder.has_long_line:
-                raise Refusal(554, "5.6.0", "A line of the message is too long")
+            # A stranger's server may have passed on text that is meant as a second message.
+            if self._decoder.has_false_end and self._submission is None:
+                raise Refusal(554, "5.6.0", "A line with only a dot has a bare CR or LF")
             self._check_size(message.size_bytes + len(content))
             await message.write(content)
         except PennCloudError as error:
@@ -567,6 +567,12 @@ class SmtpSession(LineReceiver, TimeoutMixin):
         self._errors += refusal.code >= 500
         if self._errors > MAX_ERRORS:
             self.close("4.7.0 Too many errors")
+
+
+def _split_word(line: bytes) -> tuple[bytes, bytes]:
+    """Return the first word in upper case, and the rest."""
+    word, *rest = re.split(rb"[ \t]+", line.strip(b" \t"), maxsplit=1)
+    return word.upper(), b"".join(rest)
 
 
 def _decode(response: bytes) -> str:

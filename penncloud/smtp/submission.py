@@ -11,8 +11,16 @@ from twisted.logger import Logger
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.authentication import Authenticator
-from penncloud.services.mail.addresses import Address, BadAddress, parse_address
-from penncloud.services.mail.headers import Headers
+from penncloud.services.mail.addresses import (
+    Address,
+    BadAddress,
+    NamedAddress,
+    ascii_domain,
+    parse_address,
+    parse_address_list,
+)
+from penncloud.services.mail.compose import address_field
+from penncloud.services.mail.headers import Headers, decode_text
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.outbox import (
     MailboxesFull,
@@ -24,7 +32,7 @@ from penncloud.services.mail.outbox import (
     UnknownRecipients,
 )
 from penncloud.services.quotas import QuotaExceeded
-from penncloud.smtp.commands import Refusal
+from penncloud.smtp.commands import Refusal, qualified
 from penncloud.smtp.inbound_delivery import Envelope, HeaderFilter
 from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd
 
@@ -77,14 +85,19 @@ class UserDelivery:
             raise Refusal(553, "5.7.1", f"{sender} is not an address of {self.user}")
 
     async def can_send_from(self, sender: Address) -> bool:
-        return await self.service.local_delivery.can_send_from(self.user, sender)
+        return await self.service.local_delivery.can_send_from(self.user, self._qualified(sender))
+
+    def _qualified(self, address: Address) -> Address:
+        """Scripts leave out the local domain (RFC 6409, 4.2)."""
+        return qualified(address, ascii_domain(self.service.local_delivery.domain))
 
     async def find_users(self, recipient: Address, size_bytes: int = 0) -> list[str]:
         """Return the accounts that receive mail for this address, none for other domains. Raises Refusal."""
         delivery = self.service.local_delivery
         if not delivery.is_local(recipient):
             return []
-        found = [each.user for each in await delivery.find_users(recipient) if not each.is_disabled]
+        users = await delivery.find_users(self._qualified(recipient))
+        found = [each.user for each in users if not each.is_disabled]
         if not found:
             raise Refusal(550, "5.1.1", "No such user here")
         return found
@@ -92,7 +105,8 @@ class UserDelivery:
     async def begin(self, envelope: Envelope) -> UserMessage:
         """Prepare to store a message. Raises Refusal, Unavailable."""
         service = self.service
-        sender = str(envelope.sender or "")
+        author = self._qualified(envelope.sender or Address(self.user, ""))
+        sender = str(author) if envelope.sender else ""
         try:
             message = await service.outbox.begin(
                 self.user, sender, envelope.recipients, keeps_copy=False
@@ -100,7 +114,7 @@ class UserDelivery:
         except PennCloudError as error:
             raise _as_refusal(error) from error
         now = service.environment.now()
-        header = _SubmissionHeader(service.hostname, envelope.protocol, message.id, now)
+        header = _SubmissionHeader(service.hostname, envelope.protocol, message.id, now, author)
         return UserMessage(self, envelope, message, header)
 
 
@@ -120,12 +134,12 @@ class UserMessage:
     def id(self) -> str:
         return self._message.id
 
-    async def write(self, lines: bytes) -> None:
-        """Store complete lines. Raises Refusal, Unavailable."""
-        self.size_bytes += len(lines)
-        self._digest.update(lines)
+    async def write(self, content: bytes) -> None:
+        """Store the next part of the message. Raises Refusal, Unavailable."""
+        self.size_bytes += len(content)
+        self._digest.update(content)
         had_header = self._header.is_finished
-        await self._store(self._header.feed(lines))
+        await self._store(self._header.feed(content))
         if self._header.is_finished and not had_header:
             await self._check_author()
 
@@ -139,7 +153,7 @@ class UserMessage:
 
     async def _check_author(self) -> None:
         """Raise Refusal unless the user can send from the addresses in the field From."""
-        for each in self._header.headers.addresses("from"):
+        for each in self._header.authors:
             try:
                 is_own = await self._delivery.can_send_from(parse_address(each.address))
             except BadAddress:
@@ -194,16 +208,20 @@ def _as_refusal(error: PennCloudError) -> PennCloudError:
 class _SubmissionHeader(HeaderFilter):
     """Header section of a mail program: adds missing fields (RFC 6409, 8), and removes Bcc.
 
-    The field Received does not contain the address of the user's device.
+    The field Received does not contain the address of the user's device. `author` is for a missing From.
     """
 
-    def __init__(self, hostname: str, protocol: str, message_id: str, now: float) -> None:
+    def __init__(
+        self, hostname: str, protocol: str, message_id: str, now: float, author: Address
+    ) -> None:
         date = formatdate(now)
         received = (
             f"Received: by {hostname} (PennCloud) with {protocol} id {message_id};\r\n\t{date}\r\n"
         )
         super().__init__(received.encode(), hostname)
+        self._author = author
         self._missing = {
+            "from": f"From: {author}\r\n",
             "date": f"Date: {date}\r\n",
             "message-id": f"Message-ID: <{message_id}@{hostname}>\r\n",
         }
@@ -218,12 +236,28 @@ class _SubmissionHeader(HeaderFilter):
             )
         )
 
+    @property
+    def authors(self) -> list[NamedAddress]:
+        """The addresses in all fields From."""
+        fields = (Headers((each,)) for each in self.headers.fields)
+        return [author for each in fields for author in each.addresses("from")]
+
     def _end_field(self) -> None:
-        if bytes(self._field).partition(b":")[0].strip().lower() in (b"bcc", b"resent-bcc"):
+        name, _, value = bytes(self._field).partition(b":")
+        name = name.strip().lower()
+        if name == b"from" and b"@" not in value:
+            self._field = bytearray(self._completed_from(decode_text(value)))
+        if name in (b"bcc", b"resent-bcc"):
             self.original_fields.append(bytes(self._field))
         else:
             super()._end_field()
         self._field = bytearray()
+
+    def _completed_from(self, value: str) -> bytes:
+        """Return the field for a From that has only a name, as in `root (Cron Daemon)`."""
+        given = next(iter(parse_address_list(value, 1)), NamedAddress("", ""))
+        name = given.name or ("" if given.address == self._author.local else value)
+        return address_field("From", [NamedAddress(name, str(self._author))]) + b"\r\n"
 
     def _finish(self) -> bytes:
         self._end_field()

@@ -16,11 +16,9 @@ from penncloud.smtp.inbound_delivery import HeaderFilter
 from penncloud.smtp.mx import is_public
 
 
-def decode(
-    wire: bytes, cuts: list[int] | None = None, limit: int = 100
-) -> tuple[DataDecoder, bytes, bytes | None]:
+def decode(wire: bytes, cuts: list[int] | None = None) -> tuple[DataDecoder, bytes, bytes | None]:
     """Decode the bytes in pieces. Return the decoder, the content, and the bytes after the message."""
-    decoder = DataDecoder(limit)
+    decoder = DataDecoder()
     content, at = b"", 0
     for cut in [*sorted(cuts or []), len(wire)]:
         lines, rest = decoder.feed(wire[at:cut])
@@ -60,22 +58,27 @@ class DataTests(SynchronousTestCase):
                 wire = b"a" + fake + b"MAIL FROM:<x@y>\r\n"
                 decoder, _, rest = decode(wire)
                 self.assertIsNone(rest)
-                self.assertEqual(decoder.has_bare_newline, b"\x00" not in fake)
+                self.assertEqual(decoder.has_false_end, b"\x00" not in fake)
                 _, _, rest = decode(wire + b".\r\nNOOP\r\n")
                 self.assertEqual(rest, b"NOOP\r\n")
 
-    def test_long_lines_are_reported(self) -> None:
-        for length, is_long in ((100, False), (101, True), (5000, True)):
-            for cuts in ([], [50], list(range(1, length + 7))):
-                decoder, _, rest = decode(b"x" * length + b"\r\n.\r\nQ", cuts)
-                self.assertEqual((decoder.has_long_line, rest), (is_long, b"Q"))
+    def test_all_line_ends_become_crlf(self) -> None:
+        for wire, content in (
+            (b"a\nb\rc\r\r\nd\n\ne", b"a\r\nb\r\nc\r\nd\r\n\r\ne\r\n"),
+            (b"a\n..doubled\n.single\n.\nb", b"a\r\n.doubled\r\n.single\r\n.\r\nb\r\n"),
+        ):
+            with self.subTest(wire=wire):
+                self.assertEqual(decode(wire + b"\r\n.\r\n")[1], content)
+
+    def test_long_line_is_passed_on_while_it_arrives(self) -> None:
+        decoder = DataDecoder()
+        for piece in (b"x" * 20_000, b"." * 20_000):
+            self.assertEqual(decoder.feed(piece), (piece, None))
 
     def test_dot_in_a_long_line_does_not_end_the_message(self) -> None:
-        """When a long line is dropped in pieces, a dot in its middle is not at a line's start."""
-        wire = b"x" * 300 + b".\r\nmore\r\n.\r\nQ"
-        for cut in range(1, len(wire)):
-            decoder, _, rest = decode(wire, [cut])
-            self.assertEqual((decoder.has_long_line, rest), (True, b"Q"))
+        content = b"x" * 30 + b".\r\nmore\r\n"
+        for cut in range(1, len(content) + 4):
+            self.assertEqual(decode(content + b".\r\nQ", [cut])[1:], (content, b"Q"))
 
     @given(
         st.lists(st.sampled_from([b"\r", b"\n", b".", b"\r\n", b"\r\n.\r\n", b"ab"]), max_size=25),
@@ -87,10 +90,8 @@ class DataTests(SynchronousTestCase):
         whole, content, rest = decode(wire)
         split, other, other_rest = decode(wire, [min(cut, len(wire)) for cut in cuts])
         self.assertEqual(rest, other_rest)
-        if rest is not None:
-            self.assertEqual(whole.has_bare_newline, split.has_bare_newline)
-        if not whole.has_bare_newline:
-            self.assertEqual(content, other)
+        self.assertEqual(whole.has_false_end, split.has_false_end)
+        self.assertEqual(content, other)
 
     @given(
         st.lists(st.sampled_from([b"\r", b"\n", b".", b"\r\n", b"x", b".."]), max_size=30),
@@ -109,7 +110,7 @@ class DataTests(SynchronousTestCase):
         wire += encoder.finish()
         decoder, content, rest = decode(wire)
         self.assertEqual(rest, b"")
-        self.assertFalse(decoder.has_bare_newline)
+        self.assertFalse(decoder.has_false_end)
         lines = message.replace(b"\r\n", b"\n").replace(b"\r", b"\n")
         if lines and not lines.endswith(b"\n"):
             lines += b"\n"
@@ -133,43 +134,28 @@ class CommandTests(SynchronousTestCase):
         for argument, code in (
             (b"", 501),
             (b"<a@b>", 501),
-            (b"FROM:a@b", 501),
             (b"FROM:<a@b", 501),
             (b"FROM:<a@b>x", 501),
             (b"FROM:<a@b> SIZE=x", 501),
-            (b"FROM:<a@b> SIZE=1 SIZE=2", 501),
             (b"FROM:<a@b> FOO", 555),
             (b"FROM:<a@b> BODY=BINARYMIME", 501),
-            (b"FROM:<a>", 553),
-            (b"FROM:<@r:a@b>", 553),
+            (b"FROM:<a@>", 553),
+            (b"FROM:<@r:>", 553),
             (b"FROM:<\xff@b>", 501),
-            ("FROM:<ü@b>".encode(), 553),
             (b"FROM:<a b@c>", 553),
             (b"FROM:<a@b> SIZE=" + b"9" * 30, 501),
         ):
             with self.subTest(argument=argument):
                 self.assertEqual(self.code(parse_mail, argument)[0], code)
 
-    def test_obsolete_routing_is_relaying(self) -> None:
-        for path in (
-            b"a%b.org@penncloud",
-            b"b.org!a@penncloud",
-            b"@penncloud:a@b.org",
-            b"a@b.org@penncloud",
-            b'"a@b.org"@penncloud',
-            b"a%b@c%d@penncloud",
-        ):
-            with self.subTest(path=path):
-                self.assertEqual(self.code(parse_rcpt, b"TO:<" + path + b">", False)[0], 550)
-
     def test_postmaster_needs_no_domain(self) -> None:
-        self.assertEqual(parse_rcpt(b"TO:<PostMaster>", False), Address("postmaster", ""))
+        self.assertEqual(parse_rcpt(b"TO:<PostMaster>"), Address("PostMaster", ""))
 
     @given(st.binary(max_size=80))
     @settings(max_examples=300, deadline=None)
     def test_arbitrary_arguments_raise_refusals_only(self, argument: bytes) -> None:
         for prefix in (b"", b"FROM:<", b"TO:<"):
-            for parse in (parse_mail, lambda each: parse_rcpt(each, True)):
+            for parse in (parse_mail, parse_rcpt):
                 try:
                     parse(prefix + argument)
                 except Refusal:
@@ -257,6 +243,17 @@ class HeaderFilterTests(SynchronousTestCase):
         ):
             with self.subTest(given_lines=given_lines):
                 self.assertEqual(self.filter(*given_lines)[1], b"Received: us\r\n" + stored)
+
+    def test_result_does_not_depend_on_where_the_parts_end(self) -> None:
+        for message in (b"A: 1\r\n b\r\nC: 2\r\n\r\nx\r\n", b"A: 1\r\nno field\r\nx\r\n"):
+            self.assertEqual(
+                self.filter(*(bytes([n]) for n in message))[1], self.filter(message)[1]
+            )
+
+    def test_text_in_one_endless_line_is_not_held_in_memory(self) -> None:
+        headers = HeaderFilter(b"Received: us\r\n", "mx.penncloud")
+        stored = b"".join(headers.feed(b"word " * 20_000) for _ in range(4))
+        self.assertEqual(stored, b"Received: us\r\n\r\n" + b"word " * 80_000)
 
     def test_100_received_fields_are_a_loop(self) -> None:
         field = b"Received: from a\r\n\tby b\r\n"

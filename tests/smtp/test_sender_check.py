@@ -23,11 +23,11 @@ SERVER, STRANGER = "8.8.8.8", "9.9.9.9"
 MESSAGE = b"From: Ann <ann@x.org>\r\nSubject: hi\r\n\r\nhello\r\n"
 
 
-def signed(message: bytes) -> bytes:
+def signed(message: bytes, key: SigningKey = KEY) -> bytes:
     head, _, body = message.partition(b"\r\n\r\n")
     body_hash = BodyHash("relaxed")
     body_hash.feed(body)
-    return sign(KEY, split_fields(head + b"\r\n"), body_hash.finish(), 0) + message
+    return sign(key, split_fields(head + b"\r\n"), body_hash.finish(), 0) + message
 
 
 class SenderCheckTests(TestCase):
@@ -127,6 +127,36 @@ class SenderCheckTests(TestCase):
         await self.receive(b"From: alice@penncloud\r\n\r\ny\r\n", STRANGER, "eve@y.org")
         found, _ = await self.only("inbox")
         self.assertTrue(found.entry.is_external)
+
+    async def test_local_domain_in_the_envelope_is_judged_like_any_other(self) -> None:
+        """A shop may send in our name if SPF allows it. A forwarder keeps the author's signature."""
+        self.world.local_delivery.domain = "cloud.test"
+        self.world.local_delivery.other_domains = ["maße.test"]
+        mailbox = self.world.local_delivery.mailbox("bob")
+        for domain in ("cloud.test", "xn--mae-6ka.test"):
+            self.zone.records[domain] = [("TXT", f"v=spf1 ip4:{SERVER} -all")]
+            own = f"From: shop@{domain}\r\n\r\nx\r\n".encode()
+            for message, client, folder, spf, dmarc in (
+                (own, SERVER, "inbox", "pass", "pass"),
+                (own, STRANGER, "junk", "fail", "fail"),
+                (signed(MESSAGE), STRANGER, "inbox", "fail", "pass"),
+            ):
+                await self.receive(message, client, f"shop@{domain}")
+                found, lines = await self.only(folder)
+                self.assertEqual(lines[1], f"\tspf={spf} smtp.mailfrom={domain};")
+                self.assertIn(f"dmarc={dmarc}", lines[3])
+                self.assertEqual(found.entry.is_external, dmarc == "fail")
+                await mailbox.delete(folder, [found.uid])
+
+    async def test_signature_of_a_long_line_that_arrives_in_pieces(self) -> None:
+        await self.receive(signed(MESSAGE + b"<td>  x \t</td> " * 2000 + b"\r\n\r\n"), piece=7)
+        self.assertIn("dkim=pass", (await self.only("inbox"))[1][2])
+
+    async def test_signature_with_an_international_domain(self) -> None:
+        key = SigningKey("maße.test", "s1", KEY.private_key)
+        self.zone.records["s1._domainkey.xn--mae-6ka.test"] = [("TXT", key.dns_record)]
+        await self.receive(signed("From: kim@maße.test\r\n\r\nx\r\n".encode(), key))
+        self.assertIn("dkim=pass header.d=xn--mae-6ka.test", (await self.only("inbox"))[1][2])
 
     async def test_several_authors(self) -> None:
         """A forged author must not escape the check because of a genuine one."""

@@ -179,7 +179,7 @@ class CommandTests(ServerCase):
 
     async def test_commands_out_of_order(self) -> None:
         client = await self.connect()
-        client.send(b"MAIL FROM:<a@b>\r\nEHLO\r\nRCPT TO:<bob@penncloud>\r\nDATA\r\n")
+        client.send(b"RCPT TO:<bob@penncloud>\r\nEHLO\r\nRCPT TO:<bob@penncloud>\r\nDATA\r\n")
         replies = await client.replies(5)
         self.assertEqual([r[:3] for r in replies[1:]], ["503", "501", "503", "503"])
         replies = await self.send_commands(b"MAIL FROM:<a@b>", b"MAIL FROM:<a@b>", b"DATA")
@@ -197,10 +197,14 @@ class CommandTests(ServerCase):
             b"RCPT TO:<@penncloud:bob@example.org>",
             b"RCPT TO:<example.org!bob@penncloud>",
             b"RCPT TO:<bob@[127.0.0.1]>",
+            b"RCPT TO:<bob@example.org@penncloud>",
+            b'RCPT TO:<"bob@example.org"@penncloud>',
+            b'RCPT TO:<"bob@example.org">',
+            b"RCPT TO:<bob%example.org>",
         )
         self.assertEqual(
             [reply[:9] for reply in replies],
-            ["250 2.1.0"] + ["250 2.1.5"] * 3 + ["550 5.1.1"] + ["550 5.7.1"] * 5,
+            ["250 2.1.0"] + ["250 2.1.5"] * 3 + ["550 5.1.1"] + ["550 5.7.1"] * 9,
         )
 
     async def test_role_addresses(self) -> None:
@@ -248,20 +252,17 @@ class CommandTests(ServerCase):
         self.assertEqual((await client.replies(7))[-1][:3], "250")
         self.assertEqual(len(await self.inbox()), 1)
 
-    async def test_local_senders_are_refused(self) -> None:
+    async def test_local_senders_are_accepted_but_cannot_relay(self) -> None:
         replies = await self.send_commands(
-            b"MAIL FROM:<alice@penncloud>",
-            b"MAIL FROM:<nobody@PennCloud> SIZE=100",
-            "MAIL FROM:<alice@penn\u00adcloud> SMTPUTF8".encode(),
-            b"MAIL FROM:<alice@penncloud.example.org>",
+            b"MAIL FROM:<alice@penncloud>", b"RCPT TO:<bob@penncloud>", b"RCPT TO:<bob@example.org>"
         )
-        self.assertEqual([reply[:9] for reply in replies], ["550 5.7.1"] * 3 + ["250 2.1.0"])
+        self.assertEqual([reply[:9] for reply in replies], ["250 2.1.0", "250 2.1.5", "550 5.7.1"])
 
     async def test_bare_newlines_and_nul_in_commands(self) -> None:
         client = await self.connect()
         client.send(b"EHLO me\r\nNOOP\nMAIL FROM:<a\rb@c>\r\nNO\x00OP\r\nNOOP\r\n")
         replies = await client.replies(6)
-        self.assertEqual([r[:3] for r in replies[2:]], ["500", "500", "500", "250"])
+        self.assertEqual([r[:3] for r in replies[2:]], ["250", "500", "500", "250"])
 
     async def test_replies_keep_the_order_of_pipelined_commands(self) -> None:
         waiting: list[Deferred[None]] = []
@@ -467,8 +468,9 @@ class DeliveryTests(ServerCase):
     async def test_long_line_in_message(self) -> None:
         body = b"S: s\r\n\r\n" + b"x" * 200_000 + b"\r\nRSET\r\nMAIL FROM:<a@b>\r\n.\r\nNOOP\r\n"
         replies = await self.send_message(body, count=1)
-        self.assertEqual([r[:3] for r in replies], ["554", "250"])
-        self.assertEqual(await self.inbox(), [])
+        self.assertEqual([r[:3] for r in replies], ["250", "250"])
+        (received,) = await self.inbox()
+        self.assertTrue((await self.raw(received)).endswith(body.removesuffix(b".\r\nNOOP\r\n")))
 
     async def test_mail_loop(self) -> None:
         body = b"Received: from a by b; x\r\n" * 100 + b"\r\nx\r\n.\r\n"

@@ -28,6 +28,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.mail.addresses import BadAddress, ascii_domain
 
 MIN_RSA_BITS: Final = 1024
 # A domain or selector in lower case.
@@ -70,7 +71,7 @@ class BodyHash:
 
     def __init__(self, canonicalization: Canonicalization) -> None:
         self._is_relaxed = canonicalization == "relaxed"
-        self._rest = b""  # an incomplete line
+        self._rest = b""  # the end of an incomplete line
         self._size_bytes = 0
         self._hash = hashlib.sha256()
         # Without the empty lines at the end, which do not count.
@@ -80,15 +81,22 @@ class BodyHash:
     def feed(self, data: bytes) -> None:
         data = self._rest + data
         end = data.rfind(b"\n") + 1
-        self._rest = data[end:]
-        self._add_lines(data[:end])
+        self._add_lines(self._canonical(data[:end]))
+        # A line can be as long as the message. Its last bytes wait, because they can be " " and CR.
+        rest = self._canonical(data[end:])
+        self._hash.update(rest[:-3])
+        self._size_bytes += len(rest[:-3])
+        self._rest = rest[-3:]
+
+    def _canonical(self, data: bytes) -> bytes:
+        if not self._is_relaxed:
+            return data
+        data = data.replace(b"\t", b" ")
+        while b"  " in data:
+            data = data.replace(b"  ", b" ")
+        return data.replace(b" \r\n", b"\r\n")
 
     def _add_lines(self, lines: bytes) -> None:
-        if self._is_relaxed:
-            lines = lines.replace(b"\t", b" ")
-            while b"  " in lines:
-                lines = lines.replace(b"  ", b" ")
-            lines = lines.replace(b" \r\n", b"\r\n")
         trimmed_size = len(lines.rstrip(b"\r\n"))
         if trimmed_size:
             trimmed_size += 2
@@ -234,10 +242,10 @@ def parse_signature(field: bytes) -> Signature:
     names = tuple(name.strip().lower() for name in tags["h"].split(":"))
     if "from" not in names:
         raise SignatureError("permerror", "From is not signed")
-    domain, selector = tags["d"].lower(), tags["s"].lower()
+    domain, selector = _dns_name(tags["d"]), _dns_name(tags["s"])
     if not (DNS_NAME.fullmatch(domain) and DNS_NAME.fullmatch(selector)):
         raise SignatureError("permerror", "invalid domain or selector")
-    identity = tags.get("i", "@" + domain).rpartition("@")[2].lower()
+    identity = _dns_name(tags.get("i", "@" + domain).rpartition("@")[2])
     if identity != domain and not identity.endswith("." + domain):
         raise SignatureError("permerror", "the identity is outside of the domain")
     header_canonicalization, _, body_canonicalization = tags.get("c", "simple").partition("/")
@@ -331,6 +339,14 @@ def _parse_tags(text: bytes) -> dict[str, str]:
             raise SignatureError("permerror", "invalid list of tags")
         tags[name] = value.strip()
     return tags
+
+
+def _dns_name(text: str) -> str:
+    """Return the ASCII form of an international name (RFC 8616, 5). Raises SignatureError."""
+    try:
+        return ascii_domain(text).lower()
+    except BadAddress as error:
+        raise SignatureError("permerror", "invalid domain or selector") from error
 
 
 def _parse_canonicalization(name: str) -> Canonicalization:
