@@ -14,7 +14,7 @@ Version 0.2 had no counters, so the first cleanup of a user's data computes them
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Final
 
 from attrs import frozen
@@ -22,6 +22,7 @@ from attrs import frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.accounts import find_account
 from penncloud.services.concurrency import gather
+from penncloud.services.sizes import size_text
 from penncloud.store.table import (
     AddToCell,
     Conflict,
@@ -80,10 +81,20 @@ class Usage:
     def check(self, size_bytes: int) -> None:
         """Raise QuotaExceeded if so much cannot be added, see `can_store`."""
         if not self.can_store(size_bytes):
-            raise QuotaExceeded(
-                "there is not enough space; empty the trash, delete files or mails, or ask the "
+            raise self.refusal({"files with versions and trash": self.files, "mail": self.mails})
+
+    def refusal(self, parts: Mapping[str, int]) -> QuotaExceeded:
+        """Return the error for the user whose space this is. `parts` names what takes the space."""
+        taken = ", ".join(f"{name} {size_text(size)}" for name, size in parts.items() if size)
+        if not taken:
+            return QuotaExceeded(
+                f"there is not enough space: you have {size_text(self.quota)}; ask the "
                 "administrator for more"
             )
+        return QuotaExceeded(
+            f"there is not enough space: {size_text(self.free)} of {size_text(self.quota)} are "
+            f"free (used: {taken}); delete what you do not need, or ask the administrator for more"
+        )
 
 
 class Quotas:

@@ -6,6 +6,7 @@
 - `trash`, `versions`: deleted files and folders, and earlier contents of files
 - `restored_folders`: joining a restored folder with the entries that were restored before it
 - `uploads`: creating files and replacing their contents
+- `space`: whether a file fits into the quota, and making room for it
 - `partial_uploads`: uploads in several requests
 - `file_tree`: all other changes of the files that belong to a user
 - `shares`: sharing with other users and by links
@@ -35,6 +36,7 @@ from penncloud.services.files.file_tree import BatchResult, FileTree, Item
 from penncloud.services.files.home import Files, Home
 from penncloud.services.files.partial_uploads import (
     ContinuedElsewhere,
+    Destination,
     NoSuchUpload,
     Part,
     PartialUpload,
@@ -46,17 +48,19 @@ from penncloud.services.files.partial_uploads import (
 from penncloud.services.files.shares import CannotShare, Grant, Link, NoSuchLink, OpenLink, Shares
 from penncloud.services.files.trash import TrashedEntry
 from penncloud.services.files.tree import files_row, list_all
-from penncloud.services.files.uploads import NewFile, Upload, UploadedContent
+from penncloud.services.files.uploads import VISITOR, NewFile, Upload, UploadedContent
 from penncloud.services.files.versions import FileVersion
 
 __all__ = [
     "ROOT",
+    "VISITOR",
     "AlreadyStored",
     "BadName",
     "BatchResult",
     "CannotShare",
     "Changed",
     "ContinuedElsewhere",
+    "Destination",
     "Entry",
     "FileTree",
     "FileVersion",

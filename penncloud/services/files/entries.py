@@ -125,6 +125,13 @@ class ReadOnly(FilesError):
         super().__init__("you can view this folder, but not change it")
 
 
+class NotOwner(ReadOnly):
+    """Only the owner of a shared file may delete its versions."""
+
+    def __init__(self) -> None:
+        FilesError.__init__(self, "only the owner of this file can delete its versions")
+
+
 class NameTaken(FilesError):
     """The folder already contains `entry`, which has the same name."""
 

@@ -53,6 +53,7 @@ from penncloud.services.files.uploads import UploadTree
 from penncloud.services.files.versions import (
     FileVersion,
     append_version,
+    delete_versions,
     read_versions,
     take_version,
     version_sizes,
@@ -194,6 +195,8 @@ class FileTree(UploadTree):
         if entry.is_folder and (await self.folder(target_id)).is_within(entry.id):
             raise IntoItself(entry)
         existing = await self.find(target_id, name)
+        if entry.is_folder and entry.size:
+            await self.space.check(entry.size)
         if existing is not None:
             if not overwrite:
                 raise NameTaken(existing)
@@ -276,6 +279,14 @@ class FileTree(UploadTree):
         ]
         result = await self.table.mutate(self.row, operations)
         return msgspec.structs.replace(new, version=result.version)
+
+    @retry_on_conflict
+    async def delete_versions(self, item: Item, number: int | None = None) -> None:
+        """Delete an earlier content of a file, or all (None). Raises NoSuchEntry, Changed."""
+        _, entry = await self.find_item(item)
+        versions = await self.versions(entry)
+        chosen = [(entry.id, each) for each in versions if number in (None, each.number)]
+        await delete_versions(self.table, self.row, chosen, self._blobs)
 
     async def clean_up(self) -> None:
         """Delete expired trash, the contents of deleted folders, expired upload marks, and unused blobs."""

@@ -30,13 +30,14 @@ from penncloud.services.files.entries import (
     Folder,
     NameTaken,
     NoSuchEntry,
+    NotOwner,
     ReadOnly,
     SharedEntry,
 )
 from penncloud.services.files.file_tree import BatchResult, FileTree, Item
 from penncloud.services.files.locks import Locks, Path
 from penncloud.services.files.name_search import NameSearch
-from penncloud.services.files.partial_uploads import PartialUploads
+from penncloud.services.files.partial_uploads import Destination, PartialUploads
 from penncloud.services.files.restored_folders import reunite
 from penncloud.services.files.shares import OpenLink, Shares, open_link, valid_grant
 from penncloud.services.files.trash import Trash, TrashPage
@@ -65,12 +66,14 @@ class Files:
         """Return the files that a user sees."""
         return Home(self, user)
 
-    def tree(self, user: str) -> FileTree:
-        """Return the files that belong to a user."""
-        return FileTree(self._table, self._environment, self._blobs, self._quotas, user)
+    def tree(self, user: str, actor: str = "") -> FileTree:
+        """Return the files that belong to a user. `actor` is who changes them, if that is somebody else."""
+        return FileTree(
+            self._table, self._environment, self._blobs, self._quotas, user, actor=actor
+        )
 
     def partial_uploads(self, user: str) -> PartialUploads:
-        return PartialUploads(self, self._environment, self._blobs, self._quotas, user)
+        return PartialUploads(self, self._environment, self._blobs, user)
 
     def shares(self, user: str) -> Shares:
         return Shares(self._table, self._environment, user)
@@ -216,7 +219,21 @@ class Home:
 
     async def usage(self, folder_id: str) -> Usage:
         """Return the quota of the user who owns a folder, and what is used of it."""
-        return await (await self._place(folder_id)).tree.usage()
+        return await (await self._place(folder_id)).tree.space.usage()
+
+    async def destination(self, folder_id: str, name: str = "") -> Destination:
+        """Return whose space a new file takes. `name` is given if it may replace a file. Raises ReadOnly."""
+        if not name:
+            return Destination((await self._place(folder_id, to_edit=True)).tree.user)
+        place, item = await self._locate(Item(folder_id, name))
+        place.check_edit()
+        replaced = await place.tree.find(item.folder, item.name)
+        return Destination(place.tree.user, 0 if replaced is None else replaced.size)
+
+    async def editable_owners(self) -> Sequence[str]:
+        """Return the users who let this user change some of their files."""
+        entries = await self._shared_entries()
+        return sorted({entry.owner for entry in entries if not entry.is_read_only})
 
     async def resolve(self, names: Sequence[str]) -> Folder | Entry:
         """Return the folder or file at a path from the root."""
@@ -419,6 +436,7 @@ class Home:
             upload.writer,
             upload.file,
             upload.free_bytes,
+            upload.replaced_bytes,
             upload.tree,
             user=self._user,
             place=place,
@@ -543,6 +561,13 @@ class Home:
         place.check_edit()
         return place.seen(await place.tree.restore_version(original, number))
 
+    async def delete_versions(self, item: Item, number: int | None = None) -> None:
+        """Raises also NotOwner: nothing that others delete is lost for the owner."""
+        place, original = await self._locate(item)
+        if place.shared:
+            raise NotOwner
+        await place.tree.delete_versions(original, number)
+
     # -- finding the owner's tree ----------------------------------------------------------------------
 
     async def _place(self, folder_id: str, *, to_edit: bool = False) -> _Place:
@@ -561,7 +586,7 @@ class Home:
         """Return the shared folder, or the one of a shared file. Raises NoSuchEntry if access has ended."""
         owner = await self._own.table.get(self._own.row, MOUNTS + shared.encode())
         if owner is not None:
-            tree = self._files.tree(owner.value.decode())
+            tree = self._files.tree(owner.value.decode(), self._user)
             grant = await valid_grant(tree.table, owner.value.decode(), shared, self._user)
             if grant is not None:
                 return _Place(tree, shared, shared, grant.can_edit)

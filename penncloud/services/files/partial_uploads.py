@@ -11,6 +11,12 @@ Row `files/NAME`
     upload/ID         `PartialUpload`
     part/KEY/NUMBER   `Part`; KEY is that of the upload
     received/BLOB     this user's file BLOB was uploaded by another user, to a shared folder
+    waiting/OWNER     total size of the waiting parts for the files of OWNER, or "" if that is not known
+
+A part counts in the quota of the user who uploads it, unless it is for another owner or does not fit. Then it
+is a waiting part, which counts only when the file is created. All waiting parts together have to fit into the
+space that the owner has or can free. Some clients name the destination only at the end; for them, any owner
+is enough who lets the user edit something.
 
 A part is stored only if `upload/ID` has the same version as when the part was started. `append` and `finish`
 write this cell again, so that earlier requests can store nothing more. The mutation that creates the file
@@ -37,8 +43,9 @@ from penncloud.services.blobs import CHUNK_BYTES, BlobRef, Blobs, BlobWriter
 from penncloud.services.concurrency import gather, retry_on_conflict
 from penncloud.services.files.entries import AlreadyStored, BadName, Entry, FilesError
 from penncloud.services.files.tree import files_row
-from penncloud.services.quotas import QuotaExceeded, Quotas, add_to_used
+from penncloud.services.quotas import QuotaExceeded, add_to_used
 from penncloud.store.table import (
+    AddToCell,
     Cell,
     Conflict,
     DeleteCell,
@@ -50,6 +57,7 @@ from penncloud.store.table import (
     prefix_stop,
     scan_all,
 )
+from penncloud.store.wire.limits import MAX_COUNTER
 
 if TYPE_CHECKING:
     from penncloud.services.files.home import Files
@@ -73,6 +81,7 @@ _ID: Final = re.compile(r"[0-9A-Za-z._-]{1,128}")
 _UPLOADS: Final = b"upload/"
 _PARTS: Final = b"part/"
 _RECEIVED: Final = b"received/"
+_WAITING: Final = b"waiting/"
 
 
 class NoSuchUpload(FilesError):
@@ -107,6 +116,13 @@ class TooManyParts(FilesError):
         super().__init__(f"an upload can have at most {MAX_PARTS} parts")
 
 
+class Destination(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Whose space a file will take ("": not known yet), and the size of the content that it will replace."""
+
+    owner: str = ""
+    replaced_bytes: int = 0
+
+
 class PartialUpload(msgspec.Struct, frozen=True, omit_defaults=True):
     """A partial upload as it was read."""
 
@@ -117,6 +133,7 @@ class PartialUpload(msgspec.Struct, frozen=True, omit_defaults=True):
     state: Literal["open", "creating", "stored", "cancelled"] = "open"
     owner: str = ""  # of the shared folder in which the file is created
     blob: str = ""  # the id in the `received/BLOB` of the owner
+    destination: Destination = Destination()
     id: str = ""
     version: int = 0
 
@@ -126,6 +143,7 @@ class Part(msgspec.Struct, frozen=True):
     stored: float  # Unix seconds
     number: int = 0
     name: str = ""  # as the client wrote it
+    is_waiting: bool = False
 
 
 @define(eq=False)
@@ -151,7 +169,8 @@ class PartWriter:
         Raises Unavailable, UploadExpired, QuotaExceeded.
         """
         if self.size + len(data) > self._free_bytes:
-            raise QuotaExceeded("the file is larger than your free space")
+            destination = self.upload.destination
+            self._free_bytes = await self._uploads.check_space(destination, self.size + len(data))
         await self.writer.write(data)
 
     async def finish(self) -> None:
@@ -213,9 +232,7 @@ class PartialUploads:
     Every method raises Unavailable when the store does not answer in time.
     """
 
-    def __init__(
-        self, files: Files, environment: Environment, blobs: Blobs, quotas: Quotas, user: str
-    ) -> None:
+    def __init__(self, files: Files, environment: Environment, blobs: Blobs, user: str) -> None:
         self._files = files
         self._user = user
         self._tree = files.tree(user)
@@ -223,11 +240,15 @@ class PartialUploads:
         self._row = self._tree.row
         self._environment = environment
         self._blobs = blobs
-        self._quotas = quotas
 
     @retry_on_conflict
     async def create(
-        self, upload_id: str = "", *, size: int | None = None, metadata: str = ""
+        self,
+        upload_id: str = "",
+        *,
+        size: int | None = None,
+        metadata: str = "",
+        destination: Destination | None = None,
     ) -> PartialUpload:
         """Start a partial upload. `upload_id` has letters, digits, and “.”, “_” or “-”; "" chooses one.
 
@@ -236,17 +257,19 @@ class PartialUploads:
         upload_id = upload_id or self._environment.entropy(16).hex()
         if not _ID.fullmatch(upload_id):
             raise BadName("this id is not allowed for uploads")
-        await self._tree.check_space(size or 0)
         existing = await self._read(upload_id)
         if existing is not None:
             if existing.state == "open":
                 raise UploadExists(f"there is already an upload {upload_id}")
             await self._delete_parts(existing)
+        destination = destination or Destination()
+        await self.check_space(destination, size or 0)
         upload = PartialUpload(
             key=self._environment.entropy(12).hex(),
             active=self._environment.now(),
             size=size,
             metadata=metadata,
+            destination=destination,
             id=upload_id,
             version=0 if existing is None else existing.version,
         )
@@ -318,7 +341,7 @@ class PartialUploads:
             size = sum(part.blob.size for part in parts)
             if partial.size not in (None, size):
                 raise WrongSize
-            # The parts already count towards the quota, so no more space is needed.
+            # The space is checked when the file is stored, because some parts already count.
             upload = await self._files.home(self._user).upload(
                 folder_id, name, upload_id=partial.key, size_bytes=-1, **options
             )
@@ -333,7 +356,7 @@ class PartialUploads:
                 joined = _JoinedParts(
                     upload.writer,
                     [IfVersion(column, partial.version), PutCell(column, stored)],
-                    counted_bytes=size,
+                    counted_bytes=sum(part.blob.size for part in parts if not part.is_waiting),
                 )
             else:
                 blob = upload.writer.id
@@ -360,13 +383,13 @@ class PartialUploads:
         column = _part_column(upload, number)
         cell = await self._table.get(self._row, column)
         if cell is not None:
-            blob = _part(cell).blob
+            part = _part(cell)
             operations = [
                 IfVersion(_upload_column(upload_id), upload.version),
                 IfVersion(column, cell.version),
                 DeleteCell(column),
-                *self._blobs.delete_operations(blob),
-                *add_to_used(-blob.size),
+                *self._blobs.delete_operations(part.blob),
+                *_subtract(upload, part),
             ]
             await self._table.mutate(self._row, operations)
 
@@ -389,13 +412,23 @@ class PartialUploads:
                     await self._delete_parts(upload)
                 elif await self._is_expired(upload):
                     await self._cancel(upload)
+        await self._delete_counters()
 
     # For the writers
+
+    async def check_space(self, destination: Destination, size_bytes: int) -> int:
+        """Return a size of at least `size_bytes` that further parts can have, or raise QuotaExceeded."""
+        if destination.owner in ("", self._user):
+            usage = await self._tree.space.usage()
+            if usage.can_store(size_bytes):
+                return usage.free
+        waiting_bytes = await self._waiting_bytes(destination)
+        return await self._max_waiting(destination, waiting_bytes + size_bytes) - waiting_bytes
 
     async def start_part(
         self, upload: PartialUpload, number: int, size_bytes: int = 0
     ) -> PartWriter:
-        free_bytes = await self._tree.check_space(size_bytes)
+        free_bytes = await self.check_space(upload.destination, size_bytes)
         writer = await self._blobs.create(self._row)
         return PartWriter(
             upload, number, writer, self._environment.now(), uploads=self, free_bytes=free_bytes
@@ -412,26 +445,60 @@ class PartialUploads:
             await self.find(part.upload.id)
             raise ContinuedElsewhere
         await part.writer.check_not_expired()
-        added = blob.size
+        replaced = None if existing is None else _part(existing)
+        is_waiting, count = await self._count(part.upload.destination, blob.size, replaced)
+        stored = Part(blob, self._environment.now(), name=part.name, is_waiting=is_waiting)
         operations: list[SubOperation] = [
             *part.writer.publish_operations(),
             IfVersion(upload_column, upload.version),
             IfVersion(column, 0 if existing is None else existing.version),
-            PutCell(
-                column, msgspec.json.encode(Part(blob, self._environment.now(), name=part.name))
-            ),
+            PutCell(column, msgspec.json.encode(stored)),
         ]
-        if existing is not None:
-            replaced = _part(existing).blob
-            added -= replaced.size
-            operations += self._blobs.delete_operations(replaced)
-        usage = await self._quotas.usage(self._user)
-        operations += add_to_used(added, usage.max_files_bytes)
+        if replaced is not None:
+            operations += self._blobs.delete_operations(replaced.blob)
+            operations += _subtract(part.upload, replaced)
         try:
-            await self._table.mutate(self._row, operations)
-        except LimitExceeded:
-            await self._quotas.check(self._user, added)
-            raise
+            await self._table.mutate(self._row, [*operations, *count])
+        except LimitExceeded as error:
+            # Another write has taken the space since it was checked.
+            raise Conflict(0, None) from error
+
+    async def _count(
+        self, destination: Destination, size_bytes: int, replaced: Part | None
+    ) -> tuple[bool, list[SubOperation]]:
+        """Return whether a new part has to wait, and operations that count it. Raises QuotaExceeded."""
+        freed = 0 if replaced is None else replaced.blob.size
+        was_waiting = replaced is not None and replaced.is_waiting
+        if destination.owner in ("", self._user):
+            usage = await self._tree.space.usage()
+            if size_bytes <= usage.free + (0 if was_waiting else freed):
+                return False, add_to_used(size_bytes, usage.max_files_bytes)
+        total = await self._waiting_bytes(destination) + size_bytes - (freed if was_waiting else 0)
+        maximum = min(await self._max_waiting(destination, total), MAX_COUNTER)
+        return True, [AddToCell(_waiting_column(destination), size_bytes, maximum)]
+
+    async def _waiting_bytes(self, destination: Destination) -> int:
+        cell = await self._table.get(self._row, _waiting_column(destination))
+        return 0 if cell is None else max(0, int(cell.value))
+
+    async def _max_waiting(self, destination: Destination, size_bytes: int) -> int:
+        """Return a size of at least `size_bytes` that the waiting parts can have, or raise QuotaExceeded."""
+        if not destination.owner:
+            for owner in await self._files.home(self._user).editable_owners():
+                with contextlib.suppress(QuotaExceeded):
+                    return await self._files.tree(owner, self._user).space.check(size_bytes)
+        tree = self._files.tree(destination.owner or self._user, self._user)
+        return await tree.space.check(size_bytes, destination.replaced_bytes)
+
+    async def _delete_counters(self) -> None:
+        """Delete the counters of waiting parts if there are no parts."""
+        async for cell in scan_all(self._table, self._row, _WAITING):
+            if (await self._table.scan(self._row, _PARTS, prefix_stop(_PARTS), limit=1)).cells:
+                return
+            # Conflict: a part has just been stored.
+            with contextlib.suppress(Conflict):
+                operations = [IfVersion(cell.col, cell.version), DeleteCell(cell.col)]
+                await self._table.mutate(self._row, operations)
 
     async def _exclude_others(self, upload_id: str) -> PartialUpload:
         """Return the upload after changing its version, so that parts started before cannot be stored."""
@@ -497,11 +564,11 @@ class PartialUploads:
             operations: list[SubOperation] = []
             for cell in page.cells:
                 operations += [IfVersion(cell.col, cell.version), DeleteCell(cell.col)]
-                blob = _part(cell).blob
+                part = _part(cell)
                 if ended.state == "cancelled":
-                    operations += self._blobs.delete_operations(blob)
-                if ended.state == "cancelled" or ended.owner:
-                    operations += add_to_used(-blob.size)
+                    operations += self._blobs.delete_operations(part.blob)
+                if ended.state == "cancelled" or ended.owner or part.is_waiting:
+                    operations += _subtract(ended, part)
             if not more and (ended.state == "cancelled" or self._is_old(ended.active)):
                 if ended.owner:
                     await self._table.delete(
@@ -530,12 +597,24 @@ class _JoinedParts:
 
 
 async def part_sizes(table: Table, row: bytes) -> AsyncIterator[int]:
-    """Yield the sizes of all parts that do not belong to a file of this user."""
+    """Yield the sizes of all parts that count in the quota and do not belong to a file of this user."""
     async for cell in scan_all(table, row, _UPLOADS):
         upload = _upload(cell)
         if upload.state != "stored" or upload.owner:
             async for part in scan_all(table, row, _part_prefix(upload)):
-                yield _part(part).blob.size
+                if not _part(part).is_waiting:
+                    yield _part(part).blob.size
+
+
+def _subtract(upload: PartialUpload, part: Part) -> list[SubOperation]:
+    """Return operations that subtract a part from its counter."""
+    if part.is_waiting:
+        return [AddToCell(_waiting_column(upload.destination), -part.blob.size)]
+    return add_to_used(-part.blob.size)
+
+
+def _waiting_column(destination: Destination) -> bytes:
+    return _WAITING + destination.owner.encode()
 
 
 def _upload_column(upload_id: str) -> bytes:

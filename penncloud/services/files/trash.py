@@ -244,6 +244,11 @@ class Trash:
             if not await self._delete_contents():
                 break
 
+    async def size(self) -> int:
+        """Return the total size of the deleted files, without their versions."""
+        cells = scan_all(self._table, self._row, _TRASH)
+        return sum([_decode(cell).entry.size async for cell in cells])
+
     async def file_sizes(self) -> AsyncIterator[int]:
         """Yield the sizes of the deleted files that are not in folders."""
         async for cell in scan_all(self._table, self._row, _TRASH):

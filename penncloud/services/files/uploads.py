@@ -22,6 +22,7 @@ from penncloud.services.files.entries import (
     clean_name,
 )
 from penncloud.services.files.folder_sizes import add_to_sizes
+from penncloud.services.files.space import Space
 from penncloud.services.files.trash import Trash
 from penncloud.services.files.tree import (
     RECENT,
@@ -39,7 +40,7 @@ from penncloud.services.files.versions import (
     superfluous_versions,
 )
 from penncloud.services.idempotency import IdempotencyMarks
-from penncloud.services.quotas import QuotaExceeded, Quotas, Usage, add_to_used
+from penncloud.services.quotas import QuotaExceeded, Quotas, add_to_used
 from penncloud.store.table import (
     AppendCell,
     Cell,
@@ -53,6 +54,8 @@ from penncloud.store.table import (
     prefix_stop,
 )
 
+# The actor who uses a link. No user has this name.
+VISITOR: Final = "*"
 # Latest uploads that are kept in `recent/`.
 _RECENT_UPLOADS: Final = 200
 # Versions that are deleted when a file is replaced. The next replacement deletes the others.
@@ -114,14 +117,22 @@ class RecentUpload:
 
 
 class UploadTree(Tree):
-    """A user's tree to which files can be added."""
+    """A user's tree to which files can be added. `actor` is who does that: a user, or `VISITOR`."""
 
     def __init__(
-        self, table: Table, environment: Environment, blobs: Blobs, quotas: Quotas, user: str
+        self,
+        table: Table,
+        environment: Environment,
+        blobs: Blobs,
+        quotas: Quotas,
+        user: str,
+        *,
+        actor: str = "",
     ) -> None:
         super().__init__(table, user)
         self.trash = Trash(self, blobs, environment)
-        self._quotas = quotas
+        self.actor = actor or user
+        self.space = Space(self, self.trash, blobs, quotas, is_owner=self.actor == user)
         self._environment = environment
         self._blobs = blobs
         self._uploads = IdempotencyMarks(table, self.row, UPLOADED, environment.now)
@@ -150,12 +161,15 @@ class UploadTree(Tree):
         file = NewFile(
             folder_id, clean_name(name), replace, overwrite, keep_both, modified, checksum, created
         )
-        free_bytes = await self.check_upload(file, upload_id, size_bytes)
+        replaced_bytes = await self._check_upload(file, upload_id)
+        free_bytes = await self.space.check(size_bytes, replaced_bytes)
         writer = await self._blobs.create(self.row)
-        return Upload(upload_id or new_id(self._environment), writer, file, free_bytes, self)
+        return Upload(
+            upload_id or new_id(self._environment), writer, file, free_bytes, replaced_bytes, self
+        )
 
-    async def check_upload(self, file: NewFile, upload_id: str, size_bytes: int) -> int:
-        """Return how many bytes a new file can have. Raises the errors of `upload`."""
+    async def _check_upload(self, file: NewFile, upload_id: str) -> int:
+        """Return the size of the content that a new file replaces. Raises the errors of `upload`."""
         await self._check_not_stored(upload_id)
         try:
             await self.folder(file.folder_id)
@@ -164,17 +178,7 @@ class UploadTree(Tree):
             # The name may be taken by the same upload, finished by another request since the first check.
             await self._check_not_stored(upload_id)
             raise
-        return await self.check_space(size_bytes, 0 if replaced is None else replaced.size)
-
-    async def usage(self) -> Usage:
-        """Return the user's quota and what is used of it."""
-        return await self._quotas.usage(self.user)
-
-    async def check_space(self, size_bytes: int, replaced_bytes: int = 0) -> int:
-        """Return how many bytes can be stored. Raises QuotaExceeded if these are less than `size_bytes`."""
-        usage = await self._usage(size_bytes)
-        usage.check(size_bytes - replaced_bytes)
-        return usage.free + replaced_bytes
+        return 0 if replaced is None else replaced.size
 
     async def create_file(
         self, folder_id: str, name: str, content: bytes, *, upload_id: str = "", **options: Any
@@ -253,7 +257,7 @@ class UploadTree(Tree):
         added_bytes = content.size - uploaded.counted_bytes
         tree_version = await self.version()
         found: Any = await gather(
-            (self.folder(file.folder_id), self._choose_name(file), self._usage(added_bytes))
+            (self.folder(file.folder_id), self._choose_name(file), self.space.usage(added_bytes))
         )
         folder, (name, replaced), usage = found
         now = self._environment.now()
@@ -270,11 +274,15 @@ class UploadTree(Tree):
             uploaded=now,
         )
         replaced_bytes = 0 if replaced is None else replaced.size
-        if not uploaded.counted_bytes:
-            usage.check(added_bytes - replaced_bytes)
+        is_counted = replaced is not None or uploaded.counted_bytes > 0
+        if added_bytes > usage.free or not (usage.free or is_counted):
+            # Delete no versions for a file that cannot be created.
+            await self._check_not_stored(upload_id)
+            await uploaded.check_not_expired()
+            usage = await self.space.make_room(usage, added_bytes, replaced_bytes)
         operations: list[SubOperation] = []
         if replaced is not None:
-            keeps_version = replaced.size > 0 and usage.can_store(added_bytes)
+            keeps_version = replaced.size > 0 and usage.free >= added_bytes
             operations = await self._replace_operations(replaced, keeps_version)
             entry = msgspec.structs.replace(
                 entry,
@@ -300,19 +308,10 @@ class UploadTree(Tree):
         except Conflict:
             await uploaded.check_not_expired()
             raise
-        except LimitExceeded:
-            await self._quotas.check(self.user, added_bytes)
-            raise
+        except LimitExceeded as error:
+            # Another write has taken the space since the usage was read.
+            raise Conflict(0, None) from error
         return msgspec.structs.replace(entry, version=result.version)
-
-    async def _usage(self, size_bytes: int) -> Usage:
-        """Return the user's quota and what is used of it. If necessary, make space for `size_bytes`."""
-        usage = await self._quotas.usage(self.user)
-        if not usage.can_store(size_bytes):
-            # The contents of folders that were deleted permanently count until they are deleted.
-            await self.trash.delete_detached()
-            usage = await self._quotas.usage(self.user)
-        return usage
 
     async def _replace_operations(self, replaced: Entry, keeps_version: bool) -> list[SubOperation]:
         """Return operations that keep the content of a replaced file as a version, or delete it.
@@ -386,8 +385,9 @@ class Upload:
     id: str
     writer: BlobWriter
     file: NewFile
-    # What the user could store when the upload began.
+    # The size up to which the quota has been checked.
     free_bytes: int
+    replaced_bytes: int
     tree: UploadTree
     _ref: BlobRef | None = None
 
@@ -402,7 +402,8 @@ class Upload:
         Raises Unavailable, UploadExpired, QuotaExceeded.
         """
         if self.size + len(data) > self.free_bytes:
-            raise QuotaExceeded("the file is larger than your free space")
+            size_bytes = self.size + len(data)
+            self.free_bytes = await self.tree.space.check(size_bytes, self.replaced_bytes)
         await self.writer.write(data)
 
     async def finish(self) -> Entry:

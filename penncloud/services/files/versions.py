@@ -5,7 +5,7 @@ When the content of a file is replaced, the old one is kept as a version, in the
     version/ID/NUMBER    `FileVersion` of the file ID; NUMBER is the version of the mutation that replaced it
 
 Versions stay with their file when it is renamed, moved, or in the trash. They count in the user's quota, so
-fewer are kept the older they become, see `_INTERVALS`.
+fewer are kept the older they become, see `_INTERVALS`, and the oldest give way to new files, see `space`.
 """
 
 from __future__ import annotations
@@ -35,6 +35,8 @@ _DAY_S: Final = 24 * _HOUR_S
 # Up to this age, one version of each interval is kept; of older ones, one of each week.
 _INTERVALS: Final = ((_HOUR_S, _MINUTE_S), (_DAY_S, _HOUR_S), (30 * _DAY_S, _DAY_S))
 _LONGEST_INTERVAL_S: Final = 7 * _DAY_S
+# Versions that one mutation deletes. It may have 256 sub-operations.
+_DELETED_AT_ONCE: Final = 60
 
 
 class FileVersion(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -69,8 +71,23 @@ async def read_versions(table: Table, row: bytes, file_id: str) -> list[FileVers
 
 async def version_sizes(table: Table, row: bytes) -> AsyncIterator[int]:
     """Yield the sizes of the versions of all files."""
+    async for _, version in all_versions(table, row):
+        yield version.size
+
+
+async def all_versions(table: Table, row: bytes) -> AsyncIterator[tuple[str, FileVersion]]:
+    """Yield the versions of all files, each with the id of its file."""
     async for cell in scan_all(table, row, b"version/"):
-        yield _decode(cell).size
+        yield cell.col.split(b"/")[1].decode(), _decode(cell)
+
+
+async def delete_versions(
+    table: Table, row: bytes, versions: Sequence[tuple[str, FileVersion]], blobs: Blobs
+) -> None:
+    """Delete versions, given with the ids of their files. Raises Conflict if one no longer exists."""
+    for start in range(0, len(versions), _DELETED_AT_ONCE):
+        batch = versions[start : start + _DELETED_AT_ONCE]
+        await table.mutate(row, [step for each in batch for step in delete_version(*each, blobs)])
 
 
 def delete_version(file_id: str, version: FileVersion, blobs: Blobs) -> list[SubOperation]:

@@ -8,7 +8,7 @@
 - `_shares.py`: sharing with others, and the public pages of links
 - `_zip.py`, `_zip_format.py`: downloads of folders and selections
 - `_trash.py`, `_search.py`: the pages "Trash", "Recent" and search results
-- `_details.py`: details of a file or folder, and the versions of a file
+- `_details.py`: details of a file or folder, the versions of a file, and the page "Storage"
 """
 
 from __future__ import annotations
@@ -79,6 +79,7 @@ def mount(app: Application, context: WebContext) -> None:
     details = Details(context, files)
     app.route("/file/details")(details.page)
     app.route("/file/version")(details.version)
+    app.route("/file/storage")(details.storage)
     trash = TrashActions(context, files)
     app.route("/file/trash")(trash.page)
     zips = ZipDownloads(files)
@@ -91,6 +92,8 @@ def mount(app: Application, context: WebContext) -> None:
         ("delete", actions.delete),
         ("selection", actions.selection),
         ("restore-version", details.restore),
+        ("delete-version", details.delete),
+        ("storage/delete-versions", details.delete_all),
         ("trash/restore", trash.restore),
         ("trash/delete", trash.delete),
         ("trash/empty", trash.empty),

@@ -1,4 +1,4 @@
-"""Details of a file or folder, and the earlier versions of a file."""
+"""Details of a file or folder, the earlier versions of a file, and what takes the user's space."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from penncloud.web.request import WebRequest
 
 
 class Details:
-    """Routes `/file/details`, `/file/version` and `/file/restore-version`."""
+    """Routes `/file/details` and `/file/storage`, and those for versions."""
 
     def __init__(self, context: WebContext, files: Files) -> None:
         self._context = context
@@ -26,6 +26,7 @@ class Details:
         try:
             folder, entry = await _find(request, home)
             versions = await home.versions(entry)
+            owner = (await home.lookup(folder.names[:1])).owner or entry.owner
         except FilesError as error:
             return error_response(request, error)
         return self._context.page(
@@ -38,6 +39,9 @@ class Details:
             kind=kind_text(entry),
             # The current content was stored when the latest version was replaced.
             versions=versions[::-1],
+            is_owner=not owner,
+            can_edit=not entry.is_read_only,
+            deleted=bool(request.query.text("deleted", "")),
             restored=bool(request.query.text("restored", "")) and versions,
         )
 
@@ -67,6 +71,31 @@ class Details:
             return error_response(request, error)
         query = {"folder": arguments.folder, "name": arguments.name, "restored": "1"}
         return see_other(request, f"/file/details?{urlencode(query)}")
+
+    async def delete(self, request: WebRequest) -> bytes:
+        """Delete the earlier version `number` of a file, or "all", and return to the page."""
+        arguments = read_arguments(request)
+        form = request.form()
+        number = None if form.text("number") == "all" else form.integer("number", 0, 1, 2**63 - 1)
+        try:
+            await self._files.home(request.login.name).delete_versions(arguments.single(), number)
+        except FilesError as error:
+            return error_response(request, error)
+        query = {"folder": arguments.folder, "name": arguments.name, "deleted": "1"}
+        return see_other(request, f"/file/details?{urlencode(query)}")
+
+    async def storage(self, request: WebRequest) -> bytes:
+        """Return the page that shows what takes the user's space."""
+        use = await self._files.tree(request.login.name).space.use()
+        deleted = bool(request.query.text("deleted", ""))
+        return self._context.page(
+            request, "files/storage.html", path="/files", use=use, deleted=deleted
+        )
+
+    async def delete_all(self, request: WebRequest) -> bytes:
+        """Delete the earlier versions of all files of the user."""
+        await self._files.tree(request.login.name).space.delete_all_versions()
+        return see_other(request, "/file/storage?deleted=1")
 
 
 async def _find(request: WebRequest, home: Home) -> tuple[Folder, Entry]:

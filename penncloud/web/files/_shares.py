@@ -12,6 +12,7 @@ import msgspec
 from attrs import define, field
 
 from penncloud.services.files import (
+    VISITOR,
     Entry,
     Files,
     FilesError,
@@ -242,7 +243,7 @@ class LinkPages:
         opened = await self._open(token)
         if not opened.link.can_upload or not await self._is_unlocked(request, opened):
             raise WebError(403, "You can't upload files here.")
-        form = FormUpload(request, self._files.tree(opened.owner), opened.entry.id)
+        form = FormUpload(request, self._files.tree(opened.owner, VISITOR), opened.entry.id)
         stored = await form.receive()
         return self._page(request, opened, "upload", opened.entry, stored=stored)
 

@@ -77,8 +77,10 @@ class Tus:
         uploads = self._uploads(request)
         metadata = request.getHeader("upload-metadata") or ""
         try:
-            await _new_file(self._home(request), metadata)
-            upload = await uploads.create(size=size, metadata=metadata)
+            home = self._home(request)
+            file = await _new_file(home, metadata)
+            destination = await home.destination(file.folder_id, file.name if file.replace else "")
+            upload = await uploads.create(size=size, metadata=metadata, destination=destination)
             has_data = request.getHeader("content-type") == _CONTENT_TYPE
             try:
                 if has_data or size == 0:

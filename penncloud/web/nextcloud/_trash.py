@@ -15,6 +15,7 @@ from penncloud.services.files import (
     FileVersion,
     Item,
     NoSuchEntry,
+    ReadOnly,
     TrashedEntry,
     list_all,
 )
@@ -52,6 +53,7 @@ class TrashAndVersions:
                     return await function(request, **values)
                 except FilesError as error:
                     status = 404 if isinstance(error, NoSuchEntry) else 409
+                    status = 403 if isinstance(error, ReadOnly) else status
                     raise WebError(status, sentence(error)) from error
 
             app.route(url, methods=methods, access="program", error_body=error_body)(respond)
@@ -64,6 +66,7 @@ class TrashAndVersions:
         version = f"{_VERSIONS}/versions/<number>/<version>"
         route(f"{_VERSIONS}/versions/<number>", ["PROPFIND"], self._list_versions)
         route(version, ["GET"], self._download_version)
+        route(version, ["DELETE"], self._delete_version)
         route(version, ["MOVE", "COPY"], self._restore_version)
 
     def _tree(self, request: WebRequest) -> FileTree:
@@ -146,6 +149,13 @@ class TrashAndVersions:
         home = self._files.home(request.login.name)
         await home.restore_version(Item(file.folder, file.name), found.number)
         request.setResponseCode(201)
+        return b""
+
+    async def _delete_version(self, request: WebRequest, number: str, version: str) -> bytes:
+        file, found = await self._version(request, number, version)
+        home = self._files.home(request.login.name)
+        await home.delete_versions(Item(file.folder, file.name), found.number)
+        request.setResponseCode(204)
         return b""
 
     async def _version(

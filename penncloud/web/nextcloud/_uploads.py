@@ -1,6 +1,7 @@
 """Uploads of large files in chunks.
 
-1. MKCOL of `/remote.php/dav/uploads/USER/ID` starts an upload.
+1. MKCOL of `/remote.php/dav/uploads/USER/ID` starts an upload. Newer clients already send the header
+   Destination, which tells whose quota applies.
 2. PUT of `ID/NAME` adds chunks, also several at the same time. NAME is 1, 2, 3..., the position in the file,
    or the first and last position (`000-999`). PROPFIND lists the chunks, so that an interrupted upload can
    continue.
@@ -18,10 +19,13 @@ from penncloud.services.blobs import UploadExpired
 from penncloud.services.files import (
     AlreadyStored,
     ContinuedElsewhere,
+    Destination,
     Entry,
     FilesError,
+    NoSuchEntry,
     NoSuchUpload,
     Part,
+    ReadOnly,
     UploadExists,
 )
 from penncloud.web.application import Application
@@ -72,9 +76,23 @@ class ChunkedUploads:
 
     async def _start(self, request: WebRequest, upload_id: str) -> bytes:
         size = _total_length(request)
-        await self._files.partial_uploads(request.login.name).create(upload_id, size=size)
+        uploads = self._files.partial_uploads(request.login.name)
+        await uploads.create(upload_id, size=size, destination=await self._destination(request))
         request.setResponseCode(201)
         return b""
+
+    async def _destination(self, request: WebRequest) -> Destination | None:
+        """Return where the file will be stored, if the client has announced that."""
+        try:
+            path = _root(request).destination(request)
+        except WebError:
+            return None  # Only the header of the final MOVE has to be valid.
+        home = self._files.home(request.login.name)
+        try:
+            parent = await home.lookup(path[:-1])
+        except NoSuchEntry:
+            return None  # The client can create the folder later.
+        return await home.destination(parent.id, path[-1]) if path and parent.is_folder else None
 
     async def _list(self, request: WebRequest, upload_id: str) -> bytes:
         uploads = self._files.partial_uploads(request.login.name)
@@ -125,11 +143,15 @@ class ChunkedUploads:
             except (ContinuedElsewhere, NoSuchUpload) as error:
                 raise _web_error(error) from error
 
-        root = Root(f"/remote.php/dav/files/{request.login.name}")
+        root = _root(request)
         destination = root.destination(request)
         return await self._synced.call(
             request, root, destination, lambda call: self._synced.store(call, join)
         )
+
+
+def _root(request: WebRequest) -> Root:
+    return Root(f"/remote.php/dav/files/{request.login.name}")
 
 
 def _number(chunk: str) -> int:
@@ -164,6 +186,8 @@ def _web_error(error: PennCloudError) -> WebError:
     match error:
         case NoSuchUpload() | AlreadyStored():
             return WebError(404, sentence(NoSuchUpload()))
+        case ReadOnly():
+            return WebError(403, sentence(error))
         case UploadExists():
             return WebError(405, sentence(error))
         case ContinuedElsewhere() | UploadExpired():

@@ -1,0 +1,147 @@
+"""Whether a file fits into the quota of its owner, and making room for it.
+
+The owner's own write may delete the oldest versions of the owner's files. That happens when the content has
+arrived, and only if it then fits. Writes of other people delete none, and no write deletes from the trash.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from attrs import evolve, frozen
+
+from penncloud.services.blobs import Blobs
+from penncloud.services.files.trash import Trash
+from penncloud.services.files.tree import Tree
+from penncloud.services.files.versions import (
+    FileVersion,
+    all_versions,
+    delete_versions,
+    version_sizes,
+)
+from penncloud.services.quotas import QuotaExceeded, Quotas, Usage
+from penncloud.store.table import Conflict
+
+# Versions among which a write looks for the oldest. They are held in memory.
+_MAX_COMPARED: Final = 50_000
+
+
+@frozen
+class SpaceUse:
+    """What takes a user's space, in bytes."""
+
+    usage: Usage
+    files: int
+    versions: int
+    trash: int
+
+    @property
+    def parts(self) -> dict[str, int]:
+        """The sizes by the names that users see."""
+        unfinished = self.usage.files - self.files - self.versions - self.trash
+        return {
+            "files": self.files,
+            "earlier versions": self.versions,
+            "trash": self.trash,
+            "unfinished uploads": max(0, unfinished),
+            "mail": self.usage.mails,
+        }
+
+
+@frozen
+class Space:
+    """The space of the owner of a tree. `is_owner`: the owner is the one who writes.
+
+    `replaced_bytes` is the size of a content that the write replaces. It is deleted if it cannot be kept.
+    """
+
+    _tree: Tree
+    _trash: Trash
+    _blobs: Blobs
+    _quotas: Quotas
+    _is_owner: bool
+
+    async def usage(self, size_bytes: int | None = None) -> Usage:
+        """Return the quota and what is used of it. Finish deletions first if `size_bytes` do not fit."""
+        usage = await self._quotas.usage(self._tree.user)
+        if size_bytes is not None and not usage.can_store(size_bytes):
+            # The contents of folders that were deleted permanently count until they are deleted.
+            await self._trash.delete_detached()
+            usage = await self._quotas.usage(self._tree.user)
+        return usage
+
+    async def use(self) -> SpaceUse:
+        """Return what takes the space. This reads all versions and the whole trash."""
+        await self._trash.delete_detached()
+        tree = self._tree
+        return SpaceUse(
+            await self.usage(),
+            files=(await tree.root()).size,
+            versions=sum([size async for size in version_sizes(tree.table, tree.row)]),
+            trash=await self._trash.size(),
+        )
+
+    async def check(self, size_bytes: int, replaced_bytes: int = 0) -> int:
+        """Return a size of at least `size_bytes` that can be stored, or raise QuotaExceeded."""
+        usage = await self.usage(size_bytes)
+        if _missing_bytes(usage, size_bytes, replaced_bytes):
+            versions = await self._oldest_versions()
+            usage = evolve(usage, files=usage.files - sum(each.size for _, each in versions))
+            if _missing_bytes(usage, size_bytes, replaced_bytes):
+                raise await self._refusal()
+        return usage.free + replaced_bytes
+
+    async def make_room(self, usage: Usage, size_bytes: int, replaced_bytes: int = 0) -> Usage:
+        """Delete versions so that a content fits, if possible beside the replaced one. Return the new usage.
+
+        Raises QuotaExceeded, and Conflict if another request has deleted one of the versions.
+        """
+        versions = await self._oldest_versions()
+        available = sum(version.size for _, version in versions)
+        missing = _missing_bytes(usage, size_bytes, 0)
+        if missing > available:
+            missing = _missing_bytes(usage, size_bytes, replaced_bytes)
+        if missing > available:
+            raise await self._refusal()
+        count = freed = 0
+        while freed < missing:
+            freed += versions[count][1].size
+            count += 1
+        await delete_versions(self._tree.table, self._tree.row, versions[:count], self._blobs)
+        return evolve(usage, files=usage.files - freed)
+
+    async def delete_all_versions(self) -> None:
+        """Delete the earlier contents of all files."""
+        table, row = self._tree.table, self._tree.row
+        async for version in all_versions(table, row):
+            # Conflict: another request has deleted or restored it.
+            with suppress(Conflict):
+                await delete_versions(table, row, [version], self._blobs)
+
+    async def _oldest_versions(self) -> list[tuple[str, FileVersion]]:
+        """Return the versions that this writer may delete, with the ids of their files, oldest first."""
+        versions: list[tuple[str, FileVersion]] = []
+        if self._is_owner:
+            async for version in all_versions(self._tree.table, self._tree.row):
+                versions.append(version)
+                if len(versions) == _MAX_COMPARED:
+                    break
+        return sorted(versions, key=lambda each: (each[1].replaced, each[1].number))
+
+    async def _refusal(self) -> QuotaExceeded:
+        if not self._is_owner:
+            return QuotaExceeded(
+                "there is not enough space in the storage of the person who shares this; ask "
+                "them to free some"
+            )
+        use = await self.use()
+        return use.usage.refusal(use.parts)
+
+
+def _missing_bytes(usage: Usage, size_bytes: int, replaced_bytes: int) -> int:
+    """Return how much has to be deleted so that a content fits."""
+    added = size_bytes - replaced_bytes
+    if usage.can_store(added) or (replaced_bytes and not added):
+        return 0
+    return usage.total + max(added, 1) - usage.quota
