@@ -19,6 +19,7 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.rpc.endpoints import address_text
 from penncloud.services.audit import AuditLog
+from penncloud.services.user_names import user_name
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
 from penncloud.store.table import Table, Unavailable
@@ -87,6 +88,22 @@ def get_cluster(arguments: argparse.Namespace) -> Cluster:
         domain=document.domain,
         tls_dir=str(layout.tls) if document.tls is not None else "",
     )
+
+
+def get_user_name(arguments: argparse.Namespace, typed: str) -> str:
+    """Return the name for an argument that is a name or mail address. Raises the errors of `get_cluster`."""
+    return user_name(typed, get_domains(arguments, typed))
+
+
+def get_domains(arguments: argparse.Namespace, typed: str) -> list[str]:
+    """Return the domains in which the addresses in an argument are users. Raises as `get_cluster`."""
+    if "@" not in typed.lstrip("@"):
+        return []
+    if arguments.coordinators:
+        raise ConfigurationError(
+            f"“{typed}”: the coordinators do not know the domains; use usernames, or --data or --config"
+        )
+    return get_cluster(arguments).domains
 
 
 def get_credentials(arguments: argparse.Namespace) -> Credentials | None:

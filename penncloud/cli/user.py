@@ -16,10 +16,11 @@ from penncloud.deploy.configuration import public_url, read_topology
 from penncloud.deploy.layout import Layout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.sizes import GB, parse_quota, quota_text
 from penncloud.services.accounts import Account, Accounts, NoSuchAccount
 from penncloud.services.app_passwords import AppPasswords
 from penncloud.services.invitations import Invitations
-from penncloud.services.quotas import GB, Quotas, parse_quota, quota_text
+from penncloud.services.quotas import Quotas
 from penncloud.services.two_factor import TwoFactor
 from penncloud.store.table import Table
 

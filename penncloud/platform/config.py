@@ -51,6 +51,10 @@ class Cluster(Section, frozen=True, kw_only=True):
     store: Store = Store()
 
     @property
+    def domains(self) -> list[str]:
+        return [self.domain, *self.other_domains]
+
+    @property
     def quota_bytes(self) -> int:
         return int(self.quota_gb * 10**9)
 

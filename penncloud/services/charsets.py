@@ -6,16 +6,10 @@ import codecs
 import re
 from typing import Final
 
+from penncloud.platform.typed_text import BYTE_ORDER_MARKS
+
 # The cost of a guess is bounded, because only this much of a text is examined.
 _SAMPLE_BYTES: Final = 4096
-# UTF-32 is first, because one of its marks begins like one of UTF-16.
-_BYTE_ORDER_MARKS: Final = {
-    codecs.BOM_UTF32_LE: "utf-32",
-    codecs.BOM_UTF32_BE: "utf-32",
-    codecs.BOM_UTF8: "utf-8-sig",
-    codecs.BOM_UTF16_LE: "utf-16",
-    codecs.BOM_UTF16_BE: "utf-16",
-}
 # The charsets among which a guess chooses: Python's name, and the name for browsers.
 _LEGACY: Final = {
     "cp932": "shift_jis",
@@ -90,9 +84,9 @@ def browser_charset(data: bytes, *, is_cut: bool = False) -> str:
     return _BROWSER_NAMES.get(codec, codec)
 
 
-def unicode_codec(data: bytes) -> str | None:
+def _unicode_codec(data: bytes) -> str | None:
     """Return the codec of a text that has a byte order mark or is in UTF-16, otherwise None."""
-    for mark, codec in _BYTE_ORDER_MARKS.items():
+    for mark, codec in BYTE_ORDER_MARKS.items():
         if data.startswith(mark):
             return codec
     head = data[:_SAMPLE_BYTES]
@@ -115,7 +109,7 @@ def unicode_codec(data: bytes) -> str | None:
 
 
 def _guess(data: bytes, is_cut: bool) -> str:
-    if codec := unicode_codec(data):
+    if codec := _unicode_codec(data):
         return codec
     first = _NOT_ASCII.search(data)
     if first is None:

@@ -8,12 +8,13 @@ from urllib.parse import urlencode
 
 from attrs import define, frozen
 
+from penncloud.platform.sizes import BadSize, parse_quota, quota_text
 from penncloud.services.accounts import Account, BadName, NameTaken, NoSuchAccount
 from penncloud.services.concurrency import gather
 from penncloud.services.groups import Group, Groups
 from penncloud.services.invitations import Invitations
 from penncloud.services.passwords import MIN_CHARACTERS, BadPassword
-from penncloud.services.quotas import BadQuota, Usage, parse_quota, quota_text
+from penncloud.services.quotas import Usage
 from penncloud.web.application import Application, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence
@@ -129,7 +130,7 @@ class UserPages:
                     raise WebError(404, "There is no page at this address.")
         except NoSuchAccount as error:
             raise WebError(404, str(error)) from error
-        except BadQuota as error:
+        except BadSize as error:
             return await self._user_page(request, name, problem=sentence(error))
         await self._record(request, _AUDITED[action], name)
         return see_other(request, f"/admin/users/{name}?done={action}")

@@ -12,7 +12,7 @@ from penncloud.platform.environment import Environment
 from penncloud.services.accounts import RESERVED, Account, Accounts
 from penncloud.services.concurrency import gather
 from penncloud.services.groups import Groups, group_members
-from penncloud.services.mail.addresses import Address, BadAddress, ascii_domain, parse_address
+from penncloud.services.mail.addresses import Address, BadAddress, ascii_domain
 from penncloud.services.mail.aliases import CATCH_ALL, Aliases
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.delivery_batches import DeliveryBatches
@@ -21,6 +21,7 @@ from penncloud.services.mail.mailbox import Mailbox, NewEntry, mailbox_reference
 from penncloud.services.mail.settings import Vacation
 from penncloud.services.mail.tombstones import MessageExpired
 from penncloud.services.quotas import Quotas
+from penncloud.services.user_names import user_name
 from penncloud.store.table import Table
 
 # Mailboxes written at the same time for one message.
@@ -75,13 +76,13 @@ class LocalDelivery:
         except BadAddress:
             return False
 
-    def user_name(self, login: str) -> str:
-        """Return the username for a login, which may be the user's mail address."""
-        try:
-            address = parse_address(login)
-        except BadAddress:
-            return login
-        return address.local.lower() if self.is_local(address) else login
+    @property
+    def domains(self) -> list[str]:
+        return [self.domain, *self.other_domains]
+
+    def user_name(self, typed: str) -> str:
+        """Return the username for a name or mail address as somebody has typed it, see `user_names`."""
+        return user_name(typed, self.domains)
 
     async def find_users(self, address: Address) -> list[LocalRecipient]:
         """Return the accounts that receive the mail for a local address. Raises Unavailable.

@@ -1,0 +1,97 @@
+"""Sizes and quotas as people type them: `1,5`, `500 MB`, `2GiB`, `unlimited`."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from typing import Final
+
+from penncloud.platform.errors import PennCloudError
+
+GB: Final = 10**9
+_MAX_BYTES: Final = 10**18
+_NO_LIMIT: Final = frozenset({"none", "unlimited", "no limit", "infinite", "∞"})
+_PREFIXES: Final = ("kilo kibi", "mega mebi", "giga gibi", "tera tebi", "peta pebi")
+_SIZE: Final = re.compile(r"\+?([\d.,][\d.,_' ]*+(?:e[+-]?\d+)?) ?([a-z]*)")
+# Whole numbers with separators between thousands, and a fraction after another separator.
+_GROUPED: Final = re.compile(r"([1-9]\d{0,2}([.,' ])\d{3}(?:\2\d{3})*)(?:(?!\2)[.,](\d+))?")
+
+
+class BadSize(PennCloudError):
+    """The text is not a size or quota. The message tells how to write it."""
+
+
+def _units() -> dict[str, int]:
+    units = dict.fromkeys(("b", "byte", "bytes"), 1)
+    for power, prefixes in enumerate(_PREFIXES, 1):
+        decimal, binary = prefixes.split()
+        # French has "o" for "byte".
+        for short, long, base in ((decimal[0], decimal, 1000), (binary[0] + "i", binary, 1024)):
+            names = (short, short + "b", short + "o", short + "byte", long + "byte", long + "bytes")
+            units |= dict.fromkeys(names, base**power)
+    return units
+
+
+_UNITS: Final = _units()
+
+
+def parse_size(text: str, unit_bytes: int = 1) -> float:
+    """Return the bytes for a number with a unit. `unit_bytes` is for a number without one. Raises BadSize."""
+    shown = text.strip()[:50]
+    found = _SIZE.fullmatch(_plain(text))
+    if found is None:
+        raise BadSize(f"“{shown}” is not a size such as 2.5 GB or 500 MB")
+    number, unit = found[1].strip(), found[2]
+    if unit and unit not in _UNITS:
+        raise BadSize(f"“{shown}” has an unknown unit: use kB, MB, GB or TB")
+    factor = _UNITS[unit] if unit else unit_bytes
+    if grouped := _GROUPED.fullmatch(number):
+        whole, separator, fraction = grouped.groups()
+        digits = whole.replace(separator, "")
+        if fraction or separator in "' " or whole.count(separator) > 1 or factor == 1:
+            number = f"{digits}.{fraction or 0}"
+        # `penncloud user quota` prints GB with a point and three decimals.
+        elif separator == "," or factor != GB:
+            decimal = whole.replace(",", ".").rstrip("0").rstrip(".")
+            if decimal == whole.replace(",", "."):
+                decimal += "0"
+            raise BadSize(f"does “{shown}” mean {digits} or {decimal}? Write one of these numbers")
+    try:
+        size_bytes = float(number.replace(",", ".")) * factor
+    except ValueError:
+        raise BadSize(f"“{shown}” is not a size such as 2.5 GB or 500 MB") from None
+    if size_bytes > _MAX_BYTES:
+        raise BadSize(f"“{shown}” is too large")
+    return size_bytes
+
+
+def parse_quota(text: str) -> int | None:
+    """Return the bytes for a size (GB without a unit), "none" (0) or "default" (None). Raises BadSize."""
+    if _plain(text) == "default":
+        return None
+    if _plain(text) in _NO_LIMIT:
+        return 0
+    if not _SIZE.fullmatch(_plain(text)) or not (size_bytes := parse_size(text, GB)):
+        raise BadSize(
+            f"“{text[:50]}” is not a number of GB above 0 (such as 2.5), a size (such as 500 MB), “none” or"
+            " “default”"
+        )
+    return max(1, round(size_bytes))
+
+
+def quota_text(quota: int | None) -> str:
+    """Return the text for which `parse_quota` returns this quota."""
+    if not quota:
+        return "default" if quota is None else "none"
+    return f"{quota / GB:.15g}"
+
+
+def _plain(text: str) -> str:
+    """Return a text in lower case, with plain spaces and digits, and without quotes around it."""
+    # NFKC would turn 2² into 22.
+    normal = "".join(
+        each if unicodedata.category(each) == "No" else unicodedata.normalize("NFKC", each)
+        for each in text[:100]
+        if unicodedata.category(each) != "Cf"
+    )
+    return " ".join(normal.replace("\u2019", "'").lower().split()).strip("\"'“”„\u2018")

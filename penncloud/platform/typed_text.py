@@ -1,0 +1,102 @@
+"""Text that people have written with any editor or shell: configuration files, and passwords on stdin."""
+
+from __future__ import annotations
+
+import codecs
+import io
+import re
+import sys
+import unicodedata
+from contextlib import suppress
+from typing import Final
+
+from penncloud.platform.errors import ConfigurationError
+
+# UTF-32 is first, because one of its marks begins like one of UTF-16.
+BYTE_ORDER_MARKS: Final = {
+    codecs.BOM_UTF32_LE: "utf-32",
+    codecs.BOM_UTF32_BE: "utf-32",
+    codecs.BOM_UTF8: "utf-8-sig",
+    codecs.BOM_UTF16_LE: "utf-16",
+    codecs.BOM_UTF16_BE: "utf-16",
+}
+_QUOTES: Final = "\u2018\u2019\u201a\u201b“”„‟«»\u2032″\uff02"
+_DASHES: Final = "\u2010\u2011\u2012\u2013—―\u2212\uff0d"
+# What several letters of another script become in Windows-1252.
+_NOT_WESTERN: Final = re.compile(r"[^\0-\x7f]{3}|\ufffd")
+
+
+def decode_typed(data: bytes) -> tuple[str, bool]:
+    """Return a text with LF as line ends, and whether it was read as Windows-1252 because it is not Unicode.
+
+    Raises UnicodeError if it is damaged.
+    """
+    codec = _wide_codec(data)
+    if codec is not None:
+        return re.sub(r"\r\n?", "\n", data.decode(codec)), False
+    lines, is_legacy = [], False
+    # Each line by itself, because two editors may have changed the file.
+    for line in re.split(rb"\r\n?|\n", data.removeprefix(codecs.BOM_UTF8)):
+        try:
+            lines.append(line.decode())
+        except UnicodeDecodeError:
+            lines.append(line.decode("cp1252", "replace"))
+            is_legacy = True
+    return "\n".join(lines), is_legacy
+
+
+def is_misread(text: str) -> bool:
+    """Return whether a text that was read as Windows-1252 is probably in another charset."""
+    return _NOT_WESTERN.search(text) is not None
+
+
+def read_stdin_line() -> str | None:
+    """Return the first line of stdin without its end, or None if it is empty. Raises ConfigurationError."""
+    if not isinstance(sys.stdin, io.TextIOWrapper):  # A Python program has replaced it.
+        line = sys.stdin.readline()
+        return line.rstrip("\r\n").removeprefix("\ufeff") if line else None
+    data = sys.stdin.buffer.readline()
+    if _wide_codec(data):
+        data += sys.stdin.buffer.read()  # The byte LF is only a part of a character.
+    with suppress(UnicodeError):
+        text, is_legacy = decode_typed(data)
+        line = text.partition("\n")[0]
+        if not (is_legacy and is_misread(line)):
+            return line if data else None
+    raise ConfigurationError("the text on stdin is in an unknown encoding; use UTF-8")
+
+
+def describe_lookalike(character: str) -> str:
+    """Return what a character is and what to write, if it looks like ASCII or is invisible. Otherwise ""."""
+    code = f"U+{ord(character):04X}"
+    category = unicodedata.category(character)
+    if character in _QUOTES:
+        return f'a curly quote ({character}, {code}); replace it with a straight quote (")'
+    if character in _DASHES:
+        return f"a long dash ({character}, {code}); replace it with hyphens (- or --)"
+    if character in "\xa0\u2007\u202f":
+        return f"a non-breaking space ({code}); delete it, or replace it with a normal space"
+    if category[0] == "Z" and character != " ":
+        return f"a special space ({code}); delete it, or replace it with a normal space"
+    if character == "\ufeff":
+        return f"a byte order mark ({code}), which is invisible; delete it"
+    if category in ("Cf", "Cc") and character not in "\t\n":
+        name = unicodedata.name(character, "control character").lower()
+        return f"an invisible character ({name}, {code}); delete it"
+    if "\uff01" <= character <= "\uff5e":
+        plain = unicodedata.normalize("NFKC", character)
+        return f"a full-width character ({character}, {code}); replace it with {plain}"
+    return ""
+
+
+def first_lookalike(text: str) -> str:
+    """Return `describe_lookalike` for the first character that has a description, or ""."""
+    return next(filter(None, map(describe_lookalike, text)), "")
+
+
+def _wide_codec(data: bytes) -> str | None:
+    """Return the codec of a text in UTF-16 or UTF-32. Without a mark, it has to begin with ASCII."""
+    for mark, codec in BYTE_ORDER_MARKS.items():
+        if data.startswith(mark):
+            return None if mark == codecs.BOM_UTF8 else codec
+    return {0: "utf-16-be", 1: "utf-16-le"}.get(data.find(b"\0", 0, 2))
