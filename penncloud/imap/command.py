@@ -30,7 +30,7 @@ Method = Callable[[Command], Awaitable[str | None]]
 Methods = Mapping[str, Method]
 
 
-def parse_command(data: bytes, literal: Literal | None) -> Command:
+def parse_command(data: bytes, literal: Literal | None, *, is_utf8: bool) -> Command:
     """Split a command into tag, name and arguments. An invalid tag is replaced by `*`."""
     tag, _, rest = data.partition(b" ")
     name, _, _ = rest.partition(b" ")
@@ -45,4 +45,4 @@ def parse_command(data: bytes, literal: Literal | None) -> Command:
     ):
         tag_text = "*"
     name_text = name.decode("ascii", "replace").upper()
-    return Command(tag_text, name_text, Arguments(rest[len(name) :]), literal)
+    return Command(tag_text, name_text, Arguments(rest[len(name) :], is_utf8=is_utf8), literal)

@@ -46,11 +46,14 @@ class TooLong(BadCommand):
 class Literal:
     """The message of APPEND, which the client sends next, or waits to send.
 
-    `remaining` bytes have not been read. `is_complete`: the end of the command has been read, too.
+    `remaining` bytes have not been read. `end` is the rest of the command behind them. `is_complete`: that
+    has been read, too.
     """
 
     remaining: int
     is_waiting: bool  # until the server requests it
+    is_binary: bool  # written `~{5}` (RFC 3516)
+    end: bytes
     is_complete: bool = False
 
 
@@ -68,6 +71,15 @@ class Connection(Protocol, TimeoutMixin):
         self._received: Deferred[None] | None = None
         self._is_reading = True
         self._flow = FlowControl()
+
+    @property
+    def is_rev2(self) -> bool:
+        return "IMAP4REV2" in self.enabled
+
+    @property
+    def is_utf8(self) -> bool:
+        """Whether the names of mailboxes are in UTF-8."""
+        return self.is_rev2 or "UTF8=ACCEPT" in self.enabled
 
     def connectionMade(self) -> None:
         self.transport.registerProducer(self._flow, True)
@@ -134,15 +146,17 @@ class Connection(Protocol, TimeoutMixin):
 
         Raises TooLong, ConnectionLost.
         """
-        line = await self.read_line(timeout_s)
+        line = (await self.read_line(timeout_s)).rstrip(b" ")
         command = bytearray(line)
         literals = 0
         while match := _LITERAL.search(line):
             size, is_waiting = int(match[1]), not match[2]
             # Only the name of the mailbox can be a literal before the message.
             if literals < 2 and _APPEND.fullmatch(command):
-                without_size = command.removesuffix(match[0])
-                return bytes(without_size).rstrip(b" "), Literal(size, is_waiting)
+                start = bytes(command).removesuffix(match[0]).rstrip(b" ")
+                # The message can be enclosed in `UTF8 (` and `)` (RFC 6855, 4).
+                end = b")" if start.upper().endswith(b" UTF8 (") else b""
+                return start, Literal(size, is_waiting, match[0].startswith(b"~"), end)
             literals += 1
             if len(command) + size > MAX_COMMAND_BYTES:
                 raise TooLong(f"the command is longer than {MAX_COMMAND_BYTES} bytes")
@@ -153,14 +167,14 @@ class Connection(Protocol, TimeoutMixin):
                 data = await self.read_some(size, timeout_s)
                 command += data
                 size -= len(data)
-            line = await self.read_line(timeout_s)
+            line = (await self.read_line(timeout_s)).rstrip(b" ")
             command += line
         return bytes(command), None
 
     async def read_literal(self, literal: Literal, timeout_s: float) -> AsyncIterator[bytes]:
         """Request a literal if the client waits, and yield it in pieces, up to the end of the command.
 
-        Raises ConnectionLost, also if the command continues with something else.
+        Raises BadCommand if the command continues with something else, and ConnectionLost.
         """
         if literal.is_waiting:
             literal.is_waiting = False
@@ -170,10 +184,13 @@ class Connection(Protocol, TimeoutMixin):
             literal.remaining -= len(data)
             yield data
         literal.is_complete = True
-        if await self.read_line(timeout_s):
-            # A second message may follow, which must not be executed as commands.
+        end = (await self.read_line(timeout_s)).strip(b" ")
+        if end.endswith(b"+}"):
+            # A second message follows, which must not be executed as commands.
             self.transport.abortConnection()
             raise ConnectionLost("only one message can be added at a time")
+        if end != literal.end:
+            raise BadCommand("the command does not end after the announced size of the message")
 
     def discard_input(self) -> None:
         self._buffer.clear()

@@ -6,9 +6,9 @@ from attrs import frozen
 from twisted.internet.interfaces import IOpenSSLServerConnectionCreator
 
 from penncloud.imap.fetch import MessageReader
+from penncloud.imap.syntax import Refused
 from penncloud.platform.config import Imap
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import PennCloudError
 from penncloud.services.authentication import Authenticator
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import same_name
@@ -16,10 +16,6 @@ from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_reader import FolderStatus
 from penncloud.store.table import Table
-
-
-class Refused(PennCloudError):
-    """The command cannot be executed. The text begins with a response code in brackets (RFC 9051, 7.1)."""
 
 
 @frozen
@@ -42,8 +38,13 @@ async def find_folder_by_name(
 
     `is_selectable`: ignore folders that cannot contain messages.
     """
-    for status in await mailbox.folders():
-        folder = status.folder
-        if same_name(folder.name, name) and (folder.is_selectable or not is_selectable):
-            return status
-    raise Refused(f"[{code}] This mailbox does not exist")
+    found = [
+        status
+        for status in await mailbox.folders()
+        if same_name(status.folder.name, name)
+        and (status.folder.is_selectable or not is_selectable)
+    ]
+    if not found:
+        raise Refused(f"[{code}] This mailbox does not exist")
+    # Version 0.3 could create folders whose names differ only in their spelling.
+    return min(found, key=lambda status: status.folder.name != name)

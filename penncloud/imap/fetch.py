@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from collections import OrderedDict
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import aclosing
-from typing import Final, Literal
+from functools import partial
+from typing import Final, Literal, TypeVar
 
 from attrs import frozen
 from twisted.internet.defer import DeferredSemaphore
 
+from penncloud.imap.binary import check_encoding, decode_parts
 from penncloud.imap.structure import (
     MessageIndex,
     PartLocation,
@@ -17,7 +20,14 @@ from penncloud.imap.structure import (
     envelope,
     index_message,
 )
-from penncloud.imap.syntax import Arguments, BadCommand, format_date_time, literal
+from penncloud.imap.syntax import (
+    Arguments,
+    BadCommand,
+    format_date_time,
+    literal,
+    quote,
+    without_nul,
+)
 from penncloud.platform.environment import Environment
 from penncloud.services.mail import mime
 from penncloud.services.mail.bodies import Bodies
@@ -25,6 +35,8 @@ from penncloud.services.mail.headers import parse_headers, select_fields
 from penncloud.services.mail.mailbox_cells import Entry, added_fields
 from penncloud.services.mail.mailbox_reader import MessageFlags
 from penncloud.services.mail.summary import LISTED_FIELDS
+
+_T = TypeVar("_T")
 
 SectionText = Literal["", "HEADER", "HEADER.FIELDS", "HEADER.FIELDS.NOT", "TEXT", "MIME"]
 
@@ -70,7 +82,10 @@ class Item:
 def parse_items(arguments: Arguments) -> list[Item]:
     """Read the items of a FETCH command. Raises BadCommand."""
     if arguments.peek(b"("):
-        return arguments.items(lambda: _item(arguments))
+        items = arguments.items(lambda: _item(arguments))
+        if not items:
+            raise BadCommand("missing item")
+        return items
     for macro, names in _MACROS.items():
         if arguments.peek(macro.encode()):
             arguments.skip(macro.encode())
@@ -112,21 +127,29 @@ def _section_item(name: str, arguments: Arguments) -> Item:
         if text.startswith("HEADER.FIELDS"):
             arguments.space()
             names = arguments.items(arguments.text)
+            if not names:
+                raise BadCommand("missing name of a header field")
             fields = tuple(each.lower() for each in names)
-            shown += f" ({' '.join(names)})"
+            shown += f" ({' '.join(map(_format_field_name, names))})"
     arguments.expect(b"]")
     if (text == "MIME" and not numbers) or (text and name.startswith("BINARY")):
         raise BadCommand(f"invalid section {shown[:50]!r}")
-    partial = None
+    span = None
     shown = f"{name.removesuffix('.PEEK')}[{shown}]"
-    if arguments.skip(b"<"):
+    if name != "BINARY.SIZE" and arguments.skip(b"<"):
         offset = arguments.number()
         arguments.expect(b".")
-        partial = offset, arguments.number()
+        span = offset, arguments.number()
         arguments.expect(b">")
         shown += f"<{offset}>"
     is_peek = name.endswith((".PEEK", ".SIZE"))
-    return Item(shown, Section(tuple(numbers), text, fields), is_peek, partial)
+    return Item(shown, Section(tuple(numbers), text, fields), is_peek, span)
+
+
+def _format_field_name(name: str) -> str:
+    return (
+        name if re.fullmatch(r"[\w.-]+", name, re.ASCII) else quote(name).decode("utf-8", "replace")
+    )
 
 
 def _section_text(arguments: Arguments) -> SectionText:
@@ -152,7 +175,7 @@ class MessageReader:
         self._environment = environment
         self._bodies = bodies
         # By id and added fields, because copies of a message can begin with different ones.
-        self._indexes: OrderedDict[tuple[str, bytes], MessageIndex] = OrderedDict()
+        self._indexes: OrderedDict[tuple[str, bytes, bool], MessageIndex] = OrderedDict()
         self._slots = DeferredSemaphore(_CONCURRENT_INDEXING)
 
     async def pieces(self, entry: Entry, start: int, end: int) -> AsyncIterator[bytes]:
@@ -180,20 +203,26 @@ class MessageReader:
             return await self.read(entry, 0, (await self.index(entry)).text_start)
         return head[:end]
 
-    async def index(self, entry: Entry) -> MessageIndex:
-        key = entry.id, added_fields(entry)
+    async def compute(self, function: Callable[[bytes], _T], data: bytes) -> _T:
+        """Return the result of a function of a message or part, without holding up other sessions."""
+        if len(data) <= _MAX_DIRECT_BYTES:
+            return function(data)
+        return await self._environment.run_in_thread(function, data)
+
+    async def index(self, entry: Entry, *, is_rev2: bool = False) -> MessageIndex:
+        key = entry.id, added_fields(entry), is_rev2
         found = self._indexes.get(key)
         if found is not None:
             self._indexes.move_to_end(key)
             return found
         size = message_size(entry)
         if size <= _MAX_DIRECT_BYTES:
-            found = index_message(await self.read(entry, 0, size))
+            found = index_message(await self.read(entry, 0, size), is_rev2)
         else:
             await self._slots.acquire()
             try:
                 message = await self.read(entry, 0, size)
-                found = await self._environment.run_in_thread(index_message, message)
+                found = await self._environment.run_in_thread(index_message, message, is_rev2)
             finally:
                 self._slots.release()
         self._indexes[key] = found
@@ -206,97 +235,121 @@ def message_size(entry: Entry) -> int:
     return len(added_fields(entry)) + entry.size
 
 
-async def fetch(
-    reader: MessageReader,
-    flags: MessageFlags,
-    flags_text: str,
-    entry: Entry | None,
-    items: list[Item],
-) -> AsyncIterator[bytes]:
-    """Yield the values of the items, as in a FETCH response. `entry` is needed for most items.
+@frozen
+class FetchedMessage:
+    """A message in a FETCH response. `entry` is needed for all items except FLAGS, UID and MODSEQ."""
 
-    Raises NoSuchMessage.
-    """
-    separator = b""
-    for item in items:
-        yield separator
-        separator = b" "
-        if item.section is None:
-            if item.name == "FLAGS":
-                yield f"FLAGS ({flags_text})".encode()
+    _reader: MessageReader
+    _flags: MessageFlags
+    _flags_text: str
+    _entry: Entry | None
+    _is_rev2: bool
+
+    @property
+    def entry(self) -> Entry:
+        assert self._entry is not None
+        return self._entry
+
+    async def values(self, items: list[Item]) -> AsyncIterator[bytes]:
+        """Yield the values of the items in pieces. Raises NoSuchMessage, Refused."""
+        for position, item in enumerate(items):
+            yield (b" " if position else b"") + item.name.encode() + b" "
+            if item.section is None:
+                yield await self._simple_value(item.name)
+            elif item.name.startswith("BINARY"):
+                yield await self._binary_value(item, item.section)
             else:
-                yield await _simple_item(reader, flags, entry, item.name)
-            continue
-        assert entry is not None
-        async for piece in _section(reader, entry, item, item.section):
-            yield piece
+                async for piece in self._section_value(item, item.section):
+                    yield piece
 
+    async def check_encodings(self, items: list[Item]) -> None:
+        """Raise Refused if `values` would, because a response cannot be interrupted."""
+        parts = [
+            each.section.part for each in items if each.section and each.name.startswith("BINARY")
+        ]
+        if parts:
+            for number, location in (await self._index()).parts.items():
+                if location.encoding and any(number[: len(each)] == each for each in parts):
+                    check_encoding(location.encoding)
 
-async def _simple_item(
-    reader: MessageReader, flags: MessageFlags, entry: Entry | None, name: str
-) -> bytes:
-    match name:
-        case "UID":
-            return b"UID %d" % flags.uid
-        case "MODSEQ":
-            return b"MODSEQ (%d)" % flags.modseq
-    assert entry is not None
-    match name:
-        case "INTERNALDATE":
-            return b"INTERNALDATE " + format_date_time(entry.date).encode()
-        case "RFC822.SIZE":
-            return b"RFC822.SIZE %d" % message_size(entry)
-        case "ENVELOPE":
-            return b"ENVELOPE " + envelope(
-                parse_headers(await reader.header(entry, LISTED_FIELDS))[0]
-            )
-        case "BODY":
-            return b"BODY " + (await reader.index(entry)).body
-        case _:
-            return b"BODYSTRUCTURE " + (await reader.index(entry)).body_structure
+    async def _index(self) -> MessageIndex:
+        return await self._reader.index(self.entry, is_rev2=self._is_rev2)
 
+    async def _simple_value(self, name: str) -> bytes:
+        match name:
+            case "FLAGS":
+                return f"({self._flags_text})".encode()
+            case "UID":
+                return b"%d" % self._flags.uid
+            case "MODSEQ":
+                return b"(%d)" % self._flags.modseq
+            case "INTERNALDATE":
+                return format_date_time(self.entry.date).encode()
+            case "RFC822.SIZE":
+                return b"%d" % message_size(self.entry)
+            case "ENVELOPE":
+                header = await self._reader.header(self.entry, LISTED_FIELDS)
+                return envelope(parse_headers(header)[0])
+            case "BODY":
+                return (await self._index()).body
+            case _:
+                return (await self._index()).body_structure
 
-async def _section(
-    reader: MessageReader, entry: Entry, item: Item, section: Section
-) -> AsyncIterator[bytes]:
-    name = item.name.encode()
-    if section.text.startswith("HEADER") and not section.part:
-        wanted = section.fields if section.text == "HEADER.FIELDS" else ()
-        content = _fields(await reader.header(entry, wanted), section)
-        yield name + b" " + literal(_cut(content, item.partial))
-        return
-    bounds, encoding = await _bounds(reader, entry, section)
-    if bounds is None:
-        yield name + (b" 0" if name.startswith(b"BINARY.SIZE") else b" NIL")
-        return
-    start, end = bounds
-    if section.fields or name.startswith(b"BINARY"):
-        content = await reader.read(entry, start, end)
-        content = _fields(content, section) if section.fields else mime.decode(content, encoding)
-        if name.startswith(b"BINARY.SIZE"):
-            yield b"%b %d" % (name, len(content))
-        else:
-            prefix = b" ~" if name.startswith(b"BINARY") and b"\x00" in content else b" "
-            yield name + prefix + literal(_cut(content, item.partial))
-        return
-    if item.partial is not None:
-        offset, length = item.partial
-        start = min(start + offset, end)
-        end = min(start + length, end)
-    yield b"%b {%d}\r\n" % (name, end - start)
-    async for piece in reader.pieces(entry, start, end):
-        yield piece
+    async def _binary_value(self, item: Item, section: Section) -> bytes:
+        content = await self._decoded(section.part)
+        if item.name.startswith("BINARY.SIZE"):
+            return b"%d" % len(content or b"")
+        if content is None:
+            return b"NIL"
+        content = _cut(content, item.partial)
+        return b"%b{%d}\r\n%b" % (b"~" if b"\x00" in content else b"", len(content), content)
 
+    async def _decoded(self, number: PartNumber) -> bytes | None:
+        """Return the decoded content of a part, or None if it does not exist (RFC 3516, 4.2)."""
+        if not number:
+            message = await self._reader.read(self.entry, 0, message_size(self.entry))
+            return await self._reader.compute(decode_parts, message)
+        part = (await self._index()).parts.get(number)
+        if part is None:
+            return None
+        if part.encoding is None:
+            multipart = await self._reader.read(self.entry, part.header_start, part.end)
+            decoded = await self._reader.compute(decode_parts, multipart)
+            return decoded[part.start - part.header_start :]
+        check_encoding(part.encoding)
+        content = await self._reader.read(self.entry, part.start, part.end)
+        return await self._reader.compute(partial(mime.decode, encoding=part.encoding), content)
 
-async def _bounds(
-    reader: MessageReader, entry: Entry, section: Section
-) -> tuple[tuple[int, int] | None, str]:
-    """Return where a section begins and ends, or None if it does not exist, and its encoding."""
-    if not section.part:
-        start = (await reader.index(entry)).text_start if section.text else 0
-        return (start, message_size(entry)), ""
-    part = (await reader.index(entry)).parts.get(section.part)
-    return (None, "") if part is None else (_part_bounds(part, section), part.encoding)
+    async def _section_value(self, item: Item, section: Section) -> AsyncIterator[bytes]:
+        if section.text.startswith("HEADER") and not section.part:
+            wanted = section.fields if section.text == "HEADER.FIELDS" else ()
+            header = await self._reader.header(self.entry, wanted)
+            yield literal(_cut(_fields(header, section), item.partial))
+            return
+        bounds = await self._bounds(section)
+        if bounds is None:
+            yield b"NIL"
+            return
+        start, end = bounds
+        if section.fields:
+            header = await self._reader.read(self.entry, start, end)
+            yield literal(_cut(_fields(header, section), item.partial))
+            return
+        if item.partial is not None:
+            offset, length = item.partial
+            start = min(start + offset, end)
+            end = min(start + length, end)
+        yield b"{%d}\r\n" % (end - start)
+        async for piece in self._reader.pieces(self.entry, start, end):
+            yield without_nul(piece)
+
+    async def _bounds(self, section: Section) -> tuple[int, int] | None:
+        """Return where a section begins and ends, or None if it does not exist."""
+        if not section.part:
+            start = (await self._index()).text_start if section.text else 0
+            return start, message_size(self.entry)
+        part = (await self._index()).parts.get(section.part)
+        return None if part is None else _part_bounds(part, section)
 
 
 def _part_bounds(part: PartLocation, section: Section) -> tuple[int, int] | None:

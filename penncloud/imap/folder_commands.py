@@ -1,31 +1,30 @@
-"""IMAP commands for folders, for quotas, and for adding messages."""
+"""IMAP commands for folders and quotas."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from typing import Final
+from collections.abc import Iterable
+from contextlib import suppress
 
 from attrs import frozen
+from msgspec.structs import replace
 
 from penncloud.imap.command import Command, Methods
 from penncloud.imap.connection import Connection
-from penncloud.imap.context import ImapContext, Refused, find_folder_by_name
+from penncloud.imap.context import ImapContext, find_folder_by_name
 from penncloud.imap.fetch import message_size
 from penncloud.imap.listing import (
-    ListedFolder,
+    ListedName,
     ListRequest,
-    list_folders,
+    list_names,
     parse_list,
+    parse_lsub,
     parse_status_items,
 )
-from penncloud.imap.syntax import Arguments, BadCommand, format_mailbox
-from penncloud.services.mail.folders import SEPARATOR, Folder
-from penncloud.services.mail.mailbox import Mailbox, NewEntry, mailbox_reference
+from penncloud.imap.syntax import Arguments, Refused, format_mailbox
+from penncloud.services.mail.folders import INBOX, MAX_NAME_CHARS, SEPARATOR, Folder, normal_name
+from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_reader import FolderStatus
-from penncloud.services.mail.summary import HEAD_BYTES, summarize
-
-# Time for the client to send more of a message.
-_UPLOAD_TIMEOUT_S: Final = 120.0
+from penncloud.services.mail.subscriptions import Subscriptions
 
 
 @frozen
@@ -42,7 +41,7 @@ class FolderCommands:
             "DELETE": self._delete,
             "RENAME": self._rename,
             "SUBSCRIBE": self._subscribe,
-            "UNSUBSCRIBE": self._subscribe,
+            "UNSUBSCRIBE": self._unsubscribe,
             "NAMESPACE": self._namespace,
             "LIST": self._list,
             "LSUB": self._lsub,
@@ -50,36 +49,63 @@ class FolderCommands:
             "GETQUOTA": self._get_quota,
             "GETQUOTAROOT": self._get_quota_root,
             "SETQUOTA": self._set_quota,
-            "APPEND": self._append,
         }
 
     # -- changes ------------------------------------------------------------------------------------
 
+    @property
+    def _subscriptions(self) -> Subscriptions:
+        return Subscriptions(self._context.table, self.mailbox.name)
+
     async def _create(self, command: Command) -> None:
         name = _parse_folder_name(command.arguments)
         command.arguments.end()
-        await self.mailbox.create_folder(name, is_subscribed=False)
+        folder = await self.mailbox.create_folder(normal_name(name), is_subscribed=False)
+        await self._report_spelling(name, folder)
+
+    async def _report_spelling(self, name: str, folder: Folder) -> None:
+        """Tell the client if its name for a folder was normalized (RFC 9051, 6.3.9.7)."""
+        if self._connection.is_rev2 and name != folder.name:
+            await self.list_one(folder, name)
 
     async def _delete(self, command: Command) -> None:
         name = _parse_folder_name(command.arguments)
         command.arguments.end()
-        await self.mailbox.delete_folder(await self._find_id(name))
+        folder = await self._find(name)
+        await self.mailbox.delete_folder(folder.id)
+        await self._subscriptions.keep(folder)
 
     async def _rename(self, command: Command) -> None:
         name = _parse_folder_name(command.arguments)
         new_name = _parse_folder_name(command.arguments)
         command.arguments.end()
-        await self.mailbox.rename_folder(await self._find_id(name), new_name)
+        folder = await self._find(name)
+        if folder.id == INBOX:
+            # The inbox stays with the folders in it, and its messages move (RFC 9051, 6.3.6).
+            folder = await self.mailbox.create_folder(normal_name(new_name))
+            uids = [each.uid async for each in self.mailbox.flags(INBOX)]
+            await self.mailbox.move(INBOX, uids, folder.id)
+        else:
+            await self.mailbox.rename_folder(folder.id, normal_name(new_name))
+            folder = replace(folder, name=normal_name(new_name))
+        await self._report_spelling(new_name, folder)
 
     async def _subscribe(self, command: Command) -> None:
         name = _parse_folder_name(command.arguments)
         command.arguments.end()
-        is_subscribed = command.name == "SUBSCRIBE"
-        await self.mailbox.subscribe(await self._find_id(name), is_subscribed=is_subscribed)
+        await self.mailbox.subscribe((await self._find(name)).id, is_subscribed=True)
 
-    async def _find_id(self, name: str) -> str:
-        status = await find_folder_by_name(self.mailbox, name, is_selectable=False)
-        return status.folder.id
+    async def _unsubscribe(self, command: Command) -> None:
+        """This succeeds for any name, because programs send it after DELETE and RENAME."""
+        name = _parse_folder_name(command.arguments)
+        command.arguments.end()
+        if len(name) <= MAX_NAME_CHARS:
+            await self._subscriptions.forget(name)
+        with suppress(Refused):
+            await self.mailbox.subscribe((await self._find(name)).id, is_subscribed=False)
+
+    async def _find(self, name: str) -> Folder:
+        return (await find_folder_by_name(self.mailbox, name, is_selectable=False)).folder
 
     # -- lists --------------------------------------------------------------------------------------
 
@@ -89,43 +115,51 @@ class FolderCommands:
 
     async def _list(self, command: Command) -> None:
         command.arguments.space()
-        await self._send_list(parse_list(command.arguments), "LIST")
+        request = parse_list(command.arguments)
+        if request.patterns == ("",) and not request.is_extended:
+            # The client asks for the separator (RFC 9051, 6.3.9).
+            await self._say_listed("LIST", "", ("\\Noselect",))
+            return
+        statuses = {status.folder.id: status for status in await self.mailbox.folders()}
+        criteria = " ".join(f'"{each}"' for each in sorted(request.selection)).encode()
+        for each in await self._list_names(statuses.values(), request):
+            extension = b' ("CHILDINFO" (%b))' % criteria if each.has_selected_children else b""
+            await self._say_listed("LIST", each.name, each.attributes, extension)
+            folder = each.folder
+            if request.status and each.is_selected and folder and folder.is_selectable:
+                await self._send_status(each.name, statuses[folder.id], request.status)
 
     async def _lsub(self, command: Command) -> None:
-        arguments = command.arguments
-        arguments.space()
-        pattern = arguments.mailbox()
-        arguments.space()
-        pattern += arguments.pattern()
-        arguments.end()
-        await self._send_list(ListRequest((pattern,), only_subscribed=True), "LSUB")
+        command.arguments.space()
+        request = parse_lsub(command.arguments)
+        for each in await self._list_names(await self.mailbox.folders(), request):
+            # Here \Noselect also marks a name that is not subscribed (RFC 3501, 6.3.9).
+            attributes = each.attributes if each.is_selected else ("\\Noselect", "\\HasChildren")
+            await self._say_listed("LSUB", each.name, attributes)
 
-    async def _send_list(self, request: ListRequest, response: str) -> None:
-        statuses = {status.folder.id: status for status in await self.mailbox.folders()}
-        if request.patterns == ("",):
-            # Ask for the separator (RFC 9051, 6.3.9.2).
-            await self._connection.say(f'* {response} (\\Noselect) "{SEPARATOR}" ""')
-            return
-        for each in list_folders([status.folder for status in statuses.values()], request):
-            await self._connection.say(self._format_folder(response, each))
-            if request.status and each.folder.is_selectable:
-                await self._send_status(statuses[each.folder.id], request.status)
+    async def _list_names(
+        self, statuses: Iterable[FolderStatus], request: ListRequest
+    ) -> list[ListedName]:
+        folders = [status.folder for status in statuses]
+        subscribed = await self._subscriptions.names(folders) if request.needs_subscriptions else ()
+        return list_names(folders, subscribed, request)
 
-    async def list_selected(self, folder: Folder) -> None:
-        """Describe a folder that the client opens (RFC 9051, 6.3.2)."""
-        for each in list_folders([folder], ListRequest((folder.name,))):
-            await self._connection.say(self._format_folder("LIST", each))
+    async def list_one(self, folder: Folder, name: str) -> None:
+        """Describe a folder for which the client has used this name (RFC 9051, 6.3.2)."""
+        extension = b"" if name == folder.name else b' ("OLDNAME" (%b))' % self._format_name(name)
+        request = ListRequest("", (folder.name,))
+        for each in await self._list_names(await self.mailbox.folders(), request):
+            if each.name == folder.name:  # As a pattern, the name may match others.
+                await self._say_listed("LIST", each.name, each.attributes, extension)
 
-    def _format_folder(self, response: str, listed: ListedFolder) -> bytes:
-        attributes = " ".join(listed.attributes)
-        return f'* {response} ({attributes}) "{SEPARATOR}" '.encode() + self._format_name(
-            listed.folder.name
-        )
+    async def _say_listed(
+        self, response: str, name: str, attributes: Iterable[str], extension: bytes = b""
+    ) -> None:
+        start = f'* {response} ({" ".join(attributes)}) "{SEPARATOR}" '
+        await self._connection.say(start.encode() + self._format_name(name) + extension)
 
     def _format_name(self, name: str) -> bytes:
-        return format_mailbox(
-            name, is_utf8=bool({"IMAP4REV2", "UTF8=ACCEPT"} & self._connection.enabled)
-        )
+        return format_mailbox(name, is_utf8=self._connection.is_utf8)
 
     async def _status(self, command: Command) -> None:
         arguments = command.arguments
@@ -134,9 +168,9 @@ class FolderCommands:
         arguments.space()
         items = parse_status_items(arguments)
         arguments.end()
-        await self._send_status(await find_folder_by_name(self.mailbox, name), items)
+        await self._send_status(name, await find_folder_by_name(self.mailbox, name), items)
 
-    async def _send_status(self, status: FolderStatus, items: tuple[str, ...]) -> None:
+    async def _send_status(self, name: str, status: FolderStatus, items: tuple[str, ...]) -> None:
         values = {
             "MESSAGES": status.messages,
             "UIDNEXT": status.last_uid + 1,
@@ -150,26 +184,28 @@ class FolderCommands:
             values["SIZE"] = sum(
                 [message_size(entry) async for _, entry in self.mailbox.entries(folder_id)]
             )
-        if "DELETED" in items:
-            deleted = ["\\Deleted" in each.flags async for each in self.mailbox.flags(folder_id)]
-            values["DELETED"] = sum(deleted)
+        if "DELETED" in items or "DELETED-STORAGE" in items:
+            flags = self.mailbox.flags(folder_id)
+            deleted = [each.uid async for each in flags if "\\Deleted" in each.flags]
+            sizes = [entry.size async for _, entry in self.mailbox.messages(folder_id, deleted)]
+            values["DELETED"] = len(deleted)
+            values["DELETED-STORAGE"] = _kibibytes(sum(sizes))  # RFC 9208, 4.1.4
+        if "HIGHESTMODSEQ" in items:
+            self._connection.enabled.add("CONDSTORE")  # RFC 7162, 3.1
         if "RECENT" in items:
             recent = self.mailbox.flags(folder_id, status.listed_uid + 1)
             values["RECENT"] = len([each async for each in recent])
         text = " ".join(f"{item} {values[item]}" for item in items)
-        await self._connection.say(
-            b"* STATUS %b (%b)" % (self._format_name(status.folder.name), text.encode())
-        )
+        await self._connection.say(b"* STATUS %b (%b)" % (self._format_name(name), text.encode()))
 
     # -- quotas -------------------------------------------------------------------------------------
 
     async def _get_quota_root(self, command: Command) -> None:
-        """All folders of a user have the same quota, in the root ""."""
+        """All folders have the same quota, in the root "", also future ones (RFC 9208, 4.1.2)."""
         command.arguments.space()
         name = command.arguments.mailbox()
         command.arguments.end()
-        status = await find_folder_by_name(self.mailbox, name)
-        await self._connection.say(b'* QUOTAROOT %b ""' % self._format_name(status.folder.name))
+        await self._connection.say(b'* QUOTAROOT %b ""' % self._format_name(name))
         await self._send_quota()
 
     async def _get_quota(self, command: Command) -> None:
@@ -182,62 +218,15 @@ class FolderCommands:
 
     async def _send_quota(self) -> None:
         usage = await self._context.local_delivery.quotas.usage(self.mailbox.name)
-        limit = f"STORAGE {-(-usage.total // 1024)} {usage.quota // 1024}" if usage.quota else ""
+        limit = f"STORAGE {_kibibytes(usage.total)} {usage.quota // 1024}" if usage.quota else ""
         await self._connection.say(f'* QUOTA "" ({limit})')
 
     async def _set_quota(self, command: Command) -> None:
         raise Refused("[NOPERM] Only administrators can change quotas")
 
-    # -- messages -----------------------------------------------------------------------------------
 
-    async def _append(self, command: Command) -> str:
-        arguments, literal = command.arguments, command.literal
-        arguments.space()
-        name = arguments.mailbox()
-        flags: frozenset[str] = frozenset()
-        date = None
-        if arguments.skip(b" "):
-            if arguments.peek(b"("):
-                flags = arguments.flags()
-                arguments.skip(b" ")
-            if arguments.peek(b'"'):
-                date = arguments.date_time()
-        arguments.end()
-        if literal is None:
-            raise BadCommand("missing message")
-        status = await find_folder_by_name(self.mailbox, name, "TRYCREATE")
-        if literal.remaining > self._context.max_message_bytes:
-            limit = self._context.max_message_bytes
-            raise Refused(f"[TOOBIG] The message is larger than {limit} bytes")
-        await self._context.local_delivery.quotas.check(self.mailbox.name, literal.remaining)
-        uid = await self._store(
-            status.folder.id, flags, date, self._connection.read_literal(literal, _UPLOAD_TIMEOUT_S)
-        )
-        return f"[APPENDUID {status.folder.created} {uid}] Done"
-
-    async def _store(
-        self,
-        folder_id: str,
-        flags: frozenset[str],
-        date: float | None,
-        content: AsyncIterator[bytes],
-    ) -> int | None:
-        writer = await self._context.local_delivery.bodies.open()
-        head = bytearray()
-        try:
-            async for piece in content:
-                head += piece[: HEAD_BYTES - len(head)]
-                await writer.write(piece)
-        except BaseException:
-            await writer.abort()
-            raise
-        reference = mailbox_reference("inbox", self.mailbox.name)
-        await writer.finish([reference])
-        summary = await self._context.environment.run_in_thread(summarize, bytes(head), writer.size)
-        new_entry = NewEntry(writer.message_id, writer.message_id, summary, flags=flags, date=date)
-        uid = await self.mailbox.add(folder_id, new_entry)
-        await writer.settle()
-        return uid
+def _kibibytes(size_bytes: int) -> int:
+    return -(-size_bytes // 1024)
 
 
 def _parse_folder_name(arguments: Arguments) -> str:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from attrs import frozen
 
 from penncloud.imap.syntax import Arguments, BadCommand
-from penncloud.services.mail.folders import MAX_NAME_CHARS, SEPARATOR, Folder
+from penncloud.services.mail.folders import MAX_NAME_CHARS, SEPARATOR, Folder, normal_name
 
 _SPECIAL_USE: Final = {
     "drafts": "\\Drafts",
@@ -18,7 +18,9 @@ _SPECIAL_USE: Final = {
     "junk": "\\Junk",
     "trash": "\\Trash",
 }
-_SELECTION: Final = frozenset({"SUBSCRIBED", "SPECIAL-USE", "REMOTE", "RECURSIVEMATCH"})
+_CRITERIA: Final = frozenset({"SUBSCRIBED", "SPECIAL-USE"})
+_SELECTION: Final = (*_CRITERIA, "REMOTE", "RECURSIVEMATCH")
+_RETURN: Final = (*_CRITERIA, "CHILDREN")
 _MAX_PATTERNS: Final = 100
 
 STATUS_ITEMS: Final = frozenset(
@@ -31,6 +33,7 @@ STATUS_ITEMS: Final = frozenset(
         "HIGHESTMODSEQ",
         "SIZE",
         "DELETED",
+        "DELETED-STORAGE",
         "APPENDLIMIT",
     }
 )
@@ -38,60 +41,89 @@ STATUS_ITEMS: Final = frozenset(
 
 @frozen
 class ListRequest:
-    """Arguments of a LIST command. `status` has the items of RETURN (STATUS (...))."""
+    """Arguments of LIST or LSUB. `status` has the items of RETURN (STATUS (...)).
 
+    `is_recursive`: a name is also listed if it contains selected ones that the patterns do not match.
+    """
+
+    reference: str
     patterns: tuple[str, ...]
-    only_subscribed: bool = False
-    only_special: bool = False
+    selection: frozenset[str] = frozenset()  # SUBSCRIBED and SPECIAL-USE
+    is_recursive: bool = False
+    is_extended: bool = False
     returns_subscribed: bool = False
     status: tuple[str, ...] = ()
 
+    @property
+    def needs_subscriptions(self) -> bool:
+        return self.returns_subscribed or "SUBSCRIBED" in self.selection
+
 
 @frozen
-class ListedFolder:
-    """A folder in a response."""
+class ListedName:
+    """A name in a response. `folder` is None if it is only subscribed.
 
-    folder: Folder
+    `is_selected`: it meets the selection criteria. `has_selected_children`: a name below it does.
+    """
+
+    name: str
+    folder: Folder | None
     attributes: tuple[str, ...]
+    is_selected: bool
+    has_selected_children: bool
 
 
 def parse_list(arguments: Arguments) -> ListRequest:
     """Raises BadCommand."""
     selection: set[str] = set()
-    if arguments.peek(b"("):
-        selection = set(arguments.items(arguments.keyword))
-        if selection - _SELECTION:
-            raise BadCommand("unknown selection option")
+    is_extended = arguments.peek(b"(")
+    if is_extended:
+        selection = set(arguments.options(dict.fromkeys(_SELECTION)))
+        if "RECURSIVEMATCH" in selection and not selection & _CRITERIA:
+            raise BadCommand("RECURSIVEMATCH needs another selection option")  # RFC 5258, 3.1
         arguments.space()
     reference = arguments.mailbox()
     arguments.space()
     is_list = arguments.peek(b"(")
     patterns = arguments.items(arguments.pattern) if is_list else [arguments.pattern()]
-    if len(patterns) > _MAX_PATTERNS or any(len(each) > MAX_NAME_CHARS for each in patterns):
-        raise BadCommand("too many or too long patterns")
-    options, status = _parse_return(arguments)
+    _check_patterns(reference, patterns)
+    options: dict[str, tuple[str, ...] | None] = {}
+    if has_options := arguments.skip_spaces():
+        arguments.expect(b"RETURN")
+        arguments.space()
+        options = arguments.options(
+            {"STATUS": lambda: parse_status_items(arguments), **dict.fromkeys(_RETURN)}
+        )
     arguments.end()
     return ListRequest(
-        tuple(reference + each for each in patterns),
-        only_subscribed="SUBSCRIBED" in selection,
-        only_special="SPECIAL-USE" in selection,
-        returns_subscribed="SUBSCRIBED" in options | selection,
-        status=status,
+        reference,
+        tuple(patterns),
+        frozenset(selection & _CRITERIA),
+        is_recursive="RECURSIVEMATCH" in selection,
+        is_extended=is_extended or is_list or has_options,
+        returns_subscribed="SUBSCRIBED" in {*options, *selection},
+        status=options.get("STATUS") or (),
     )
 
 
-def _parse_return(arguments: Arguments) -> tuple[set[str], tuple[str, ...]]:
-    options: set[str] = set()
-    status: tuple[str, ...] = ()
-    if arguments.skip(b" RETURN ("):
-        while not arguments.skip(b")"):
-            option = arguments.keyword()
-            options.add(option)
-            if option == "STATUS":
-                arguments.space()
-                status = parse_status_items(arguments)
-            arguments.skip(b" ")
-    return options, status
+def parse_lsub(arguments: Arguments) -> ListRequest:
+    """Raises BadCommand."""
+    reference = arguments.mailbox()
+    arguments.space()
+    pattern = arguments.pattern()
+    arguments.end()
+    _check_patterns(reference, [pattern])
+    # With %, the parents of subscribed folders are listed, too (RFC 3501, 6.3.9).
+    return ListRequest(
+        reference, (pattern,), frozenset({"SUBSCRIBED"}), is_recursive="%" in pattern
+    )
+
+
+def _check_patterns(reference: str, patterns: Sequence[str]) -> None:
+    # The longest name, and a separator and a wildcard.
+    longest = max(map(len, (reference, *patterns)))
+    if len(patterns) > _MAX_PATTERNS or longest > MAX_NAME_CHARS + 2:
+        raise BadCommand("too many or too long patterns")
 
 
 def parse_status_items(arguments: Arguments) -> tuple[str, ...]:
@@ -102,26 +134,66 @@ def parse_status_items(arguments: Arguments) -> tuple[str, ...]:
     return tuple(items)
 
 
-def list_folders(folders: Sequence[Folder], request: ListRequest) -> list[ListedFolder]:
-    """Return the folders that match one of the patterns, in alphabetical order."""
-    names = [folder.name for folder in folders]
+def list_names(
+    folders: Sequence[Folder], subscribed: Collection[str], request: ListRequest
+) -> list[ListedName]:
+    """Return the names that the request selects, in alphabetical order. `subscribed` has normal names."""
+    existing = {normal_name(folder.name) for folder in folders}
+    parents = _parents(existing)
+    missing = {*subscribed, *_parents(subscribed)} - existing if request.selection else set()
+    candidates: list[tuple[str, Folder | None]] = [(folder.name, folder) for folder in folders]
+    candidates += [(name, None) for name in missing]
+    patterns = [normal_name(request.reference + each) for each in request.patterns if each]
+
+    def is_selected(name: str, folder: Folder | None) -> bool:
+        is_special = folder is not None and folder.role in _SPECIAL_USE
+        return ("SUBSCRIBED" not in request.selection or name in subscribed) and (
+            "SPECIAL-USE" not in request.selection or is_special
+        )
+
+    selected = {
+        normal for name, folder in candidates if is_selected(normal := normal_name(name), folder)
+    }
+    matched = {
+        name for name in existing | missing if any(_matches(each, name) for each in patterns)
+    }
+    # A parent stands for the selected names below it that are not listed (RFC 5258, 3.5).
+    standing_in = _parents(selected - matched) if request.is_recursive else set()
+    with_selected_children = _parents(selected) if request.is_recursive else set()
     found = []
-    for folder in sorted(folders, key=lambda each: (each.name != "INBOX", each.name.casefold())):
-        if (
-            not any(_matches(pattern, folder.name) for pattern in request.patterns)
-            or (request.only_subscribed and not folder.is_subscribed)
-            or (request.only_special and folder.role not in _SPECIAL_USE)
-        ):
+    for name, folder in sorted(
+        candidates, key=lambda each: (each[0] != "INBOX", each[0].casefold())
+    ):
+        normal = normal_name(name)
+        if normal not in matched or not (normal in selected or normal in standing_in):
             continue
-        attributes = [] if folder.is_selectable else ["\\Noselect"]
-        if folder.role in _SPECIAL_USE:
-            attributes.append(_SPECIAL_USE[folder.role])
-        if request.returns_subscribed and folder.is_subscribed:
+        attributes = _attributes(folder, request)
+        if request.returns_subscribed and normal in subscribed:
             attributes.append("\\Subscribed")
-        has_children = any(name.startswith(folder.name + SEPARATOR) for name in names)
-        attributes.append("\\HasChildren" if has_children else "\\HasNoChildren")
-        found.append(ListedFolder(folder, tuple(attributes)))
+        attributes.append("\\HasChildren" if normal in parents else "\\HasNoChildren")
+        found.append(
+            ListedName(
+                name,
+                folder,
+                tuple(attributes),
+                normal in selected,
+                normal in with_selected_children,
+            )
+        )
     return found
+
+
+def _attributes(folder: Folder | None, request: ListRequest) -> list[str]:
+    if folder is None:
+        return ["\\NonExistent"] if request.is_extended else []
+    if not folder.is_selectable:
+        return ["\\Noselect"]
+    return [_SPECIAL_USE[folder.role]] if folder.role in _SPECIAL_USE else []
+
+
+def _parents(names: Iterable[str]) -> set[str]:
+    """Return the names of all levels above these names."""
+    return {name[:at] for name in names for at, char in enumerate(name) if char == SEPARATOR}
 
 
 def _matches(pattern: str, name: str) -> bool:

@@ -9,17 +9,16 @@ from attrs import define
 
 from penncloud.imap.command import Command, Methods
 from penncloud.imap.connection import Connection, ConnectionLost
-from penncloud.imap.context import ImapContext, Refused, find_folder_by_name
-from penncloud.imap.fetch import Item, fetch, message_size, parse_items
-from penncloud.imap.search import Candidate, Searcher, parse_search
-from penncloud.imap.selected import SelectedFolder
-from penncloud.imap.sorting import format_threads, parse_order, sort_entries
+from penncloud.imap.context import ImapContext, find_folder_by_name
+from penncloud.imap.fetch import FetchedMessage, Item, message_size, parse_items
+from penncloud.imap.selected import ClientState, SelectedFolder
 from penncloud.imap.syntax import (
-    Arguments,
     BadCommand,
+    Refused,
     SequenceSet,
     format_sequence_set,
-    ranges_of,
+    is_in_ranges,
+    resolve_sequence_set,
 )
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.concurrency import gather
@@ -27,7 +26,6 @@ from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.folders import Folder
 from penncloud.services.mail.mailbox_cells import SEEN, Entry
 from penncloud.services.mail.mailbox_reader import MessageFlags
-from penncloud.services.mail.search.index import MailIndex
 
 DELETED: Final = "\\Deleted"
 # Responses that are prepared at the same time, and the largest messages for which this is done.
@@ -48,9 +46,6 @@ class MessageCommands:
     def methods(self) -> Methods:
         methods: Methods = {
             "EXPUNGE": self._expunge,
-            "SEARCH": self._search,
-            "SORT": self._sort,
-            "THREAD": self._thread,
             "FETCH": self._fetch,
             "STORE": self._store,
             "COPY": self._copy,
@@ -92,6 +87,19 @@ class MessageCommands:
         if deleted:
             await self._connection.say(f"* VANISHED (EARLIER) {format_sequence_set(deleted)}")
 
+    async def resynchronise(self, state: ClientState) -> None:
+        """Report what has changed since the client last opened the folder (RFC 7162, 3.2.5)."""
+        await self.report_deleted(state.modseq, state.uids)
+        known = resolve_sequence_set(state.uids, self.selected.last_uid)
+        flags = self.selected.mailbox.flags(self.selected.id)
+        await self.report_flags(
+            [
+                each
+                async for each in flags
+                if each.modseq > state.modseq and is_in_ranges(each.uid, known)
+            ]
+        )
+
     async def report_flags(
         self, changed: Iterable[MessageFlags], *, with_uid: bool = False
     ) -> None:
@@ -100,7 +108,8 @@ class MessageCommands:
             if number is None:
                 continue
             text = f"FLAGS ({self._flags_text(each)})"
-            if with_uid or "QRESYNC" in self._connection.enabled:
+            # RFC 7162, 3.1; RFC 9051, 7.5.2
+            if with_uid or "CONDSTORE" in self._connection.enabled or self._connection.is_rev2:
                 text = f"UID {each.uid} {text}"
             if "CONDSTORE" in self._connection.enabled:
                 text += f" MODSEQ ({each.modseq})"
@@ -109,15 +118,25 @@ class MessageCommands:
     def _flags_text(self, flags: MessageFlags) -> str:
         """\\Recent is a flag for clients of IMAP4rev1, and is not stored."""
         is_recent = self.selected.is_recent(flags.uid)
-        has_recent = is_recent and "IMAP4REV2" not in self._connection.enabled
+        has_recent = is_recent and not self._connection.is_rev2
         return " ".join([*sorted(flags.flags), *(["\\Recent"] if has_recent else [])])
 
-    async def _expunge(self, command: Command) -> None:
+    async def _expunge(self, command: Command) -> str | None:
         self._check_writable()
         uids = self._parse_uids(command) if command.by_uid else list(self.selected.uids)
         command.arguments.end()
         await self.delete_marked(uids)
+        return await self._report_removal()
+
+    async def _report_removal(self) -> str | None:
+        """Report changes after messages were removed. Return the text of the response (RFC 7162, 3.2.7)."""
+        text = None
+        if "QRESYNC" in self._connection.enabled:
+            # Read first, so that the client knows all changes up to it.
+            status = await self.selected.mailbox.folder(self.selected.id)
+            text = f"[HIGHESTMODSEQ {status.modseq}] Done"
         await self.report_changes()
+        return text
 
     async def delete_marked(self, uids: Iterable[int]) -> None:
         """Delete those of the messages that have the flag \\Deleted."""
@@ -133,9 +152,10 @@ class MessageCommands:
         uids = self._parse_uids(command)
         arguments.space()
         unchanged_since = None
-        if arguments.skip(b"(UNCHANGEDSINCE "):
-            unchanged_since = arguments.number()
-            arguments.expect(b") ")
+        if arguments.peek(b"("):
+            options = arguments.options({"UNCHANGEDSINCE": arguments.number})
+            unchanged_since = options.get("UNCHANGEDSINCE")
+            arguments.space()
             self._connection.enabled.add("CONDSTORE")
         sign = "+" if arguments.skip(b"+") else "-" if arguments.skip(b"-") else ""
         arguments.expect(b"FLAGS")
@@ -149,16 +169,18 @@ class MessageCommands:
             "": lambda _: flags,
         }
         selected = self.selected
+        # Changes by others are reported even with SILENT (RFC 9051, 6.4.6).
+        unreported = await selected.with_unreported_flags(uids) if is_silent else set(uids)
         changed, refused = await selected.mailbox.change_flags(
             selected.id, uids, change[sign], unchanged_since=unchanged_since
         )
         selected.mark_reported(changed)
         if sign != "-":
             await self._train_spam_filter(flags, [each.uid for each in changed])
-        if not is_silent:
-            await self.report_flags(changed, with_uid=command.by_uid)
-        elif "CONDSTORE" in self._connection.enabled:
-            for each in changed:
+        for each in changed:
+            if each.uid in unreported:
+                await self.report_flags([each], with_uid=command.by_uid)
+            elif "CONDSTORE" in self._connection.enabled:
                 number = selected.number_of(each.uid)
                 await self._connection.say(
                     f"* {number} FETCH (UID {each.uid} MODSEQ ({each.modseq}))"
@@ -186,14 +208,15 @@ class MessageCommands:
         new_uids = await selected.mailbox.copy(selected.id, uids, target.id)
         return f"{_copy_code(target, new_uids)} Done" if new_uids else None
 
-    async def _move(self, command: Command) -> None:
+    async def _move(self, command: Command) -> str | None:
         self._check_writable()
         uids, target = await self._parse_transfer(command)
         new_uids = await self.selected.mailbox.move(self.selected.id, uids, target.id)
-        if new_uids:
-            # The client must know the new UIDs before the messages disappear (RFC 6851, 4.3).
-            await self._connection.say(f"* OK {_copy_code(target, new_uids)} Moved")
-            await self.report_changes()
+        if not new_uids:
+            return None
+        # The client must know the new UIDs before the messages disappear (RFC 6851, 4.3).
+        await self._connection.say(f"* OK {_copy_code(target, new_uids)} Moved")
+        return await self._report_removal()
 
     async def _parse_transfer(self, command: Command) -> tuple[list[int], Folder]:
         """Read the arguments of COPY or MOVE. Return the UIDs of the messages, and the target."""
@@ -204,71 +227,6 @@ class MessageCommands:
         status = await find_folder_by_name(self.selected.mailbox, name, "TRYCREATE")
         return uids, status.folder
 
-    # -- search -------------------------------------------------------------------------------------
-
-    async def _search(self, command: Command) -> None:
-        arguments = command.arguments
-        arguments.space()
-        options = _parse_search_options(arguments)
-        uids: list[int] = []
-        modseq = 0
-        try:
-            if arguments.skip(b"CHARSET "):
-                _check_charset(arguments)
-            async for each in self._find(arguments):
-                uids.append(each.flags.uid)
-                modseq = max(modseq, each.flags.modseq)
-        except PennCloudError as error:
-            if "SAVE" in options and not isinstance(error, BadCommand):
-                self.selected.search_result = ()  # RFC 9051, 6.4.4.1
-            raise
-        if "SAVE" in options:
-            self.selected.search_result = ranges_of(_select_saved(uids, options))
-        numbers = uids if command.by_uid else self.selected.numbers_of(uids)
-        has_modseq = modseq and "CONDSTORE" in self._connection.enabled
-        if not options and "IMAP4REV2" not in self._connection.enabled:
-            found = "".join(f" {number}" for number in numbers)
-            suffix = f" (MODSEQ {modseq})" if has_modseq else ""
-            await self._connection.say(f"* SEARCH{found}{suffix}")
-        elif set(options) != {"SAVE"}:
-            text = f'* ESEARCH (TAG "{command.tag}")' + (" UID" if command.by_uid else "")
-            text += _format_search_result(numbers, options or ["ALL"])
-            await self._connection.say(text + (f" MODSEQ {modseq}" if has_modseq else ""))
-
-    def _find(self, arguments: Arguments) -> AsyncIterator[Candidate]:
-        """Read search keys, and return the messages that match."""
-        search = parse_search(arguments, self.selected)
-        context, mailbox = self._context, self.selected.mailbox
-        index = MailIndex(context.table, context.bodies, context.environment, mailbox)
-        searcher = Searcher(context.environment, context.reader, index, self.selected)
-        return searcher.find(search)
-
-    async def _find_entries(self, command: Command) -> list[tuple[int, Entry]]:
-        """Read a character set and search keys. Return numbers and entries of the messages that match."""
-        arguments = command.arguments
-        arguments.space()
-        _check_charset(arguments)
-        uids = [each.flags.uid async for each in self._find(arguments)]
-        selected = self.selected
-        return [
-            (flags.uid if command.by_uid else selected.number_of(flags.uid) or 0, entry)
-            async for flags, entry in selected.mailbox.messages(selected.id, uids)
-        ]
-
-    async def _sort(self, command: Command) -> None:
-        command.arguments.space()
-        order = parse_order(command.arguments)
-        found = await self._find_entries(command)
-        numbers = "".join(f" {number}" for number in sort_entries(found, order))
-        await self._connection.say(f"* SORT{numbers}")
-
-    async def _thread(self, command: Command) -> None:
-        command.arguments.space()
-        if command.arguments.keyword() != "REFERENCES":
-            raise BadCommand("only THREAD REFERENCES is supported")
-        threads = format_threads(await self._find_entries(command))
-        await self._connection.say(f"* THREAD {threads}" if threads else "* THREAD")
-
     # -- fetch --------------------------------------------------------------------------------------
 
     async def _fetch(self, command: Command) -> None:
@@ -277,47 +235,56 @@ class MessageCommands:
         messages = arguments.message_set()
         arguments.space()
         items = parse_items(arguments)
-        changed_since = 0
-        has_vanished = False
-        if arguments.skip(b" (CHANGEDSINCE "):
-            changed_since = arguments.number()
-            has_vanished = arguments.skip(b" VANISHED")
-            arguments.expect(b")")
-            if not any(item.name == "MODSEQ" for item in items):
-                items.append(Item("MODSEQ"))
+        readers = {"CHANGEDSINCE": arguments.number, "VANISHED": None}
+        options = arguments.options(readers) if arguments.skip_spaces() else {}
         arguments.end()
-        if has_vanished:
-            if not command.by_uid or "QRESYNC" not in self._connection.enabled:
-                raise BadCommand("VANISHED needs UID FETCH and ENABLE QRESYNC")
+        changed_since = options.get("CHANGEDSINCE")
+        if "VANISHED" in options:
+            is_enabled = "QRESYNC" in self._connection.enabled
+            if not command.by_uid or not is_enabled or changed_since is None:
+                raise BadCommand("VANISHED needs UID FETCH, CHANGEDSINCE and ENABLE QRESYNC")
             if not isinstance(messages, str):  # `$` does not contain deleted messages.
                 await self.report_deleted(changed_since, messages)
-        names = {item.name for item in items}
-        if "MODSEQ" in names:
-            self._connection.enabled.add("CONDSTORE")
-        elif "CONDSTORE" in self._connection.enabled and "FLAGS" in names:
-            items.append(Item("MODSEQ"))
-        if command.by_uid and not any(item.name == "UID" for item in items):
-            items.insert(0, Item("UID"))
         uids = self.selected.find(messages, are_uids=command.by_uid)
-        if not self.selected.is_read_only and not all(item.is_peek for item in items):
+        if changed_since is not None:
+            items.append(Item("MODSEQ"))
+            flags = await self.selected.mailbox.flags_of(self.selected.id, uids)
+            uids = [each.uid for each in flags if each.modseq > changed_since]
+        if Item("MODSEQ") in items:
+            self._connection.enabled.add("CONDSTORE")
+        has_condstore = "CONDSTORE" in self._connection.enabled
+        marks_seen = not self.selected.is_read_only and not all(item.is_peek for item in items)
+        if marks_seen:
             await self._mark_seen(uids)
-            if not any(item.name == "FLAGS" for item in items):
-                items.append(Item("FLAGS"))
-        await self._send_responses(uids, items, changed_since)
+            items.append(Item("FLAGS"))
+        if has_condstore and Item("FLAGS") in items:
+            items.append(Item("MODSEQ"))
+        # A change of flags is reported with the UID (RFC 7162, 3.1.4.1).
+        if (command.by_uid or (marks_seen and has_condstore)) and Item("UID") not in items:
+            items.insert(0, Item("UID"))
+        await self._send_responses(uids, list({item.name: item for item in items}.values()))
 
     async def _mark_seen(self, uids: list[int]) -> None:
         selected = self.selected
         changed, _ = await selected.mailbox.change_flags(selected.id, uids, frozenset({SEEN}).union)
         selected.mark_reported(changed)
 
-    async def _send_responses(self, uids: list[int], items: list[Item], changed_since: int) -> None:
+    async def _send_responses(self, uids: list[int], items: list[Item]) -> None:
         batch: list[AsyncIterator[bytes]] = []
         async for flags, entry in self._read_messages(uids, items):
             number = self.selected.number_of(flags.uid)
-            if number is None or flags.modseq <= changed_since:
+            if number is None:
                 continue
-            response = self._format_response(number, flags, entry, items)
+            message = FetchedMessage(
+                self._context.reader,
+                flags,
+                self._flags_text(flags),
+                entry,
+                self._connection.is_rev2,
+            )
+            response = _format_response(number, message, items)
             if entry is not None and message_size(entry) > _MAX_HELD_BYTES:
+                await message.check_encodings(items)
                 await self._write_batch(batch)
                 batch = []
                 await self._write_large(response)
@@ -350,15 +317,6 @@ class MessageCommands:
         async for flags, entry in mailbox.messages(folder_id, uids):
             yield flags, entry
 
-    async def _format_response(
-        self, number: int, flags: MessageFlags, entry: Entry | None, items: list[Item]
-    ) -> AsyncIterator[bytes]:
-        yield b"* %d FETCH (" % number
-        flags_text = self._flags_text(flags)
-        async for piece in fetch(self._context.reader, flags, flags_text, entry, items):
-            yield piece
-        yield b")\r\n"
-
     async def _write_batch(self, responses: list[AsyncIterator[bytes]]) -> None:
         """Prepare several responses at the same time, and write them in their order."""
 
@@ -372,44 +330,13 @@ class MessageCommands:
             await self._connection.write(data)
 
 
-def _check_charset(arguments: Arguments) -> None:
-    """Read the name of a character set. Raises Refused if it is not supported."""
-    if arguments.text().upper() not in ("UTF-8", "US-ASCII"):
-        raise Refused("[BADCHARSET (UTF-8 US-ASCII)] Unknown character set")
-    arguments.space()
-
-
-def _parse_search_options(arguments: Arguments) -> list[str]:
-    """Read RETURN with its options. Return an empty list if it is missing."""
-    if not arguments.skip(b"RETURN "):
-        return []
-    options = arguments.items(arguments.keyword) or ["ALL"]
-    if set(options) - {"MIN", "MAX", "ALL", "COUNT", "SAVE"}:
-        raise BadCommand("unknown search option")
-    arguments.space()
-    return options
-
-
-def _select_saved(uids: list[int], options: list[str]) -> list[int]:
-    """Return which of the found messages to save (RFC 5182, 2.4)."""
-    if not uids or not {"MIN", "MAX"} & set(options) or {"ALL", "COUNT"} & set(options):
-        return uids
-    return [*(uids[:1] if "MIN" in options else []), *(uids[-1:] if "MAX" in options else [])]
-
-
-def _format_search_result(numbers: list[int], options: list[str]) -> str:
-    text = ""
-    for option in options:
-        match option:
-            case "COUNT":
-                text += f" COUNT {len(numbers)}"
-            case "MIN" if numbers:
-                text += f" MIN {numbers[0]}"
-            case "MAX" if numbers:
-                text += f" MAX {numbers[-1]}"
-            case "ALL" if numbers:
-                text += f" ALL {format_sequence_set(numbers)}"
-    return text
+async def _format_response(
+    number: int, message: FetchedMessage, items: list[Item]
+) -> AsyncIterator[bytes]:
+    yield b"* %d FETCH (" % number
+    async for piece in message.values(items):
+        yield piece
+    yield b")\r\n"
 
 
 def _copy_code(target: Folder, new_uids: dict[int, int]) -> str:

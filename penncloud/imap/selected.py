@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from attrs import define, field, frozen
 
 from penncloud.imap.syntax import (
+    Arguments,
     MessageSet,
     Ranges,
     SequenceSet,
@@ -31,6 +32,31 @@ class Updates:
     deleted: tuple[tuple[int, int], ...]
     messages: int | None
     changed: tuple[MessageFlags, ...]
+
+
+@frozen
+class ClientState:
+    """State of a folder when the client last synchronised it (RFC 7162, 3.2.5)."""
+
+    uid_validity: int
+    modseq: int
+    uids: SequenceSet
+
+
+def parse_client_state(arguments: Arguments) -> ClientState:
+    """Read the value of the option QRESYNC. Raises BadCommand."""
+    arguments.expect(b"(")
+    uid_validity = arguments.number()
+    arguments.space()
+    modseq = arguments.number()
+    uids: SequenceSet = ((1, None),)
+    if arguments.skip_spaces() and not arguments.peek(b"("):
+        uids = arguments.sequence_set()
+        arguments.skip_spaces()
+    if arguments.peek(b"("):  # Message numbers, which would only make the response shorter.
+        arguments.items(arguments.sequence_set)
+    arguments.expect(b")")
+    return ClientState(uid_validity, modseq, uids)
 
 
 @define(eq=False)
@@ -135,6 +161,13 @@ class SelectedFolder:
     def mark_reported(self, changed: Iterable[MessageFlags]) -> None:
         """Do not report these flags again: the client has set them itself."""
         self._known_modseqs.update((each.uid, each.modseq) for each in changed)
+
+    async def with_unreported_flags(self, uids: Iterable[int]) -> set[int]:
+        """Return those of the messages whose flags have changed without the client's knowledge."""
+        changes = await self.mailbox.changes(self.id, self._reported_version)
+        changed = [uid for uid in uids if uid in changes.changed or not changes.is_complete]
+        flags = await self.mailbox.flags_of(self.id, changed)
+        return {each.uid for each in flags if self._known_modseqs.get(each.uid) != each.modseq}
 
     async def update(self) -> Updates:
         """Read what has changed since the last call."""

@@ -8,25 +8,33 @@ from __future__ import annotations
 
 import binascii
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from attrs import frozen
 from twisted.internet.defer import Deferred
 from twisted.internet.protocol import connectionDone
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
+from penncloud.imap.append import AppendCommand
 from penncloud.imap.command import Command, Method, parse_command
 from penncloud.imap.connection import Connection, ConnectionLost, Literal, TooLong
-from penncloud.imap.context import ImapContext, Refused, find_folder_by_name
+from penncloud.imap.context import ImapContext, find_folder_by_name
 from penncloud.imap.folder_commands import FolderCommands
 from penncloud.imap.message_commands import MessageCommands
-from penncloud.imap.selected import SelectedFolder
-from penncloud.imap.syntax import SYSTEM_FLAGS, Arguments, BadCommand, SequenceSet
+from penncloud.imap.search_commands import SearchCommands
+from penncloud.imap.selected import ClientState, SelectedFolder, parse_client_state
+from penncloud.imap.syntax import SYSTEM_FLAGS, Arguments, BadCommand, Refused
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.mail.bodies import NoSuchMessage
-from penncloud.services.mail.folders import BadFolder, Folder, FolderExists
+from penncloud.services.mail.folders import (
+    BadFolder,
+    Folder,
+    FolderExists,
+    HasChildren,
+    NoSuchFolder,
+)
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.quotas import QuotaExceeded
 from penncloud.services.throttle import TooManyAttempts
@@ -42,24 +50,30 @@ _IDLE_NOTICE_S: Final = 120.0
 # Interval at which the password of a session is checked again. It can have been changed or deleted.
 _CHECK_INTERVAL_S: Final = 60.0
 _MAX_ERRORS: Final = 50
+# A refused message is read to its end up to this size, because clients show no reason if it is interrupted.
+_MAX_DISCARDED_BYTES: Final = 1024**3
 
 _EXTENSIONS: Final = (
     "IMAP4rev1 IMAP4rev2 LITERAL+ SASL-IR ENABLE ID IDLE NAMESPACE CHILDREN UNSELECT UIDPLUS MOVE CONDSTORE"
     " QRESYNC ESEARCH SEARCHRES SORT THREAD=REFERENCES LIST-EXTENDED LIST-STATUS SPECIAL-USE STATUS=SIZE"
     " QUOTA QUOTA=RES-STORAGE BINARY UTF8=ACCEPT"
 )
-_CAN_ENABLE: Final = frozenset({"CONDSTORE", "QRESYNC", "IMAP4REV2", "UTF8=ACCEPT"})
+_CAN_ENABLE: Final = {
+    name.upper(): name for name in ("CONDSTORE", "QRESYNC", "IMAP4rev2", "UTF8=ACCEPT")
+}
 _RESPONSE_CODES: Final[Sequence[tuple[type[PennCloudError], str]]] = (
     (FolderExists, "ALREADYEXISTS"),
+    (HasChildren, "HASCHILDREN"),
     (BadFolder, "CANNOT"),
+    (NoSuchFolder, "NONEXISTENT"),
     (QuotaExceeded, "OVERQUOTA"),
     (NoSuchMessage, "EXPUNGEISSUED"),
     (TooManyAttempts, "LIMIT"),
 )
 # After these commands, changes are reported even if the store has not notified this server yet.
 _ADDS_MESSAGES: Final = frozenset({"NOOP", "APPEND", "COPY", "UID COPY"})
-# Message numbers must not change during these commands (RFC 9051, 7.5.1).
-_KEEPS_NUMBERS: Final = frozenset({"FETCH", "STORE", "SEARCH"})
+# Message numbers must not change during these commands (RFC 9051, 7.5.1; RFC 5256, 3).
+_KEEPS_NUMBERS: Final = frozenset({"FETCH", "STORE", "SEARCH", "SORT", "THREAD"})
 
 
 class ImapSession(Connection):
@@ -144,12 +158,15 @@ class ImapSession(Connection):
     # -- commands -----------------------------------------------------------------------------------
 
     async def _execute(self, data: bytes, literal: Literal | None) -> None:
-        command = parse_command(data, literal)
+        command = parse_command(data, literal, is_utf8=self.is_utf8)
+        had_condstore = "CONDSTORE" in self.enabled
         try:
             if command.tag == "*":
                 raise BadCommand("invalid tag")
             text = await self._find_method(command.name)(command)
             response = f"OK {text or 'Done'}"
+            if not had_condstore and command.name not in ("SELECT", "EXAMINE"):
+                await self._report_condstore()
             if command.name in _ADDS_MESSAGES or (
                 self._has_changes and command.name not in _KEEPS_NUMBERS
             ):
@@ -164,12 +181,19 @@ class ImapSession(Connection):
         if literal is not None and not await self._discard(literal):
             return
         if not self._is_closing:
-            await self.say(f"{command.tag} {response}")
+            # Only IMAP4rev2 allows UTF-8 in the texts of responses.
+            text = response if self.is_rev2 else _as_ascii(response)
+            await self.say(f"{command.tag} {text}")
         if command.name == "STARTTLS" and response.startswith("OK"):
             self._start_tls()
         elif command.name == "LOGOUT":
             self._is_closing = True
             self.close()
+
+    async def _report_condstore(self) -> None:
+        """Send the modification sequence if CONDSTORE was enabled in an open folder (RFC 7162, 3.1)."""
+        if self._messages is not None and "CONDSTORE" in self.enabled:
+            await self.say(f"* OK [HIGHESTMODSEQ {self._messages.selected.modseq}] Highest")
 
     def _find_method(self, name: str) -> Method:
         """Return the implementation of a command. Raises BadCommand if it is not possible in this state."""
@@ -188,6 +212,7 @@ class ImapSession(Connection):
                 "SELECT": self._select,
                 "EXAMINE": self._select,
                 "IDLE": self._wait_for_changes,
+                "APPEND": AppendCommand(self._context, self, self._folders.mailbox).execute,
                 **self._folders.methods(),
             }
         if self._messages is not None:
@@ -195,6 +220,7 @@ class ImapSession(Connection):
                 "CLOSE": self._close_folder,
                 "UNSELECT": self._close_folder,
                 **self._messages.methods(),
+                **SearchCommands(self._context, self, self._messages.selected).methods(),
             }
         if name not in methods:
             raise BadCommand("unknown command, or not possible before login or without a mailbox")
@@ -215,11 +241,13 @@ class ImapSession(Connection):
         """Skip the rest of a refused message. Return False if it is too large, and close the connection."""
         if literal.is_waiting or literal.is_complete:
             return True
-        if literal.remaining > self._context.max_message_bytes:
-            self.say_bye("The message is too large")
+        limit = _MAX_DISCARDED_BYTES if self._mailbox else self._context.max_message_bytes
+        if literal.remaining > limit:
+            self.say_bye("[TOOBIG] The message is too large")
             return False
-        async for _ in self.read_literal(literal, _LOGIN_TIMEOUT_S):
-            pass
+        with suppress(BadCommand):  # The command has failed already.
+            async for _ in self.read_literal(literal, _LOGIN_TIMEOUT_S):
+                pass
         return True
 
     async def _capability(self, command: Command) -> None:
@@ -242,9 +270,9 @@ class ImapSession(Connection):
         return self._is_encrypted or is_loopback(self.client)
 
     def _capabilities(self) -> str:
+        found = f"{_EXTENSIONS} APPENDLIMIT={self._context.max_message_bytes}"
         if self._mailbox is not None:
-            return _EXTENSIONS
-        found = _EXTENSIONS
+            return found
         if self._context.certificate is not None and not self._is_encrypted:
             found += " STARTTLS"
         return found + (" AUTH=PLAIN" if self._can_log_in else " LOGINDISABLED")
@@ -315,7 +343,7 @@ class ImapSession(Connection):
         self._next_check_s = self._context.environment.reactor.seconds() + _CHECK_INTERVAL_S
         self._mailbox = delivery.mailbox(account.name)
         self._folders = FolderCommands(self._context, self, self._mailbox)
-        return f"[CAPABILITY {_EXTENSIONS}] Logged in"
+        return f"[CAPABILITY {self._capabilities()}] Logged in"
 
     async def _has_access(self) -> bool:
         """Return whether the login is still valid, and otherwise close the connection."""
@@ -338,15 +366,16 @@ class ImapSession(Connection):
 
     async def _enable(self, command: Command) -> None:
         arguments = command.arguments
-        names = []
-        while arguments.skip(b" "):
+        arguments.space()
+        names = [arguments.keyword()]
+        while arguments.skip_spaces():
             names.append(arguments.keyword())
         arguments.end()
-        enabled = [name for name in names if name in _CAN_ENABLE]
+        enabled = [name for name in dict.fromkeys(names) if name in _CAN_ENABLE]
         self.enabled.update(enabled)
         if "QRESYNC" in enabled:
             self.enabled.add("CONDSTORE")
-        await self.say("* ENABLED" + "".join(f" {name}" for name in enabled))
+        await self.say("* ENABLED" + "".join(f" {_CAN_ENABLE[name]}" for name in enabled))
 
     # -- selected folder ----------------------------------------------------------------------------
 
@@ -400,54 +429,46 @@ class ImapSession(Connection):
         self._subscription = mailbox.watch(self._on_change)
         try:
             selected = await SelectedFolder.load(mailbox, status, is_read_only=is_read_only)
-            await self._describe_folder(self._folders, status.folder, selected)
+            await self._describe_folder(status.folder, selected)
+            if self.is_rev2:
+                await self._folders.list_one(status.folder, name)
             if not is_read_only:
                 await mailbox.set_listed(status)
             self._messages = MessageCommands(self._context, self, selected)
             if client_state is not None and client_state.uid_validity == status.folder.created:
-                await self._resynchronise(self._messages, client_state)
+                await self._messages.resynchronise(client_state)
         except BaseException:
             self._unselect()
             raise
         return "[READ-ONLY] Opened" if is_read_only else "[READ-WRITE] Opened"
 
-    def _parse_select(self, arguments: Arguments) -> tuple[str, _ClientState | None]:
+    def _parse_select(self, arguments: Arguments) -> tuple[str, ClientState | None]:
         """Return the name of the folder, and what the client knows about it."""
         arguments.space()
         name = arguments.mailbox()
-        client_state = None
-        if arguments.skip(b" (QRESYNC "):
-            client_state = _parse_client_state(arguments)
-        elif arguments.skip(b" (CONDSTORE)"):
-            self.enabled.add("CONDSTORE")
+        readers = {"CONDSTORE": None, "QRESYNC": lambda: parse_client_state(arguments)}
+        options = arguments.options(readers) if arguments.skip_spaces() else {}
         arguments.end()
-        return name, client_state
+        if "QRESYNC" in options and "QRESYNC" not in self.enabled:
+            raise BadCommand("QRESYNC has not been enabled")  # RFC 7162, 3.2.5
+        if "CONDSTORE" in options:
+            self.enabled.add("CONDSTORE")
+        return name, options.get("QRESYNC")
 
-    async def _describe_folder(
-        self, folders: FolderCommands, folder: Folder, selected: SelectedFolder
-    ) -> None:
+    async def _describe_folder(self, folder: Folder, selected: SelectedFolder) -> None:
         """Send the responses that SELECT requires (RFC 9051, 6.3.2; RFC 3501, 6.3.1)."""
         flags = " ".join(sorted(SYSTEM_FLAGS | selected.flags_in_use))
         await self.say(f"* FLAGS ({flags})")
         permanent = "" if selected.is_read_only else f"{flags} \\*"
         await self.say(f"* OK [PERMANENTFLAGS ({permanent})] Flags that are kept")
         await self.say(f"* {len(selected.uids)} EXISTS")
-        if "IMAP4REV2" in self.enabled:
-            await folders.list_selected(folder)
-        else:
+        if not self.is_rev2:
             await self.say(f"* {selected.count_recent()} RECENT")
             if selected.first_unread is not None:
                 await self.say(f"* OK [UNSEEN {selected.first_unread}] First unread message")
         await self.say(f"* OK [UIDVALIDITY {folder.created}] UIDs are valid")
         await self.say(f"* OK [UIDNEXT {selected.last_uid + 1}] Next UID")
         await self.say(f"* OK [HIGHESTMODSEQ {selected.modseq}] Highest")
-
-    async def _resynchronise(self, messages: MessageCommands, client_state: _ClientState) -> None:
-        """Report what has changed since the client last opened the folder (RFC 7162, 3.2.5)."""
-        await messages.report_deleted(client_state.modseq, client_state.uids)
-        flags = messages.selected.mailbox.flags(messages.selected.id)
-        changed = [each async for each in flags if each.modseq > client_state.modseq]
-        await messages.report_flags(changed, with_uid=True)
 
     async def _close_folder(self, command: Command) -> None:
         """CLOSE and UNSELECT."""
@@ -485,31 +506,8 @@ class ImapSession(Connection):
         return line
 
 
-@frozen
-class _ClientState:
-    """State of a folder when the client last synchronised it (RFC 7162, 3.2.5)."""
-
-    uid_validity: int
-    modseq: int
-    uids: SequenceSet
-
-
-def _parse_client_state(arguments: Arguments) -> _ClientState:
-    arguments.expect(b"(")
-    uid_validity = arguments.number()
-    arguments.space()
-    modseq = arguments.number()
-    uids: SequenceSet = ((1, None),)
-    if arguments.skip(b" ") and not arguments.peek(b"("):
-        uids = arguments.sequence_set()
-        arguments.skip(b" ")
-    if arguments.skip(b"("):  # Message numbers, which would only make the response shorter.
-        arguments.sequence_set()
-        arguments.space()
-        arguments.sequence_set()
-        arguments.expect(b")")
-    arguments.expect(b"))")
-    return _ClientState(uid_validity, modseq, uids)
+def _as_ascii(text: str) -> str:
+    return text.replace("“", '"').replace("”", '"').encode("ascii", "replace").decode()
 
 
 def _sentence(error: Exception) -> str:

@@ -1,113 +1,119 @@
-"""SORT and THREAD (RFC 5256), with the data of the mailbox's list. No I/O."""
+"""SORT, and the values of messages that SORT and THREAD compare (RFC 5256). No I/O."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+import unicodedata
+from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC
+from email.utils import parsedate_to_datetime
 from typing import Any, Final
 
-from penncloud.imap.context import Refused
+from attrs import frozen
+
+from penncloud.imap.fetch import message_size
+from penncloud.imap.structure import envelope_addresses
 from penncloud.imap.syntax import Arguments, BadCommand
-from penncloud.services.mail.addresses import parse_address_list
+from penncloud.services.mail.headers import Headers
 from penncloud.services.mail.mailbox_cells import Entry
 
-# Prefixes and suffixes of replies and forwarded messages (RFC 5256, 2.1).
-_REPLY: Final = re.compile(
-    r"(?:\[[^\[\]]*\]\s*)*(?:re|fwd?)\s*(?:\[[^\[\]]*\]\s*)?:\s*", re.IGNORECASE
-)
-_LIST_NAME: Final = re.compile(r"\[[^\[\]]*\]\s*")
-_FORWARDED: Final = re.compile(r"\s*\(fwd\)$", re.IGNORECASE)
+# Characters of a subject that are compared.
+_MAX_SUBJECT_CHARS: Final = 1000
+# Marks of replies, forwarded messages and mailing lists (RFC 5256, 5), in capitals.
+_BLOB: Final = r"\[[^\[\]]*\] ?"
+_REPLY: Final = re.compile(rf"(?:{_BLOB})*(?:RE|FWD?) ?(?:{_BLOB})?:")
+_LIST_NAME: Final = re.compile(rf"{_BLOB}+(?=.)")
 
 
-def base_subject(subject: str) -> str:
-    """Return a subject without the marks of replies, forwarded messages and mailing lists."""
-    text = " ".join(subject.split())
-    while match := _FORWARDED.search(text):
-        text = text[: match.start()]
-    while match := _REPLY.match(text) or _LIST_NAME.match(text):
-        if match.end() == len(text) and not _REPLY.match(text):
-            break  # The name of the list is the whole subject.
-        text = text[match.end() :]
-    return text.casefold()
+def fold(text: str) -> str:
+    """Return a text in the form in which it is compared: the collation i;unicode-casemap (RFC 5051)."""
+    if text.isascii():
+        return text.upper()
+    titled = "".join(title if len(title := char.title()) == 1 else char for char in text)
+    return unicodedata.normalize("NFKD", titled)
 
 
-def _mailbox_of(addresses: str) -> str:
-    found = parse_address_list(addresses, 1)
-    return (found[0].address.rpartition("@")[0] or found[0].address).casefold() if found else ""
+def base_subject(headers: Headers) -> tuple[str, bool]:
+    """Return the subject without its marks, and whether it is a reply or forwarded (RFC 5256, 2.1)."""
+    text = " ".join(fold(headers.text("subject")[:_MAX_SUBJECT_CHARS]).split())
+    is_reply = False
+    while True:
+        if text.endswith("(FWD)"):
+            text, is_reply = text.removesuffix("(FWD)"), True
+        elif match := _REPLY.match(text):
+            text, is_reply = text[match.end() :], True
+        elif match := _LIST_NAME.match(text):
+            text = text[match.end() :]
+        elif text.startswith("[FWD:") and text.endswith("]"):
+            text, is_reply = text[len("[FWD:") : -1], True
+        else:
+            return text, is_reply
+        text = text.strip()
 
 
-_KEYS: Final[dict[str, Callable[[Entry], Any]]] = {
-    "ARRIVAL": lambda entry: entry.date,
-    "DATE": lambda entry: entry.date if entry.sent is None else entry.sent,
-    "FROM": lambda entry: _mailbox_of(entry.sender),
-    "TO": lambda entry: _mailbox_of(entry.to),
-    "SIZE": lambda entry: entry.size,
-    "SUBJECT": lambda entry: base_subject(entry.subject),
+def sent_time(entry: Entry, headers: Headers) -> float:
+    """Return the time of the field Date, or without a valid one that of arrival (RFC 5256, 2.2)."""
+    try:
+        date = parsedate_to_datetime(headers.text("date")[:100])
+        return date.replace(tzinfo=date.tzinfo or UTC).timestamp()
+    except (ValueError, OverflowError):
+        return entry.date
+
+
+def _first_mailbox(name: str) -> Callable[[Entry, Headers], str]:
+    def value(_: Entry, headers: Headers) -> str:
+        found = envelope_addresses(headers, name, 1)
+        return fold(found[0].mailbox or "") if found else ""
+
+    return value
+
+
+_KEYS: Final[Mapping[str, Callable[[Entry, Headers], Any]]] = {
+    "ARRIVAL": lambda entry, _: entry.date,
+    "SIZE": lambda entry, _: message_size(entry),
+    "DATE": sent_time,
+    "SUBJECT": lambda _, headers: base_subject(headers)[0],
+    "FROM": _first_mailbox("from"),
+    "TO": _first_mailbox("to"),
+    "CC": _first_mailbox("cc"),
 }
 
-# Sort keys, and whether their order is reversed.
-Order = Sequence[tuple[Callable[[Entry], Any], bool]]
+
+@frozen
+class Order:
+    """The names of the sort keys, and whether each of them is reversed."""
+
+    keys: Mapping[str, bool]
+
+    @property
+    def needs_header(self) -> bool:
+        return not self.keys.keys() <= {"ARRIVAL", "SIZE"}
+
+    def values(self, entry: Entry, headers: Headers) -> Sequence[Any]:
+        """Return the values of a message for the keys."""
+        return [_KEYS[name](entry, headers) for name in self.keys]
 
 
 def parse_order(arguments: Arguments) -> Order:
-    """Read the sort keys. Raises BadCommand, Refused."""
-    found = []
+    """Read the sort keys. Raises BadCommand."""
+    keys: dict[str, bool] = {}
     is_reversed = False
     for name in arguments.items(arguments.keyword):
-        if name == "REVERSE":
-            is_reversed = True
-            continue
-        if name == "CC":
-            raise Refused("[CANNOT] Messages cannot be sorted by Cc")
-        if name not in _KEYS:
+        if name in _KEYS:
+            keys.setdefault(name, is_reversed)
+        elif name != "REVERSE":
             raise BadCommand(f"unknown sort key {name[:50]!r}")
-        found.append((_KEYS[name], is_reversed))
-        is_reversed = False
-    if not found or is_reversed:
+        is_reversed = name == "REVERSE"
+    if not keys or is_reversed:
         raise BadCommand("missing sort key")
-    return found
+    return Order(keys)
 
 
-def sort_entries(found: list[tuple[int, Entry]], order: Order) -> list[int]:
-    """Return the numbers of the messages in this order."""
-    ordered = sorted(found, key=lambda each: each[0])
+def sort_messages(values: Mapping[int, Sequence[Any]], order: Order) -> list[int]:
+    """Return the numbers of messages in this order. `values` has `Order.values` for each number."""
+    numbers = sorted(values)
     # Sorting is stable, so the last key comes first.
-    for key, is_reversed in reversed(order):
-        ordered = _sorted_by(key, ordered, is_reversed)
-    return [number for number, _ in ordered]
-
-
-def _sorted_by(
-    key: Callable[[Entry], Any], found: list[tuple[int, Entry]], is_reversed: bool
-) -> list[tuple[int, Entry]]:
-    return sorted(found, key=lambda each: key(each[1]), reverse=is_reversed)
-
-
-def format_threads(found: list[tuple[int, Entry]]) -> str:
-    """Return the threads as nested lists. A single reply follows its parent, several are in parentheses."""
-    ids = {entry.id for _, entry in found}
-    replies: dict[str, list[tuple[int, Entry]]] = {}
-    roots: list[tuple[int, Entry]] = []
-    for number, entry in sorted(found, key=lambda each: _KEYS["DATE"](each[1])):
-        is_reply = entry.parent in ids and entry.parent != entry.id
-        (replies.setdefault(entry.parent, []) if is_reply else roots).append((number, entry))
-    words: list[str] = []
-    for root in roots:
-        # Without recursion, because threads can be long.
-        pending: list[tuple[int, Entry] | str] = [")", root, "("]
-        while pending:
-            each = pending.pop()
-            word = each if isinstance(each, str) else str(each[0])
-            if word != ")" and words and words[-1].isdecimal():
-                words.append(" ")
-            words.append(word)
-            if isinstance(each, str):
-                continue
-            # Copies of a message have the same id. The replies follow the first one.
-            children = replies.pop(each[1].id, [])
-            if len(children) == 1:
-                pending.append(children[0])
-            else:
-                for child in reversed(children):
-                    pending += [")", child, "("]
-    return "".join(words)
+    for position, is_reversed in reversed(list(enumerate(order.keys.values()))):
+        column = {number: each[position] for number, each in values.items()}
+        numbers.sort(key=column.__getitem__, reverse=is_reversed)
+    return numbers

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-from typing import Final
+import re
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+from urllib.parse import quote as percent_encode
 
 from attrs import define, field, frozen
 
 from penncloud.imap.syntax import quote
 from penncloud.services.mail import mime
-from penncloud.services.mail.addresses import parse_address_list
+from penncloud.services.mail.addresses import NamedAddress, parse_address_groups
 from penncloud.services.mail.headers import Headers, raw_parameters
 
-# Messages attached to each other. Deeper ones are described as files.
+# Messages attached to each other. Deeper ones are described as files, and so are those that follow
+# `mime.MAX_PARTS` parts.
 _MAX_NESTED_MESSAGES: Final = 10
 _MAX_ADDRESSES: Final = 1000
+_SECTION: Final = re.compile(r"([^*]+)\*([0-9]{1,3})(\*?)")
 
 # Numbers of a part and of the multiparts and messages that contain it, see RFC 9051, 6.4.5.1.
 PartNumber = tuple[int, ...]
@@ -29,7 +34,7 @@ class PartLocation:
     header_start: int
     start: int
     end: int
-    encoding: str  # Content-Transfer-Encoding, in lower case
+    encoding: str | None  # Content-Transfer-Encoding, in lower case; None for a multipart
     text_start: int | None = None
 
 
@@ -43,10 +48,10 @@ class MessageIndex:
     parts: dict[PartNumber, PartLocation]
 
 
-def index_message(message: bytes) -> MessageIndex:
-    """Accepts any bytes."""
+def index_message(message: bytes, is_rev2: bool) -> MessageIndex:
+    """Accepts any bytes. `is_rev2`: parts of the type message/global are messages, too (RFC 9051, E)."""
     structure = mime.parse(message)
-    indexer = _Indexer(message)
+    indexer = _Indexer(message, is_rev2)
     body_structure, body = indexer.describe_message(structure, (), 0, 0)
     return MessageIndex(structure.root.start, body_structure, body, indexer.parts)
 
@@ -54,6 +59,7 @@ def index_message(message: bytes) -> MessageIndex:
 @define
 class _Indexer:
     _message: bytes
+    _is_rev2: bool
     parts: dict[PartNumber, PartLocation] = field(factory=dict)
 
     def describe_message(
@@ -70,7 +76,7 @@ class _Indexer:
     ) -> tuple[bytes, bytes]:
         if isinstance(node, mime.Part):
             return self._describe_part(node, number, base, depth)
-        self._record(node, number, base, "")
+        self._record(node, number, base, None)
         return self._describe_children(node, number, base, depth)
 
     def _describe_children(
@@ -92,40 +98,45 @@ class _Indexer:
         self, part: mime.Part, number: PartNumber, base: int, depth: int
     ) -> tuple[bytes, bytes]:
         headers = part.headers
-        inner = b""
+        inner = short_inner = b""
         text_start = None
         kind, _, subtype = part.content_type.partition("/")
         lines = self._message.count(b"\n", base + part.start, base + part.end)
-        if part.content_type == "message/rfc822" and depth < _MAX_NESTED_MESSAGES:
+        is_message = part.content_type == "message/rfc822" or (
+            self._is_rev2 and part.content_type == "message/global"
+        )
+        if is_message and depth < _MAX_NESTED_MESSAGES and len(self.parts) < mime.MAX_PARTS:
             start = base + part.start
             nested = mime.parse(self._message[start : base + part.end])
             text_start = start + nested.root.start
-            structure, _ = self.describe_message(nested, number, start, depth + 1)
-            inner = b" %b %b %d" % (envelope(nested.headers), structure, lines)
-        elif part.content_type == "message/rfc822":
+            fields = envelope(nested.headers)
+            inner, short_inner = (
+                b" %b %b %d" % (fields, each, lines)
+                for each in self.describe_message(nested, number, start, depth + 1)
+            )
+        elif is_message:
             kind, subtype = "application", "octet-stream"
         elif kind == "text":
-            inner = b" %d" % lines
+            inner = short_inner = b" %d" % lines
         self._record(part, number, base, part.encoding, text_start)
-        common = b"%b %b %b %b %b %b %d%b" % (
+        common = b"%b %b %b %b %b %b %d" % (
             quote(kind),
             quote(subtype),
-            _parameters(headers.raw("content-type")),
+            _parameters(headers.raw("content-type"), is_text=kind == "text"),
             quote(headers.raw("content-id")),
             quote(headers.raw("content-description")),
             quote(part.encoding or "7bit"),
             part.end - part.start,
-            inner,
         )
         extension = quote(headers.raw("content-md5")) + _extension(headers)
-        return b"(%b %b)" % (common, extension), b"(%b)" % common
+        return b"(%b%b %b)" % (common, inner, extension), b"(%b%b)" % (common, short_inner)
 
     def _record(
         self,
         node: mime.Part | mime.Multipart,
         number: PartNumber,
         base: int,
-        encoding: str,
+        encoding: str | None,
         text_start: int | None = None,
     ) -> None:
         self.parts[number] = PartLocation(
@@ -137,9 +148,38 @@ class _Indexer:
 _EMPTY_PART: Final = b'("text" "plain" NIL NIL NIL "7bit" 0 0)'
 
 
-def _parameters(value: bytes | None) -> bytes:
-    pairs = [quote(text) for pair in raw_parameters(value or b"") for text in pair]
-    return b"(%b)" % b" ".join(pairs) if pairs else b"NIL"
+def _parameters(value: bytes | None, *, is_text: bool = False) -> bytes:
+    pairs = _join_continued(raw_parameters(value or b""))
+    if is_text and not any(name.startswith("charset") for name in pairs):
+        pairs["charset"] = "us-ascii"  # RFC 2046, 4.1.2
+    return _list(quote(text) for pair in pairs.items() for text in pair)
+
+
+def _join_continued(pairs: list[tuple[str, str]]) -> dict[str, str]:
+    """Join the sections of long parameters (RFC 2231, 3), which clients expect (RFC 9051, 7.5.2)."""
+    joined: dict[str, str] = {}
+    sections: dict[str, dict[int, tuple[str, bool]]] = {}
+    for name, value in pairs:
+        if match := _SECTION.fullmatch(name):
+            sections.setdefault(match[1], {})[int(match[2])] = value, bool(match[3])
+        else:
+            joined.setdefault(name, value)
+    for name, numbered in sections.items():
+        values = [numbered[number] for number in sorted(numbered)]
+        if any(is_encoded for _, is_encoded in values):
+            charset = "" if values[0][1] else "utf-8''"
+            encoded = (
+                text if is_encoded else percent_encode(text, "") for text, is_encoded in values
+            )
+            joined[f"{name}*"] = charset + "".join(encoded)
+        else:
+            joined[name] = "".join(text for text, _ in values)
+    return joined
+
+
+def _list(values: Iterable[bytes], separator: bytes = b" ") -> bytes:
+    joined = separator.join(values)
+    return b"(%b)" % joined if joined else b"NIL"
 
 
 def _extension(headers: Headers) -> bytes:
@@ -149,9 +189,10 @@ def _extension(headers: Headers) -> bytes:
     if value is not None:
         name = value.partition(b";")[0].strip()
         disposition = b"(%b %b)" % (quote(name or b"attachment"), _parameters(value))
+    languages = (headers.raw("content-language") or b"").replace(b",", b" ").split()
     return b" %b %b %b" % (
         disposition,
-        quote(headers.raw("content-language")),
+        _list(map(quote, languages)),
         quote(headers.raw("content-location")),
     )
 
@@ -173,13 +214,37 @@ def envelope(headers: Headers) -> bytes:
     )
 
 
-def _addresses(headers: Headers, name: str) -> bytes:
-    text = (headers.raw(name) or b"").decode("utf-8", "replace")
+class EnvelopeAddress(NamedTuple):
+    """An address. Without `host`, it begins the group `mailbox` or ends a group (RFC 9051, 7.5.2)."""
+
+    name: str | None
+    mailbox: str | None
+    host: str | None
+
+
+def envelope_addresses(headers: Headers, name: str, at_most: int) -> list[EnvelopeAddress]:
+    """Return the addresses in all fields of this name. Bytes that are not UTF-8 become surrogates."""
+    value = b", ".join(value for known, value in headers.fields if known == name)
+    text = value.replace(b"\r\n", b"").decode("utf-8", "surrogateescape")
     found = []
-    for each in parse_address_list(text, _MAX_ADDRESSES):
-        local, _, domain = each.address.rpartition("@")
-        found.append(
-            b"(%b NIL %b %b)"
-            % (quote(each.name or None), quote(local or domain), quote(domain if local else ""))
-        )
-    return b"(%b)" % b"".join(found) if found else b"NIL"
+    for group, members in parse_address_groups(text, at_most):
+        addresses = [_envelope_address(each) for each in members]
+        if group is not None:
+            start, end = EnvelopeAddress(None, group, None), EnvelopeAddress(None, None, None)
+            addresses = [start, *addresses, end]
+        found += addresses
+    return found
+
+
+def _envelope_address(address: NamedAddress) -> EnvelopeAddress:
+    local, at, domain = address.address.rpartition("@")
+    if not at:
+        local, domain = domain, ""
+    if len(local) > 1 and local[0] == local[-1] == '"':
+        local = re.sub(r"\\(.)", r"\1", local[1:-1])
+    return EnvelopeAddress(address.name or None, local, domain)
+
+
+def _addresses(headers: Headers, name: str) -> bytes:
+    found = envelope_addresses(headers, name, _MAX_ADDRESSES)
+    return _list((b"(%b NIL %b %b)" % tuple(map(quote, each)) for each in found), b"")

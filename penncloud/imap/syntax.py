@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta, timezone
 from typing import Final, Literal, TypeVar
 
@@ -21,12 +21,14 @@ SYSTEM_FLAGS: Final = frozenset({"\\Answered", "\\Deleted", "\\Draft", "\\Flagge
 _SYSTEM_FLAGS_BY_LOWER: Final = {flag.lower(): flag for flag in SYSTEM_FLAGS}
 
 _ATOM: Final = re.compile(rb'[^\x00-\x20\x7f-\xff(){%*"\\\]]+')
-_ASTRING: Final = re.compile(rb'[^\x00-\x20\x7f-\xff(){%*"\\]+')
+# Scripts send UTF-8 without quotes, which the grammar does not allow.
+_ASTRING: Final = re.compile(rb'[^\x00-\x20\x7f(){%*"\\]+')
 # Names of mailboxes in LIST can contain wildcards.
-_PATTERN: Final = re.compile(rb'[^\x00-\x20\x7f-\xff(){"\\]+')
+_PATTERN: Final = re.compile(rb'[^\x00-\x20\x7f(){"\\]+')
 _QUOTED: Final = re.compile(rb'"((?:[^"\\\r\n\x00]|\\["\\])*)"')
 _LITERAL: Final = re.compile(rb"~?\{(\d{1,10})\+?\}\r\n")
 _NUMBER: Final = re.compile(rb"\d{1,19}")
+_SPACES: Final = re.compile(rb" +")
 _ITEM: Final = re.compile(rb"[A-Za-z0-9.]+")
 _SEQUENCE: Final = re.compile(rb"[0-9*:,]+")
 _FLAG: Final = re.compile(rb'\\?[^\x00-\x20\x7f-\xff(){%*"\\\]]+')
@@ -48,6 +50,7 @@ _MONTHS: Final = (
     "Nov",
     "Dec",
 )
+_UTF7: Final = re.compile(rb"(?:[^&]|&[A-Za-z0-9+,]*-)*")
 _PLAIN: Final = re.compile(rb'[^\x00\r\n\x7f-\xff"\\]{0,1000}')
 
 # Numbers and ranges. None is the largest number in the mailbox (`*`).
@@ -62,14 +65,21 @@ class BadCommand(PennCloudError):
     """The command has a syntax error."""
 
 
+class Refused(PennCloudError):
+    """The command cannot be executed. The text begins with a response code in brackets (RFC 9051, 7.1)."""
+
+
 class Arguments:
     """Arguments of a command. Each method reads the next one, or raises BadCommand.
 
-    `data` contains literals as they were received: `{5}`, CRLF and 5 bytes.
+    `data` contains literals as they were received: `{5}`, CRLF and 5 bytes. `is_utf8`: the client has enabled
+    UTF-8 for the names of mailboxes. `charset` is the encoding of texts, which SEARCH can change.
     """
 
-    def __init__(self, data: bytes) -> None:
+    def __init__(self, data: bytes, *, is_utf8: bool = False) -> None:
+        self.charset = "utf-8"
         self._data = data
+        self._is_utf8 = is_utf8
         self._at = 0
 
     @property
@@ -92,8 +102,15 @@ class Arguments:
             raise BadCommand(f"expected {text.decode()!r}")
 
     def space(self) -> None:
-        if not self.skip(b" "):
+        if not self.skip_spaces():
             raise BadCommand("missing argument")
+
+    def skip_spaces(self) -> bool:
+        """Read the spaces that follow, and return whether there were any. Scripts often send several."""
+        spaces = _SPACES.match(self._data, self._at)
+        if spaces:
+            self._at = spaces.end()
+        return spaces is not None
 
     def end(self) -> None:
         if not self.is_at_end:
@@ -134,19 +151,19 @@ class Arguments:
     def text(self) -> str:
         """Read a string and decode it."""
         try:
-            return self.astring().decode()
-        except UnicodeDecodeError as error:
-            raise BadCommand("a string is not valid UTF-8") from error
+            return self.astring().decode(self.charset)
+        except UnicodeError as error:
+            raise BadCommand(f"a string is not valid {self.charset.upper()}") from error
 
     def mailbox(self) -> str:
         """Read the name of a mailbox, in UTF-8 or modified UTF-7."""
-        return decode_mailbox(self.astring())
+        return decode_mailbox(self.astring(), is_utf8=self._is_utf8)
 
     def pattern(self) -> str:
         """Read the name of a mailbox that may contain wildcards."""
-        if self.peek(b'"') or self.peek(b"{"):
-            return decode_mailbox(self.string())
-        return decode_mailbox(self._match(_PATTERN, "a pattern")[0])
+        is_string = self.peek(b'"') or self.peek(b"{")
+        pattern = self.string() if is_string else self._match(_PATTERN, "a pattern")[0]
+        return decode_mailbox(pattern, is_utf8=self._is_utf8)
 
     def number(self) -> int:
         return int(self._match(_NUMBER, "a number")[0])
@@ -181,17 +198,36 @@ class Arguments:
                 found.append(self.flag())
         by_lower = {flag.lower(): flag for flag in found}
         by_lower.pop("\\recent", None)
+        for flag in by_lower.values():
+            if flag.startswith("\\") and flag not in SYSTEM_FLAGS:
+                raise BadCommand(f"unknown system flag {flag[:50]}")
         return frozenset(by_lower.values())
 
     def items(self, read: Callable[[], _T]) -> list[_T]:
         """Read a list in parentheses, each element with `read`."""
         self.expect(b"(")
         found: list[_T] = []
-        while not self.skip(b")"):
-            if found:
-                self.space()
+        while True:
+            has_space = self.skip_spaces()
+            if self.skip(b")"):
+                return found
+            if found and not has_space:
+                raise BadCommand("expected ')'")
             found.append(read())
-        return found
+
+    def options(self, readers: Mapping[str, Callable[[], _T] | None]) -> dict[str, _T | None]:
+        """Read options in parentheses, in any order (RFC 4466, 2). `readers` read their values."""
+
+        def option() -> tuple[str, _T | None]:
+            name = self.keyword()
+            if name not in readers:
+                raise BadCommand(f"unknown option {name[:50]}")
+            if (read := readers[name]) is None:
+                return name, None
+            self.space()
+            return name, read()
+
+        return dict(self.items(option))
 
     def date(self) -> datetime:
         """Read a date. Return its beginning in UTC."""
@@ -279,14 +315,23 @@ def format_sequence_set(numbers: Iterable[int]) -> str:
     )
 
 
-def decode_mailbox(name: bytes) -> str:
-    """Return the name of a mailbox in UTF-8 or modified UTF-7 (RFC 3501, 5.1.3). Raises BadCommand."""
+def decode_mailbox(name: bytes, *, is_utf8: bool) -> str:
+    """Return the name of a mailbox in UTF-8 or modified UTF-7 (RFC 3501, 5.1.3). Raises BadCommand.
+
+    With `is_utf8`, & is an ordinary character (RFC 9755, 3; RFC 9051, A).
+    """
     try:
-        if not name.isascii():
+        if is_utf8 or not name.isascii() or b"&" not in name:
             return name.decode("utf-8")
-        return str(imap4.decoder(name)[0]) if b"&" in name else name.decode("ascii")
-    except ValueError as error:
-        raise BadCommand("the name of a mailbox is not valid UTF-8 or modified UTF-7") from error
+        # The decoder does not notice a missing hyphen.
+        if _UTF7.fullmatch(name):
+            return str(imap4.decoder(name)[0])
+    except ValueError:
+        pass
+    raise BadCommand(
+        "the name of a mailbox is not valid UTF-8"
+        + ("" if is_utf8 else " or modified UTF-7, in which & is written &-")
+    )
 
 
 def format_mailbox(name: str, *, is_utf8: bool) -> bytes:
@@ -300,17 +345,22 @@ def quote(text: bytes | str | None) -> bytes:
     """Return a quoted string, a literal if necessary, or NIL for None."""
     if text is None:
         return b"NIL"
-    data = text.encode("utf-8", "replace") if isinstance(text, str) else text
+    data = text.encode("utf-8", "surrogateescape") if isinstance(text, str) else text
     if _PLAIN.fullmatch(data):
         return b'"%b"' % data
     return literal(data)
 
 
 def literal(data: bytes) -> bytes:
-    return b"{%d}\r\n%b" % (len(data), data)
+    return b"{%d}\r\n%b" % (len(data), without_nul(data))
+
+
+def without_nul(data: bytes) -> bytes:
+    """Replace the one byte that a literal cannot contain (RFC 9051, 4.3.1), so that the size stays."""
+    return data.replace(b"\x00", b"\x80")
 
 
 def format_date_time(unix_s: float) -> str:
     """Return a date for INTERNALDATE."""
     date = datetime.fromtimestamp(unix_s, UTC)
-    return f'"{date.day:2}-{_MONTHS[date.month - 1]}-{date.year:04} {date:%H:%M:%S} +0000"'
+    return f'"{date.day:02}-{_MONTHS[date.month - 1]}-{date.year:04} {date:%H:%M:%S} +0000"'

@@ -65,7 +65,7 @@ class SearchTests(SessionTestCase):
         (line, _) = await client.command("SORT (SUBJECT REVERSE ARRIVAL) UTF-8 ALL")
         self.assertEqual(line, "* SORT 3 4 2 1")
         (line, _) = await client.command("THREAD REFERENCES UTF-8 ALL")
-        self.assertEqual(line, "* THREAD (1)(2 4)(3)")
+        self.assertEqual(line, "* THREAD (2 (1)(4))(3)")
 
     async def test_threads_with_branches(self) -> None:
         """RFC 5256, 4: branches are separated from their parent by a space."""

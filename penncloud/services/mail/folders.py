@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Mapping, Sequence
 from itertools import count
 from typing import Final, Literal
@@ -35,7 +36,9 @@ DEFAULT_FOLDERS: Final[Mapping[Role, str]] = {
 SEPARATOR: Final = "/"
 MAX_FOLDERS: Final = 1000
 MAX_NAME_CHARS: Final = 200
-_NAME: Final = re.compile(r"[^\x00-\x1f\x7f/]+(/[^\x00-\x1f\x7f/]+)*")
+# Without control characters and line separators (RFC 9051, 5.1).
+_LEVEL: Final = r"[^\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff/]+"
+_NAME: Final = re.compile(f"{_LEVEL}(/{_LEVEL})*")
 
 
 class Folder(msgspec.Struct, frozen=True):
@@ -46,7 +49,7 @@ class Folder(msgspec.Struct, frozen=True):
 
     id: str
     name: str
-    created: int  # Unix seconds
+    created: int  # about Unix seconds; IMAP's UIDVALIDITY, so later folders have greater values
     role: Role = ""
     is_subscribed: bool = True
     is_selectable: bool = True
@@ -64,6 +67,10 @@ class FolderExists(BadFolder):
     """Another folder has this name."""
 
 
+class HasChildren(BadFolder):
+    """The folder cannot be deleted, because it exists only to contain others."""
+
+
 def default_folders(now: float) -> list[Folder]:
     return [Folder(role, name, int(now), role) for role, name in DEFAULT_FOLDERS.items()]
 
@@ -78,7 +85,9 @@ def find_folder(folders: Sequence[Folder], folder_id: str) -> Folder:
 
 def add_folder(folders: Sequence[Folder], folder: Folder) -> list[Folder]:
     """Return the list with another folder, and with its missing parents. Raises BadFolder."""
-    found = [each for each in folders if each.is_selectable or each.name != folder.name]
+    found = [
+        each for each in folders if each.is_selectable or not same_name(each.name, folder.name)
+    ]
     _check_name(found, folder.name)
     return _with_parents([*found, folder], folder)
 
@@ -131,15 +140,22 @@ def rename_folder(folders: Sequence[Folder], folder_id: str, name: str) -> list[
 def _check_name(folders: Sequence[Folder], name: str) -> None:
     if len(name) > MAX_NAME_CHARS or not _NAME.fullmatch(name):
         raise BadFolder(
-            f"the name of a folder has 1 to {MAX_NAME_CHARS} characters, without control characters"
+            f"the name of a folder has 1 to {MAX_NAME_CHARS} characters, without control characters,"
+            f" and with a name before and after each {SEPARATOR}"
         )
     if any(same_name(each.name, name) for each in folders):
         raise FolderExists(f"the folder “{name}” already exists")
 
 
 def same_name(one: str, other: str) -> bool:
-    """Return whether two names mean the same folder. INBOX can be written in any case (RFC 3501, 5.1)."""
-    return one == other or one.upper() == other.upper() == "INBOX"
+    """Return whether two names mean the same folder."""
+    return one == other or normal_name(one) == normal_name(other)
+
+
+def normal_name(name: str) -> str:
+    """Return a name with composed accents, and with INBOX in capitals (RFC 9051, 5.1)."""
+    first, separator, rest = unicodedata.normalize("NFC", name).partition(SEPARATOR)
+    return ("INBOX" if first.lower() == "inbox" else first) + separator + rest
 
 
 def remove_folder(folders: Sequence[Folder], folder_id: str) -> list[Folder]:
@@ -154,6 +170,6 @@ def remove_folder(folders: Sequence[Folder], folder_id: str) -> list[Folder]:
     if not any(each.name.startswith(removed.name + SEPARATOR) for each in others):
         return others
     if not removed.is_selectable:
-        raise BadFolder(f"{removed.name} contains other folders")
+        raise HasChildren(f"{removed.name} contains other folders")
     # With a new id, because the messages of the old one are deleted later.
     return [*others, _without_messages(msgspec.structs.replace(removed, id=f"{removed.id}-0"))]

@@ -33,6 +33,7 @@ from penncloud.services.mail.mailbox_cells import (
     FOLDERS,
     FORMAT,
     FORMAT_VERSION,
+    LAST_CREATED,
     MAX_UID,
     READING_PANE,
     RECIPIENTS,
@@ -141,11 +142,18 @@ class Mailbox(MailboxReader):
 
     # -- folders ---------------------------------------------------------------------------------
 
+    @retry_on_conflict
     async def create_folder(self, name: str, *, is_subscribed: bool = True) -> Folder:
         """Raises BadFolder."""
-        folder_id, now = self._environment.entropy(5).hex(), int(self._environment.now())
-        new = Folder(folder_id, name, now, is_subscribed=is_subscribed)
-        await self._change_folders(lambda folders: add_folder(folders, new))
+        # A folder that gets the name of an earlier one needs a greater UIDVALIDITY (RFC 9051, 2.3.1.1).
+        last = await self._table.get(self._row, LAST_CREATED)
+        created = max(int(self._environment.now()), int(last.value) + 1 if last else 0)
+        new = Folder(self._environment.entropy(5).hex(), name, created, is_subscribed=is_subscribed)
+        await self._try_to_change_folders(
+            lambda folders: add_folder(folders, new),
+            IfVersion(LAST_CREATED, last.version if last else 0),
+            PutCell(LAST_CREATED, b"%d" % created),
+        )
         return new
 
     async def rename_folder(self, folder_id: str, name: str) -> None:
@@ -198,6 +206,12 @@ class Mailbox(MailboxReader):
     async def _change_folders(
         self, change: Callable[[Sequence[Folder]], list[Folder]], *operations: SubOperation
     ) -> None:
+        await self._try_to_change_folders(change, *operations)
+
+    async def _try_to_change_folders(
+        self, change: Callable[[Sequence[Folder]], list[Folder]], *operations: SubOperation
+    ) -> None:
+        """Raises Conflict."""
         cell = await self._folders_cell()
         folders = msgspec.json.encode(change(decode_folders(cell)))
         await self._table.mutate(

@@ -9,6 +9,8 @@
       folders/FOLDER/listed-uid   UID of the newest message that a mail program has listed
       folders/reading-pane        "off": webmail does not show messages next to the list. This is read
                                   together with the folders
+      last-created                `Folder.created` of the newest folder, which may have been deleted
+      subscribed/NAME             empty; a subscription that has outlived its folder, see `subscriptions`
       message/FOLDER/UID          a message: flags, separated by spaces, a line break, and `Entry` as JSON
       dated/FOLDER/TIME/UID       copy of the cell `message` without `Entry.fields`, so that one read returns
                                   the newest messages. TIME is the date in milliseconds
@@ -75,6 +77,8 @@ FOLDERS: Final = b"folders"
 CHANGE: Final = b"change/"
 CHANGE_START: Final = b"change-start"
 RELEASED: Final = b"released/"
+LAST_CREATED: Final = b"last-created"
+SUBSCRIBED: Final = b"subscribed/"
 READING_PANE: Final = b"folders/reading-pane"
 BULK: Final = b"bulk/"
 DELETED_FOLDER: Final = b"deleted-folder/"

@@ -1,0 +1,120 @@
+"""APPEND: adds a message from the client to a folder (RFC 9051, 6.3.12)."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.imap.binary import encode_binary_parts
+from penncloud.imap.command import Command
+from penncloud.imap.connection import Connection, Literal
+from penncloud.imap.context import ImapContext, find_folder_by_name
+from penncloud.imap.syntax import Arguments, BadCommand, Refused
+from penncloud.services.mail.mailbox import Mailbox, NewEntry, mailbox_reference
+from penncloud.services.mail.summary import HEAD_BYTES, summarize
+
+# Time for the client to send more of a message.
+_UPLOAD_TIMEOUT_S: Final = 120.0
+_WRAPPER: Final = b"UTF8 ("
+
+
+@frozen
+class AppendCommand:
+    """Executes APPEND for a logged-in user."""
+
+    _context: ImapContext
+    _connection: Connection
+    _mailbox: Mailbox
+
+    async def execute(self, command: Command) -> str:
+        name, flags, date = _parse_arguments(command.arguments)
+        literal = command.literal
+        if literal is None:
+            raise BadCommand("missing message")
+        status = await find_folder_by_name(self._mailbox, name, "TRYCREATE")
+        if literal.remaining > self._context.max_message_bytes:
+            limit = self._context.max_message_bytes
+            raise Refused(f"[TOOBIG] The message is larger than {limit} bytes")
+        if not literal.remaining:
+            raise Refused("[CANNOT] The message is empty")
+        await self._context.local_delivery.quotas.check(self._mailbox.name, literal.remaining)
+        uid = await self._store(status.folder.id, flags, date, self._receive(literal))
+        return f"[APPENDUID {status.folder.created} {uid}] Done"
+
+    async def _receive(self, literal: Literal) -> AsyncIterator[bytes]:
+        """Yield the message in the form in which it is stored."""
+        pieces = self._connection.read_literal(literal, _UPLOAD_TIMEOUT_S)
+        if literal.is_binary and not literal.end:
+            # Other clients can only read it if it is encoded (RFC 3516, 4.4).
+            message = b"".join([piece async for piece in pieces])
+            yield await self._context.environment.run_in_thread(encode_binary_parts, message)
+            return
+        if self._connection.is_utf8:
+            pieces = _without_wrapper(pieces)
+        async for piece in pieces if literal.is_binary else _with_crlf(pieces):
+            yield piece
+
+    async def _store(
+        self,
+        folder_id: str,
+        flags: frozenset[str],
+        date: float | None,
+        content: AsyncIterator[bytes],
+    ) -> int | None:
+        writer = await self._context.local_delivery.bodies.open()
+        head = bytearray()
+        try:
+            async for piece in content:
+                head += piece[: HEAD_BYTES - len(head)]
+                await writer.write(piece)
+        except BaseException:
+            await writer.abort()
+            raise
+        reference = mailbox_reference("inbox", self._mailbox.name)
+        await writer.finish([reference])
+        summary = await self._context.environment.run_in_thread(summarize, bytes(head), writer.size)
+        new_entry = NewEntry(writer.message_id, writer.message_id, summary, flags=flags, date=date)
+        uid = await self._mailbox.add(folder_id, new_entry)
+        await writer.settle()
+        return uid
+
+
+def _parse_arguments(arguments: Arguments) -> tuple[str, frozenset[str], float | None]:
+    """Return the name of the folder, and the flags and date of the message."""
+    arguments.space()
+    name = arguments.mailbox()
+    arguments.skip_spaces()
+    flags = arguments.flags() if arguments.peek(b"(") else frozenset()
+    arguments.skip_spaces()
+    date = arguments.date_time() if arguments.peek(b'"') else None
+    arguments.skip_spaces()
+    arguments.skip(_WRAPPER)
+    arguments.end()
+    return name, flags, date
+
+
+async def _without_wrapper(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Remove `UTF8 (` and `)`, which Python's imaplib sends inside the literal instead of around it."""
+    held = b""
+    async for piece in pieces:
+        held += piece
+        if len(held) > len(_WRAPPER):
+            break
+    is_wrapped = held.startswith(_WRAPPER)
+    held = held.removeprefix(_WRAPPER)
+    async for piece in pieces:
+        yield held
+        held = piece
+    yield held.removesuffix(b")") if is_wrapped else held
+
+
+async def _with_crlf(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """End all lines with CRLF. Scripts upload files with LF."""
+    held = b""
+    async for piece in pieces:
+        data = held + piece
+        held = b"\r" if data.endswith(b"\r") else b""
+        yield data.removesuffix(held).replace(b"\r\n", b"\n").replace(b"\n", b"\r\n")
+    yield held

@@ -1,0 +1,158 @@
+"""THREAD with the algorithm REFERENCES (RFC 5256, 3). No I/O, and no recursion: threads can be long."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from itertools import pairwise
+
+from attrs import define, field, frozen
+
+from penncloud.imap.sorting import base_subject, sent_time
+from penncloud.services.mail.headers import Headers
+from penncloud.services.mail.mailbox_cells import Entry
+
+
+@frozen
+class ThreadFields:
+    """The values of a message by which it is threaded. `references` are its ancestors, oldest first."""
+
+    message_id: str
+    references: tuple[str, ...]
+    subject: str
+    is_reply: bool
+    sent: float
+
+
+def thread_fields(entry: Entry, headers: Headers) -> ThreadFields:
+    references = headers.message_ids("references") or headers.message_ids("in-reply-to")[:1]
+    # Quotes in an identifier make no difference.
+    own, *ancestors = (each.replace('"', "") for each in (entry.message_id, *references))
+    return ThreadFields(own, tuple(ancestors), *base_subject(headers), sent_time(entry, headers))
+
+
+@define(eq=False)
+class _Node:
+    """A message, or without `fields` a placeholder for a missing one."""
+
+    number: int = 0
+    fields: ThreadFields | None = None
+    parent: _Node | None = None
+    children: list[_Node] = field(factory=list)
+
+    def first(self) -> _Node:
+        """Return the message that stands for this node: for a placeholder, its earliest child."""
+        return self if self.fields else min(self.children, key=_position)
+
+
+def _position(node: _Node) -> tuple[float, int]:
+    first = node.first()
+    assert first.fields is not None
+    return first.fields.sent, first.number
+
+
+def _subject(node: _Node) -> str:
+    fields = node.first().fields
+    assert fields is not None
+    return fields.subject
+
+
+def format_threads(messages: Mapping[int, ThreadFields]) -> str:
+    """Return the threads of messages, which are given by their numbers, as nested lists."""
+    roots = sorted(_without_placeholders(_link(messages)), key=_position)
+    return "".join(map(_format, sorted(_merge_by_subject(roots), key=_position)))
+
+
+def _link(messages: Mapping[int, ThreadFields]) -> list[_Node]:
+    """Steps 1 and 2: link messages by their references, and return the nodes without a parent."""
+    by_id: defaultdict[str, _Node] = defaultdict(_Node)
+    without_id: list[_Node] = []
+    parents: set[_Node] = set()
+
+    def set_parent(child: _Node, parent: _Node) -> None:
+        ancestor: _Node | None = parent
+        while child in parents and ancestor is not None and ancestor is not child:
+            ancestor = ancestor.parent
+        if ancestor is not child:  # Otherwise it would make a loop.
+            child.parent = parent
+            parents.add(parent)
+
+    for number, fields in sorted(messages.items()):
+        # Of several messages with one identifier, the first keeps it.
+        if fields.message_id and by_id[fields.message_id].fields is None:
+            node = by_id[fields.message_id]
+        else:
+            without_id.append(node := _Node())
+        node.number, node.fields = number, fields
+        ancestors = [by_id[each] for each in fields.references]
+        for parent, child in pairwise(ancestors):
+            if child.parent is None:
+                set_parent(child, parent)
+        node.parent = None
+        if ancestors:
+            set_parent(node, ancestors[-1])
+    roots: list[_Node] = []
+    for node in (*by_id.values(), *without_id):
+        (node.parent.children if node.parent else roots).append(node)
+    return roots
+
+
+def _without_placeholders(roots: list[_Node]) -> list[_Node]:
+    """Step 3: keep only the placeholders that hold several messages together at the top of a thread."""
+    pending = list(roots)
+    while pending:
+        node = pending.pop()
+        below, node.children = node.children, []
+        while below:
+            child = below.pop()
+            if child.fields:
+                node.children.append(child)
+            else:
+                below += child.children
+        pending += node.children
+    kept: list[_Node] = []
+    for root in roots:
+        kept += [root] if root.fields or len(root.children) > 1 else root.children
+    return kept
+
+
+def _merge_by_subject(roots: list[_Node]) -> list[_Node]:
+    """Step 5: gather threads with the same subject."""
+    merged: list[_Node] = []
+    by_subject: defaultdict[str, list[_Node]] = defaultdict(list)
+    for root in roots:
+        subject = _subject(root)
+        (by_subject[subject] if subject else merged).append(root)
+    for same in by_subject.values():
+        # A placeholder is preferred, then a message that is no reply.
+        top = chosen = min(same, key=lambda each: each.fields.is_reply if each.fields else -1)
+        for node in same:
+            if node is chosen:
+                continue
+            if node.fields is None:
+                top.children += node.children
+            elif top.fields is None or (node.fields.is_reply and not top.fields.is_reply):
+                top.children.append(node)
+            else:
+                top = _Node(children=[top, node])
+        merged.append(top)
+    return merged
+
+
+def _format(root: _Node) -> str:
+    """A single reply follows its parent, several are in parentheses (RFC 5256, 4)."""
+    words: list[str] = []
+    pending: list[_Node | str] = [")", root, "("]
+    while pending:
+        node = pending.pop()
+        if isinstance(node, str):
+            words.append(node)
+            continue
+        if node.fields:
+            words.append(f"{node.number} " if node.children else str(node.number))
+        if len(node.children) == 1:
+            pending += node.children
+        else:
+            for child in sorted(node.children, key=_position, reverse=True):
+                pending += [")", child, "("]
+    return "".join(words)
