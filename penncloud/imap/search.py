@@ -7,41 +7,52 @@ many messages would have to be read, the search index tells which of them contai
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Sequence
-from datetime import UTC, datetime
-from email.utils import parsedate_to_datetime
+import operator
+import re
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from datetime import UTC, date, datetime
 from typing import Final
 
-from attrs import define, field, frozen
+from attrs import define, evolve, field, frozen
 
 from penncloud.imap.fetch import MessageReader, message_size
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import MAX_DEPTH, Arguments, BadCommand, is_in_ranges
 from penncloud.platform.environment import Environment
 from penncloud.services.concurrency import gather
-from penncloud.services.mail import html, mime
+from penncloud.services.folding import fold
+from penncloud.services.mail import mime
 from penncloud.services.mail.bodies import NoSuchMessage
-from penncloud.services.mail.headers import decode_text
-from penncloud.services.mail.mailbox_cells import Entry
+from penncloud.services.mail.headers import MAX_HEADER_BYTES, Headers, parse_headers
+from penncloud.services.mail.mailbox_cells import Entry, added_fields
 from penncloud.services.mail.mailbox_reader import MessageFlags
-from penncloud.services.mail.search.index import MailIndex
-from penncloud.services.mail.search.substrings import IndexedMessages, find_texts
-from penncloud.services.mail.search.terms import normalize
+from penncloud.services.mail.search.conditions import all_true, any_true
+from penncloud.services.mail.search.dates import sent_day
+from penncloud.services.mail.search.index import MailIndex, in_batches
+from penncloud.services.mail.search.substrings import IndexedMessages, Text, find_texts
+from penncloud.services.mail.search.texts import (
+    MessageTexts,
+    field_values,
+    header_lines,
+    listed_headers,
+    read_texts,
+)
+from penncloud.services.mail.summary import LISTED_FIELDS
 
-# Keys in one command, and characters of text that are searched in a message.
-_MAX_KEYS: Final = 500
-_MAX_TEXT_CHARS: Final = 1_000_000
-_MAX_READ_BYTES: Final = 4 * 1024 * 1024
-# Messages that are read at the same time, and messages whose entries are held at the same time.
-_CONCURRENT_READS: Final = 16
+# Keys in one command, without OR.
+_MAX_KEYS: Final = 1000
+# Messages whose entries are held at the same time.
 _BATCH: Final = 1000
 # In smaller folders, reading all messages is faster than reading the index.
 _MAX_WITHOUT_INDEX: Final = 50
 
-# Entries contain the beginning of some fields, see `Summary`. Longer values have to be read.
-_SUMMARY_CHARS: Final = 290
-_DAY_S: Final = 86_400
-
+_ADDRESS_FIELDS: Final = ("from", "to", "cc", "bcc")
+_SPACES: Final = re.compile(r"\s+")
+_COMPARISONS: Final[dict[str, Callable[[date, date], bool]]] = {
+    "BEFORE": operator.lt,
+    "ON": operator.eq,
+    "SINCE": operator.ge,
+}
 _FLAG_KEYS: Final = {
     "ANSWERED": "\\Answered",
     "DELETED": "\\Deleted",
@@ -53,15 +64,22 @@ _FLAG_KEYS: Final = {
 
 @define
 class Candidate:
-    """A message that may match, with the data read so far. `headers` and `texts` are normalized."""
+    """A message that may match, with the data read so far. `listed` are the fields in its entry."""
 
     number: int
     flags: MessageFlags
     entry: Entry | None = None
-    headers: list[tuple[str, str]] | None = None
-    texts: list[str] | None = None
     indexed: IndexedMessages | None = None
-    date: datetime | None = None  # of the Date field
+    listed: Headers | None = None
+    headers: Headers | None = None
+    texts: MessageTexts | None = None
+
+    def headers_with(self, name: str) -> Headers | None:
+        """Return a header section with all fields of this name, or None if it has to be read."""
+        if self.headers is not None or self.entry is None or name not in LISTED_FIELDS:
+            return self.headers
+        self.listed = self.listed or listed_headers(self.entry)
+        return self.listed
 
 
 Key = Callable[[Candidate], bool | None]
@@ -72,7 +90,7 @@ class Search:
     """The keys of a SEARCH command, and the texts that they look for, see `IndexedMessages`."""
 
     key: Key
-    texts: Sequence[tuple[str, bool]]
+    texts: Sequence[Text]
     has_modseq: bool  # RFC 7162, 3.1.6
 
 
@@ -86,7 +104,7 @@ def parse_search(arguments: Arguments, selected: SelectedFolder) -> Search:
 class _Parser:
     _arguments: Arguments
     _selected: SelectedFolder
-    texts: list[tuple[str, bool]] = field(factory=list, init=False)
+    texts: list[Text] = field(factory=list, init=False)
     has_modseq: bool = field(default=False, init=False)
     _count: int = field(default=0, init=False)
     _depth: int = field(default=0, init=False)
@@ -111,7 +129,10 @@ class _Parser:
     def _read_key(self) -> Key:
         arguments = self._arguments
         if arguments.peek(b"("):
-            return _all(arguments.items(self._key))
+            keys = arguments.items(self._key)
+            if not keys:
+                raise BadCommand("missing search key")
+            return _all(keys)
         if arguments.has_message_set():
             return self._is_in_set(are_uids=False)
         name = arguments.keyword()
@@ -144,18 +165,17 @@ class _Parser:
             case "NOT":
                 return _not(self._key())
             case "OR":
-                one = self._key()
-                arguments.space()
-                return _any([one, self._key()])
+                return _any(self._alternatives())
             case "UID":
                 return self._is_in_set(are_uids=True)
             case "KEYWORD" | "UNKEYWORD":
                 return _has_flag(arguments.flag(), name == "KEYWORD")
             case "MODSEQ":
-                if arguments.peek(b'"'):
+                if not arguments.has_number():
                     arguments.string()  # the name of a flag, whose changes are not counted separately
                     arguments.space()
-                    arguments.atom()
+                    if arguments.keyword() not in ("PRIV", "SHARED", "ALL"):
+                        raise BadCommand("expected priv, shared or all")  # RFC 7162, 3.1.5
                     arguments.space()
                 modseq, self.has_modseq = arguments.number(), True
                 return lambda each: each.flags.modseq >= modseq
@@ -170,46 +190,47 @@ class _Parser:
                 )
         return self._text_key(name)
 
+    def _alternatives(self) -> list[Key]:
+        """Read the keys of OR and of each OR in them. Clients nest hundreds, so this does not recurse."""
+        keys: list[Key] = []
+        missing = 2
+        while True:
+            if self._arguments.skip(b"OR "):
+                missing += 1
+                continue
+            keys.append(self._key())
+            if len(keys) == missing:
+                return keys
+            self._arguments.space()
+
     def _text_key(self, name: str) -> Key:
         arguments = self._arguments
         match name:
             case "BEFORE" | "ON" | "SINCE":
-                return _received(name, arguments.date())
+                return _received(_COMPARISONS[name], arguments.date().date())
             case "SENTBEFORE" | "SENTON" | "SENTSINCE":
-                return _sent(name.removeprefix("SENT"), arguments.date())
-            case "SUBJECT":
-                return _has_text("subject", arguments.text(), lambda entry: entry.subject)
-            case "FROM":
-                return _has_text("from", arguments.text(), lambda entry: entry.sender)
-            case "TO":
-                return _has_text("to", arguments.text(), lambda entry: entry.to)
-            case "CC" | "BCC":
-                return _has_text(name.lower(), arguments.text(), None)
+                return _sent(_COMPARISONS[name.removeprefix("SENT")], arguments.date().date())
+            case "SUBJECT" | "FROM" | "TO" | "CC" | "BCC":
+                return _has_text(name.lower(), arguments.text())
             case "HEADER":
                 field_name = arguments.text().lower()
                 arguments.space()
-                return _has_text(field_name, arguments.text(), None)
+                return _has_text(field_name, arguments.text())
             case "BODY" | "TEXT":
-                text = normalize(arguments.text())
+                text = fold(arguments.text().replace("\r\n", "\n"))
+                if not text:
+                    return _all([])
                 self.texts.append((text, name == "TEXT"))
                 return _contains(text, in_headers=name == "TEXT")
         raise BadCommand(f"unknown search key {name[:50]!r}")
 
 
 def _all(keys: Sequence[Key]) -> Key:
-    def matches(candidate: Candidate) -> bool | None:
-        results = [key(candidate) for key in keys]
-        return False if False in results else None if None in results else True
-
-    return keys[0] if len(keys) == 1 else matches
+    return keys[0] if len(keys) == 1 else lambda each: all_true(key(each) for key in keys)
 
 
 def _any(keys: Sequence[Key]) -> Key:
-    def matches(candidate: Candidate) -> bool | None:
-        results = [key(candidate) for key in keys]
-        return True if True in results else None if None in results else False
-
-    return matches
+    return lambda each: any_true(key(each) for key in keys)
 
 
 def _not(key: Key) -> Key:
@@ -233,66 +254,69 @@ def _with_entry(test: Callable[[Entry], bool]) -> Key:
     return lambda each: None if each.entry is None else test(each.entry)
 
 
-def _received(name: str, day: datetime) -> Key:
-    start, end = day.timestamp(), day.timestamp() + _DAY_S
-    return _with_entry(lambda entry: _is_in_range(name, entry.date, start, end))
+def _received(compare: Callable[[date, date], bool], day: date) -> Key:
+    return _with_entry(lambda entry: compare(datetime.fromtimestamp(entry.date, UTC).date(), day))
 
 
-def _sent(name: str, day: datetime) -> Key:
-    start, end = day.timestamp(), day.timestamp() + _DAY_S
-
+def _sent(compare: Callable[[date, date], bool], day: date) -> Key:
     def matches(candidate: Candidate) -> bool | None:
-        if candidate.headers is None:
+        headers = candidate.headers_with("date")
+        if headers is None:
             return None
-        if candidate.date is None:
-            return False
-        # The time zone of the field is ignored (RFC 9051, 6.4.4).
-        sent = candidate.date.replace(tzinfo=UTC).timestamp()
-        return _is_in_range(name, sent, start, end)
+        # The time and the zone of the field are ignored (RFC 9051, 6.4.4).
+        sent = sent_day(fold(headers.text("date")))
+        return sent is not None and compare(sent, day)
 
     return matches
 
 
-def _is_in_range(name: str, time: float, start: float, end: float) -> bool:
-    match name:
-        case "BEFORE":
-            return time < start
-        case "ON":
-            return start <= time < end
-        case _:
-            return time >= start
-
-
-def _has_text(name: str, text: str, summary: Callable[[Entry], str] | None) -> Key:
-    """Return a key for messages with `text` in a field. `summary` returns the beginning of its value."""
-    wanted = normalize(text)
+def _has_text(name: str, text: str) -> Key:
+    """Return a key for messages with `text` in a field. An empty text is in each field that exists."""
+    wanted = _SPACES.sub(" ", fold(text))
 
     def matches(candidate: Candidate) -> bool | None:
-        if candidate.headers is not None:
-            return any(known == name and wanted in value for known, value in candidate.headers)
-        if summary is None or candidate.entry is None:
+        headers = candidate.headers_with(name)
+        if headers is None:
             return None
-        beginning = summary(candidate.entry)
-        if wanted in normalize(beginning):
+        if any(wanted in value for value in field_values(headers, name)):
             return True
-        return None if len(beginning) > _SUMMARY_CHARS or not wanted else False
+        is_address = name in _ADDRESS_FIELDS and not wanted.isalnum()
+        return is_address and any(wanted in each for each in _addresses(headers, name))
 
     return matches
+
+
+def _addresses(headers: Headers, name: str) -> Iterator[str]:
+    """Yield the addresses as in the envelope, without quotes and comments (RFC 9051, 6.4.4)."""
+    for each in headers.fields:
+        if each[0] == name:
+            for named in evolve(headers, fields=(each,)).addresses(name):
+                yield fold(f"{named.name} <{named.address}>")
 
 
 def _contains(text: str, *, in_headers: bool) -> Key:
     def matches(candidate: Candidate) -> bool | None:
-        if candidate.texts is None or candidate.headers is None:
-            if candidate.indexed is None or candidate.entry is None:
-                return None
-            return candidate.indexed.contains(
-                candidate.flags.uid, candidate.entry.id, text, in_headers=in_headers
-            )
-        if in_headers and any(text in f"{name}: {value}" for name, value in candidate.headers):
+        entry, texts = candidate.entry, candidate.texts
+        if entry is None:
+            return None
+        if in_headers and any(text in each for each in header_lines(_added_headers(entry))):
             return True
-        return any(text in each for each in candidate.texts)
+        if texts is not None:
+            return any(text in each for each in texts.bodies) or (
+                in_headers and any(text in each for each in texts.header_lines())
+            )
+        if candidate.indexed is None:
+            return None
+        return candidate.indexed.contains(
+            candidate.flags.uid, entry.id, text, in_headers=in_headers
+        )
 
     return matches
+
+
+def _added_headers(entry: Entry) -> Headers:
+    """Return the fields that only this copy of a message has. They are not in the index."""
+    return parse_headers(added_fields(entry))[0]
 
 
 @frozen
@@ -319,64 +343,66 @@ class Searcher:
             candidate = Candidate(number, flags, indexed=indexed)
             undecided.append(candidate)
             if len(undecided) == _BATCH:
-                for each in await self._decide(search.key, undecided):
+                for each in await self._decide(search, undecided):
                     yield each
                 undecided = []
-        for each in await self._decide(search.key, undecided):
+        for each in await self._decide(search, undecided):
             yield each
 
-    async def _decide(self, key: Key, candidates: list[Candidate]) -> list[Candidate]:
+    async def _decide(self, search: Search, candidates: list[Candidate]) -> list[Candidate]:
         """Return the messages that match, in their order."""
-        found: dict[int, bool | None] = {each.number: key(each) for each in candidates}
-        unknown = [each for each in candidates if found[each.number] is None]
+        key, run_in_thread = search.key, self._environment.run_in_thread
+        found: dict[int, bool | None] = {}
+        unknown = await run_in_thread(_evaluate, key, candidates, found)
         if unknown:
-            first, last = unknown[0].flags.uid, unknown[-1].flags.uid
-            found_entries = self._selected.mailbox.entries(self._selected.id, first, last)
-            entries = {uid: entry async for uid, entry in found_entries}
+            uids = [each.flags.uid for each in unknown]
+            messages = self._selected.mailbox.messages(self._selected.id, uids)
+            entries = {flags.uid: entry async for flags, entry in messages}
             for each in unknown:
                 each.entry = entries.get(each.flags.uid)
-                # The message has been deleted meanwhile if it has no entry.
-                found[each.number] = key(each) if each.entry is not None else False
-            unknown = [each for each in unknown if found[each.number] is None]
-        for start in range(0, len(unknown), _CONCURRENT_READS):
-            batch = unknown[start : start + _CONCURRENT_READS]
-            messages = await gather(self._read(each) for each in batch)
-            parsed = await self._environment.run_in_thread(_parse_all, messages)
-            for each, known in zip(batch, parsed, strict=True):
-                each.headers, each.texts, each.date = known
-                found[each.number] = bool(key(each))
-                each.texts = None
+            # A message without an entry has been deleted meanwhile.
+            existing = [each for each in unknown if each.entry is not None]
+            unknown = await run_in_thread(_evaluate, key, existing, found)
+
+        def size_of(candidate: Candidate) -> int:
+            assert candidate.entry is not None
+            size = candidate.entry.size
+            return size if search.texts else min(size, MAX_HEADER_BYTES)
+
+        for batch in in_batches(unknown, size_of):
+            contents = await gather(self._read(each, size_of(each)) for each in batch)
+            await run_in_thread(_evaluate_contents, search, batch, contents, found)
         return [each for each in candidates if found[each.number]]
 
-    async def _read(self, candidate: Candidate) -> bytes:
+    async def _read(self, candidate: Candidate, size: int) -> bytes:
+        """Return the beginning of a message as it is stored, without added fields."""
         assert candidate.entry is not None
-        size = min(message_size(candidate.entry), _MAX_READ_BYTES)
+        start = len(added_fields(candidate.entry))
         try:
-            return await self._reader.read(candidate.entry, 0, size)
+            return await self._reader.read(candidate.entry, start, start + size)
         except NoSuchMessage:
             return b""
 
 
-_Parsed = tuple[list[tuple[str, str]], list[str], datetime | None]
+def _evaluate(
+    key: Key, candidates: Sequence[Candidate], found: dict[int, bool | None]
+) -> list[Candidate]:
+    """Put the results into `found`. Return the messages of which more has to be read."""
+    for each in candidates:
+        found[each.number] = key(each)
+    return [each for each in candidates if found[each.number] is None]
 
 
-def _parse_all(messages: list[bytes]) -> list[_Parsed]:
-    return list(map(_parse, messages))
-
-
-def _parse(message: bytes) -> _Parsed:
-    """Return the normalized header fields and texts of a message, and its date."""
-    structure = mime.parse(message)
-    headers = structure.headers
-    fields = [(name, normalize(decode_text(value))) for name, value in headers.fields]
-    texts = []
-    for part in structure.parts:
-        if part.is_attachment:
-            continue
-        text = mime.text(message, part, _MAX_TEXT_CHARS)[0]
-        texts.append(normalize(html.as_text(text) if part.content_type == "text/html" else text))
-    try:
-        date = parsedate_to_datetime(headers.text("date"))
-    except (ValueError, OverflowError):
-        date = None
-    return fields, texts, date
+def _evaluate_contents(
+    search: Search,
+    candidates: Sequence[Candidate],
+    contents: Sequence[bytes],
+    found: dict[int, bool | None],
+) -> None:
+    for each, content in zip(candidates, contents, strict=True):
+        assert each.entry is not None
+        each.texts = read_texts(content) if search.texts else None
+        stored = mime.parse(content).headers if each.texts is None else each.texts.headers
+        each.headers = evolve(stored, fields=_added_headers(each.entry).fields + stored.fields)
+        found[each.number] = search.key(each)
+        each.headers = each.texts = None

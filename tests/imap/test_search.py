@@ -2,9 +2,24 @@
 
 from __future__ import annotations
 
+import base64
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from twisted.internet.defer import Deferred
+
+from penncloud.imap import search
+from penncloud.imap.fetch import MessageReader
+from penncloud.imap.search import Searcher, parse_search
+from penncloud.imap.selected import SelectedFolder
+from penncloud.imap.syntax import Arguments, BadCommand, literal
+from penncloud.services.mail.mailbox import invalidate_uids
 from penncloud.services.mail.mailbox_reader import MailboxReader
+from penncloud.services.mail.search import terms
 from penncloud.services.mail.search.index import MailIndex
 from tests.imap.world import HELLO, SessionTestCase
+from tests.services.search_case import SearchCase, message
+from tests.services.test_search_languages import texts
 
 
 class SearchTests(SessionTestCase):
@@ -204,3 +219,188 @@ class SavedResultTests(SessionTestCase):
         await self.client.command("SEARCH RETURN (SAVE) ALL")
         await self.client.command("SELECT INBOX")
         self.assertEqual(await self.saved(), "")
+
+
+def multipart(kind: str, *parts: str) -> bytes:
+    body = "".join(f"--{kind}\r\n{each}\r\n" for each in parts)
+    return f"Content-Type: multipart/{kind}; boundary={kind}\r\n\r\n{body}--{kind}--\r\n".encode()
+
+
+class ContentTests(SearchCase):
+    """SEARCH finds text wherever it is in a message, with and without the index."""
+
+    async def uids(self, keys: str | bytes, *, with_index: bool) -> list[int]:
+        self.patch(search, "_MAX_WITHOUT_INDEX", 0 if with_index else 1000)
+        world = self.world
+        status = await self.box.folder("inbox")
+        selected = await SelectedFolder.load(self.box, status, is_read_only=True)
+        reader = MessageReader(world.environment, world.bodies)
+        parsed = parse_search(Arguments(keys.encode() if isinstance(keys, str) else keys), selected)
+        searcher = Searcher(world.environment, reader, self.index, selected)
+        return [each.flags.uid async for each in searcher.find(parsed)]
+
+    async def check(self, cases: dict[str, list[int]]) -> None:
+        await self.index.update()
+        for keys, expected in cases.items():
+            for with_index in (False, True):
+                found = await self.uids(keys, with_index=with_index)
+                self.assertEqual(found, expected, f"{keys[:80]}, index: {with_index}")
+
+    async def test_attachments_and_alternatives(self) -> None:
+        attached = "Subject: okapi\r\nX-Inner: tapir\r\n\r\nzebra"
+        encoded = base64.b64encode("zebra Größe".encode("utf-16")).decode()
+        await self.deliver(
+            multipart("mixed", "\r\nhi", f"Content-Type: message/rfc822\r\n\r\n{attached}")
+        )
+        await self.deliver(
+            multipart(
+                "mixed",
+                "\r\nhi",
+                "Content-Type: text/csv; charset=utf-16; name*=utf-8''%C3%A4pfel.csv\r\n"
+                f"Content-Transfer-Encoding: base64\r\n\r\n{encoded}",
+            )
+        )
+        await self.deliver(
+            multipart("alternative", "\r\nplainly", "Content-Type: text/html\r\n\r\n<b>ri</b>chly")
+        )
+        await self.deliver(message("zebra"))
+        await self.check(
+            {
+                "BODY zebra": [1, 2],
+                "TEXT zebra": [1, 2, 4],
+                "BODY okapi": [1],
+                "SUBJECT okapi": [],
+                "TEXT tapir": [1],
+                'BODY "größe"': [2],
+                'TEXT "äpfel.csv"': [2],
+                "BODY plainly BODY richly": [3],
+                'BODY ""': [1, 2, 3, 4],
+            }
+        )
+
+    async def test_text_beyond_all_limits(self) -> None:
+        self.patch(terms, "_MAX_TERMS", 1000)
+        await self.deliver(message("long", "filler line\r\n" * 350_000 + "zebra"))
+        await self.deliver(message("many", " ".join(f"w{n}x" for n in range(3000))))
+        await self.deliver(message("word", "a" * 100 + "zebra" + "b" * 100))
+        await self.check(
+            {
+                "BODY zebra": [1, 3],
+                "2:3 " + " ".join(f"BODY w{n}x" for n in range(0, 3000, 100)): [2],
+                f"BODY {'a' * 90}zebra": [3],
+                f"BODY {'a' * 101}": [],
+            }
+        )
+
+    async def test_text_in_any_header_field(self) -> None:
+        await self.deliver(b"X-Ticket: =?utf-8?q?K=C3=A4se?= 4711\r\nReply-To: r@x.test\r\n\r\n")
+        await self.deliver(b"DKIM-Signature: d=signer.test; b=%b\r\n\r\n" % (b"abc" * 20))
+        await self.check(
+            {
+                'TEXT "käse 47"': [1],
+                'TEXT "x-ticket: k"': [1],
+                "TEXT r@x.test": [1],
+                "BODY 4711": [],
+                "TEXT signer.test": [2],
+                "TEXT abcabc": [],
+                "HEADER DKIM-Signature abcabc": [2],
+                'TEXT "return-path: <x@y>"': [1, 2],
+                "HEADER Return-Path x@y": [1, 2],
+                'HEADER X-Ticket ""': [1],
+            }
+        )
+
+    async def test_fields_are_not_taken_from_the_summary(self) -> None:
+        short = ", ".join(f"{n}@x" for n in range(25))
+        long = ",\r\n ".join(f"=?utf-8?q?P=C3=A4r_{n}?= <p{n}@x.test>" for n in range(1500))
+        await self.deliver(f"To: {short}\r\nFrom: a@x, second@x\r\n\r\n".encode())
+        await self.deliver(f"To: {long}\r\nSubject: {'word ' * 100}end\r\n\r\n".encode())
+        await self.deliver(b"Sender: sam@x\r\nTo: Team: one@x;\r\nTo: two@x\r\nSubject:\r\n\r\n")
+        await self.deliver(b'From: "Eve" <eve @ x.test>\r\nSubject: a\r\n\tb\r\n\r\n')
+        await self.check(
+            {
+                'TO " 24@x"': [1],
+                "FROM second": [1],
+                'TO "pär 1499"': [2],
+                "TEXT p1499@x": [2],
+                "SUBJECT end": [2],
+                "FROM sam": [],
+                "TO team TO two@x": [3],
+                'SUBJECT ""': [2, 3, 4],
+                'FROM "Eve <eve@x.test>"': [4],
+                'SUBJECT "a b"': [4],
+            }
+        )
+
+    async def test_sent_day_is_that_of_the_field(self) -> None:
+        for field in ("14 Dec 2026 23:59:60 -1100", "14 Dec 26 00:10 +1400", "2026-12-15", "soon"):
+            await self.deliver(f"Date: {field}\r\n\r\n".encode())
+        await self.check(
+            {
+                "SENTON 14-Dec-2026": [1, 2],
+                "SENTSINCE 15-Dec-2026": [3],
+                "SENTBEFORE 15-Dec-2026": [1, 2],
+            }
+        )
+
+    async def test_long_chains_of_or(self) -> None:
+        for number in (7, 299, 300):
+            await self.deliver(b"Message-ID: <%d@x>\r\n\r\n" % number)
+        keys = [f"HEADER Message-ID <{n}@x>" for n in range(300)]
+        await self.check(
+            {
+                "OR " * 299 + " ".join(keys): [1, 2],
+                "".join(f"OR {each} " for each in keys[1:]) + keys[0] + " 2:3": [2],
+            }
+        )
+
+    async def test_invalid_keys(self) -> None:
+        for keys in (
+            "()",
+            "OR ALL",
+            "OR OR ALL ALL",
+            'MODSEQ "/flags/x" any 1',
+            "NOT " * 60 + "ALL",
+        ):
+            await self.assertFailure(
+                Deferred.fromCoroutine(self.uids(keys, with_index=False)), BadCommand
+            )
+
+    async def test_index_of_a_restored_mailbox_is_not_trusted(self) -> None:
+        await self.deliver(message("old"))
+        row = dict(self.world.table.rows()[b"mail/bob"])
+        await self.deliver(message("lost"))
+        await self.index.update()
+        for column in self.world.table.columns(b"mail/bob"):
+            await self.world.table.delete(b"mail/bob", column)
+        for column, (_, value) in row.items():
+            await self.world.table.put(b"mail/bob", column, value)
+        await invalidate_uids(self.world.table, b"mail/bob", self.world.environment.now())
+        await self.deliver(message("new"))
+        self.assertEqual(await self.uids("TEXT new", with_index=True), [2])
+
+    @settings(max_examples=60, derandomize=True)
+    @given(
+        st.lists(st.tuples(texts, texts, texts), min_size=1, max_size=4),
+        st.lists(st.tuples(st.integers(0, 11), st.integers(0, 8), st.integers(1, 40)), max_size=5),
+    )
+    def test_index_and_reading_agree(self, messages, cuts) -> None:
+        async def compare() -> None:
+            self.setUp()
+            for subject, other, body in messages:
+                fields = f"Subject: {subject}\rX-Other: {other}".replace("\n", " ").replace(
+                    "\r", "\r\n"
+                )
+                await self.deliver(f"{fields}\r\n\r\n{body}".encode())
+            await self.index.update()
+            sources = [text for each in messages for text in each]
+            for number, start, length in cuts:
+                text = sources[number % len(sources)][start : start + length]
+                for key in (b"BODY ", b"TEXT "):
+                    keys = key + literal(text.encode())
+                    self.assertEqual(
+                        await self.uids(keys, with_index=True),
+                        await self.uids(keys, with_index=False),
+                    )
+
+        self.successResultOf(Deferred.fromCoroutine(compare()))

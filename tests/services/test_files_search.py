@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from unicodedata import normalize
 
 from penncloud.services.files import ROOT, Files, Item, NoSuchEntry, name_search
 from penncloud.services.files.sorting import Order, list_sorted
@@ -33,6 +34,45 @@ class SearchTests(FilesCase):
         self.assertEqual(self.search("tur"), ["Photos/Turin"])
         for query in ("", " ", "none", "cafe none", "d/", "\n", "f"):
             self.assertEqual([path for path in self.search(query) if "Turin/" not in path], [])
+
+    def test_names_are_folded_like_mail(self) -> None:
+        names = (
+            "Łódź.jpg",
+            "Søren Kierkegaard.pdf",
+            "ΟΔΌΣ.txt",
+            "\u304b\u3099き.txt",
+            "かき.txt",
+            "🎉.png",
+        )
+        self.upload(ROOT, *names)
+        for query, expected in {
+            "lodz": ["Łódź.jpg"],
+            "soren": ["Søren Kierkegaard.pdf"],
+            "οδος": ["ΟΔΌΣ.txt"],
+            "か": ["かき.txt"],
+            "が": ["がき.txt"],
+            "🎉": ["🎉.png"],
+            "“soren kier”": ["Søren Kierkegaard.pdf"],
+            '"kier soren"': [],
+            "s o r e n k i g a d x": [],
+        }.items():
+            self.assertEqual(
+                [normalize("NFC", each) for each in self.search(query)], expected, query
+            )
+
+    def test_copy_of_version_1_is_ignored(self) -> None:
+        """Its names are folded differently."""
+        self.patch(name_search, "_SAVED_BYTES", 0)
+        self.upload(ROOT, "Łódź")
+        with_old_folding = self.patch(name_search, "fold", str.casefold)
+        self.search("a")
+        with_old_folding.restore()
+        row = b"file-names/ann"
+        for column, (_, value) in self.world.table.rows()[row].items():
+            self.run_now(self.world.table.delete(row, column))
+            self.run_now(self.world.table.put(row, column[3:], value.removeprefix(b"v2/")))
+        self.home = Files(self.world.table, self.world.environment).home("ann")
+        self.assertEqual(self.search("lodz"), ["Łódź"])
 
     def test_best_results_first(self) -> None:
         """Names that start with the word come first, and then those near the root."""

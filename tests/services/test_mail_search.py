@@ -8,24 +8,17 @@ from typing import Any
 
 from attrs import define
 from twisted.internet.defer import Deferred
-from twisted.trial.unittest import TestCase
 
-from penncloud.services.mail.mailbox import NewEntry, invalidate_uids
+from penncloud.services.mail.mailbox import invalidate_uids
 from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.search import index, searcher, segments
-from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.query import BadQuery, parse_query
-from penncloud.services.mail.search.searcher import MailSearch
-from penncloud.services.mail.summary import summarize
 from penncloud.store.table import Conflict, Page, Unavailable
 from tests.services.mail_world import MailWorld
+from tests.services.search_case import SearchCase, message
 from tests.services.unreliable_table import UnreliableTable
 
 INDEX = b"mail-index/bob"
-
-
-def message(subject: str, text: str = "", sender: str = "Anna Schmidt <anna@example.org>") -> bytes:
-    return f"From: {sender}\r\nTo: bob@penncloud\r\nSubject: {subject}\r\n\r\n{text}".encode()
 
 
 def with_attachment(subject: str, name: str) -> bytes:
@@ -45,44 +38,13 @@ class Table(UnreliableTable):
         return await UnreliableTable.scan(self, row, *args, **kwargs)
 
 
-class MailSearchTests(TestCase):
-    def setUp(self) -> None:
-        self.world = MailWorld(table=Table())
-        self.box = self.world.local_delivery.mailbox("bob")
-        self.index = self.new_index()
-        self.search = MailSearch(
-            self.world.table, self.world.bodies, self.world.environment, self.box
-        )
-        self.count = 0
-
-    def new_index(self) -> MailIndex:
-        world = self.world
-        return MailIndex(world.table, world.bodies, world.environment, self.box)
-
-    async def deliver(self, raw: bytes, folder: str = "inbox", **more: Any) -> None:
-        self.count += 1
-        self.world.clock.advance(1)
-        writer = await self.world.bodies.open()
-        await writer.write(raw)
-        await writer.finish(["inbox/bob"])
-        summary = summarize(raw, len(raw))
-        new_entry = NewEntry(str(self.count), writer.message_id, summary, "x@y", **more)
-        await self.box.add(folder, new_entry)
+class MailSearchTests(SearchCase):
+    def new_world(self) -> MailWorld:
+        return MailWorld(table=Table())
 
     async def deliver_many(self, count: int) -> None:
         for n in range(count):
             await self.deliver(message(f"number {n}"))
-
-    async def find(self, query: str) -> list[str]:
-        """Return the subjects of the messages that are found, on all pages."""
-        found: list[str] = []
-        before = None
-        while True:
-            page = await self.search.search(parse_query(query), before=before, limit=20)
-            found += [each.entry.subject for each in page.messages]
-            before = page.next
-            if before is None:
-                return found
 
     # -- searches --------------------------------------------------------------------------------
 
@@ -173,7 +135,7 @@ class MailSearchTests(TestCase):
         self.assertEqual(await self.find("is:unread"), list("geda"))
 
     async def test_invalid_values(self) -> None:
-        for query in ("before:yesterday", "after:2025-13", "is:large", "has:fun"):
+        for query in ("before:lunch", "after:2025-13", "is:large", "has:fun"):
             self.assertRaises(BadQuery, parse_query, query)
         await self.assertFailure(
             Deferred.fromCoroutine(self.search.search(parse_query("in:nowhere"))), BadQuery
@@ -228,8 +190,25 @@ class MailSearchTests(TestCase):
     def index_size(self) -> int:
         return sum(len(value) for _, value in self.world.table.rows()[INDEX].values())
 
+    def let_searches_add(self, count: int) -> None:
+        self.patch(index, "_NEW_PER_STEP", count)
+        self.patch(index, "_STEPS_PER_SEARCH", 1)
+
+    async def test_many_new_messages_are_found_or_reported_as_missing(self) -> None:
+        await self.deliver(message("first"))
+        await self.index.update()
+        await self.deliver_many(60)
+        self.assertEqual(await self.find("59"), ["number 59"])
+        self.let_searches_add(5)
+        await self.deliver_many(8)
+        results = [await self.search.search(parse_query("anna"), limit=100) for _ in range(2)]
+        self.assertEqual(
+            [(len(each.messages), each.is_complete) for each in results], [(66, False), (69, True)]
+        )
+
     async def test_old_messages_are_added_in_the_background(self) -> None:
         """While the index is incomplete, a search finds the newest messages and reports the gap."""
+        self.let_searches_add(50)
         await self.deliver_many(60)
         result = await self.search.search(parse_query("anna"), limit=100)
         self.assertEqual((len(result.messages), result.is_complete), (50, False))
@@ -275,6 +254,39 @@ class MailSearchTests(TestCase):
         self.assertEqual(len(await self.find("number")), 40)
         expected = [f"number {n}" for n in reversed(range(40)) if n % 3 == 1]
         self.assertEqual(await self.find("word1"), expected)
+
+    async def test_messages_with_many_words_are_divided_among_segments(self) -> None:
+        self.use_small_cells()
+        self.patch(index, "_MAX_NEW_TERMS", 10)
+        await self.deliver_many(40)
+        await self.index.add_new(100)
+        self.assertEqual(len((await self.index.read_state())[1].segments), 3)
+        self.assertEqual(await self.find("anna"), [f"number {n}" for n in reversed(range(40))])
+
+    async def write_index_of_version_1(self) -> dict[bytes, bytes]:
+        """Write the index of 0.3 for the first message, which has "łodz" as its only word."""
+        [(_, entry)] = [each async for each in self.box.entries("inbox")]
+        created = (await self.box.folder("inbox")).folder.created
+        id_ = b"%08x0000000000" % int(self.world.environment.now())
+        cells = {
+            b"state": b'{"segments":[{"id":"%b","documents":1}],'
+            b'"folders":{"inbox":{"created":%d,"first":1,"last":1}}}' % (id_, created),
+            b"segment/%b/documents/00000000" % id_: segments.pack([index.document_of(entry)]),
+            b"segment/%b/terms/id:" % id_: segments.pack({f"id:{entry.id}": [0], "text:łodz": [0]}),
+        }
+        for column, value in cells.items():
+            await self.world.table.put(INDEX, column, value)
+        return cells
+
+    async def test_index_of_version_1_is_left_to_old_servers_for_a_week(self) -> None:
+        await self.deliver(message("Łódź"))
+        old = await self.write_index_of_version_1()
+        for days, expected in ((0, old), (6, old), (2, {})):
+            self.world.clock.advance(days * 86400)
+            self.assertEqual(await self.find("lodz"), ["Łódź"])
+            await self.index.update()
+            cells = self.world.table.rows()[INDEX]
+            self.assertEqual({each: cells[each][1] for each in old if each in cells}, expected)
 
     async def test_rebuild(self) -> None:
         await self.deliver_many(30)
@@ -324,7 +336,7 @@ class MailSearchTests(TestCase):
             self.assertEqual(len(await self.find("number")), self.count)
         self.world.clock.advance(7200)
         await self.index.update()
-        state = self.world.table.rows()[INDEX][b"state"][1]
+        state = self.world.table.rows()[INDEX][b"2-state"][1]
         for column in self.world.table.columns(INDEX):
             self.assertIn(column.split(b"/")[1] if b"/" in column else b"", state)
 

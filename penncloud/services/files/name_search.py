@@ -6,16 +6,16 @@ whether anything has changed, see `folder_sizes`. Then only the folders that hav
 
 If a user has many files, the names are also saved for other servers, and for the time after a restart:
 
-    file-names/USER    saved         NUMBER of the latest copy
-    file-names/USER    NUMBER/PART   a part of the copy, which is compressed
+    file-names/USER    v2/saved         `v2/NUMBER` of the latest copy
+    file-names/USER    v2/NUMBER/PART   a part of the copy, which is compressed
 
-A copy may be old or damaged. It only saves reading the folders that have not changed since.
+A copy may be old or damaged. It only saves reading the folders that have not changed since. Servers of 0.3
+fold names differently, and save them without `v2/`.
 """
 
 from __future__ import annotations
 
 import re
-import unicodedata
 import zlib
 from collections import OrderedDict
 from collections.abc import Iterator, Mapping, Sequence
@@ -31,6 +31,7 @@ from penncloud.platform.environment import RunInThread
 from penncloud.services.concurrency import gather
 from penncloud.services.files.entries import ROOT, Entry
 from penncloud.services.files.tree import Tree
+from penncloud.services.folding import fold
 from penncloud.store.table import delete_all, scan_all
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
@@ -41,23 +42,23 @@ _SAVED_BYTES: Final = 1024 * 1024
 # If more folders have changed, reading all of them is faster.
 _MAX_CHANGES: Final = 1000
 _ROWS: Final = b"file-names/"
-_SAVED: Final = b"saved"
+_SAVED: Final = b"v2/saved"
 # Memory for a folder besides its names.
 _FOLDER_BYTES: Final = 400
-_MAX_WORDS: Final = 10
+_MAX_QUERY_CHARS: Final = 1000
 # Names that contain one word, and are searched for the others. This takes about a second.
 _MAX_COMPARED: Final = 200_000
 # Enough of an entry's value to contain its id, which is the first field.
 _ID_BYTES: Final = 80
 _log = Logger()
-_ACCENTS: Final = re.compile("[\u0300-\u036f]+")
+_WORD: Final = re.compile(r'"([^"]*)"?|(\S+)')
 
 
 class _Names(msgspec.Struct, array_like=True):
     """Names of the entries of a folder.
 
     `lines` has a line `KIND/WORDS` for each entry, after a line break. KIND is F or D, as in the entry's
-    column but in upper case, and WORDS is the name without case and accents. If the column has accents, its
+    column but in upper case, and WORDS is the folded name. If the column is not ASCII, its
     KEY follows after a tab. Names cannot contain slashes and control characters.
     """
 
@@ -93,9 +94,11 @@ class NameSearch:
     async def search(self, tree: Tree, folder_id: str, query: str, limit: int) -> list[Entry]:
         """Return up to `limit` entries below a folder whose names contain all words of `query`.
 
-        Names that start with the first word come first, and then those in folders near the root.
+        A text in quotes counts as one word. Names that start with the first word come first, and
+        then those in folders near the root.
         """
-        words = [word.encode() for word in _fold(query).replace("/", " ").split()[:_MAX_WORDS]]
+        text = " ".join(fold(query[:_MAX_QUERY_CHARS]).replace("/", " ").split())
+        words = [each.encode() for pair in _WORD.findall(text) for each in pair if each.strip()]
         if not words:
             return []
         names = self._users.setdefault(tree.user, _UserNames())
@@ -160,7 +163,7 @@ class NameSearch:
     async def _save(self, tree: Tree, folders: dict[str, _Names]) -> None:
         row = _ROWS + tree.user.encode()
         compressed = await self._run_in_thread(_compress, folders)
-        number = b"%020d" % folders[ROOT].version
+        number = b"v2/%020d" % folders[ROOT].version
         for start in range(0, len(compressed), MAX_VALUE_BYTES):
             part = compressed[start : start + MAX_VALUE_BYTES]
             await tree.table.put(row, b"%b/%012d" % (number, start), part)
@@ -187,12 +190,8 @@ async def _read_names(tree: Tree, folder_id: str) -> dict[str, _Names]:
     async for cell in scan_all(tree.table, tree.row, b"e/" + prefix, max_value=_ID_BYTES):
         _, parent, kind, key, name = cell.col.split(b"/")
         names = folders.setdefault(parent.decode(), _Names())
-        names.lines += b"\n%b/%b" % (kind.upper(), key)
-        if not key.isascii():
-            names.lines[-len(key) :] = b"%b\t%b" % (
-                _fold(key.decode(errors="ignore")).encode(),
-                key,
-            )
+        words = key if key.isascii() else b"%b\t%b" % (fold(name.decode()).encode(), key)
+        names.lines += b"\n%b/%b" % (kind.upper(), words)
         if kind == b"d":
             subfolder_id = cell.value.split(b'"', 4)[3].decode()
             names.subfolders[subfolder_id] = versions.get(b"%b/%b/%b" % (parent, key, name), 0)
@@ -230,7 +229,8 @@ def _find(
         needle = start if start and rarest == words[0] else rarest
         lines = ((each, line) for each in present for line in _lines_with(present[each], needle))
         for each, line in islice(lines, _MAX_COMPARED):
-            if start in line and all(word in line for word in words):
+            folded = line.partition(b"\t")[0]
+            if start in folded and all(word in folded for word in words):
                 key = line[2:].rpartition(b"\t")[2]
                 found[_Match(each, line[:1].lower(), key)] = None
                 if len(found) == limit:
@@ -246,8 +246,3 @@ def _lines_with(lines: bytearray, needle: bytes) -> Iterator[bytes]:
         stop = len(lines) if stop < 0 else stop
         yield bytes(lines[start:stop])
         position = lines.find(needle, stop)
-
-
-def _fold(text: str) -> str:
-    """Return the text without case and accents."""
-    return _ACCENTS.sub("", unicodedata.normalize("NFKD", text)).casefold()

@@ -22,7 +22,7 @@ from penncloud.services.mail.folders import DRAFTS, SENT, TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import BULK, FLAGGED, MAX_UID, SEEN
 from penncloud.services.mail.mailbox_reader import mailbox_row
-from penncloud.services.mail.search.query import MAX_CHARS, BadQuery, parse_query
+from penncloud.services.mail.search.query import MAX_CHARS, BadQuery, Circumstances, parse_query
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.search.segments import Document
 from penncloud.store.table import Table, scan_all
@@ -44,11 +44,28 @@ MARKS: Final[Mapping[str, tuple[str, bool]]] = {
 Uid = Annotated[int, msgspec.Meta(ge=0, le=MAX_UID)]
 
 
+# The `query` of a change that has a `search`. Servers of 0.3 know no operators such as `-word` and would
+# change other messages, but they refuse this query.
+_SEE_SEARCH: Final = "is:search"
+
+
+class PageSearch(msgspec.Struct, frozen=True):
+    """A search as the page has shown it. With `circumstances`, `older_than:1d` keeps its meaning."""
+
+    text: Annotated[str, msgspec.Meta(max_length=MAX_CHARS)]
+    circumstances: Circumstances
+
+
+def select_found(search: PageSearch, before: Document) -> Mapping[str, object]:
+    """Return the fields of a `BulkChange` that applies to the results of a search."""
+    return {"query": _SEE_SEARCH, "search": msgspec.to_builtins(search), "before": before}
+
+
 class BulkChange(msgspec.Struct, frozen=True, omit_defaults=True):
     """A change and its progress.
 
-    It applies to `messages`, to those in `folder` up to `last_uid`, or to those that match `query` and are
-    older than `before`.
+    It applies to `messages`, to those in `folder` up to `last_uid`, or to those that match `search` or else
+    `query` and are older than `before`.
     """
 
     action: Literal["move", "delete", "read", "unread", "starred", "unstarred"]
@@ -57,6 +74,7 @@ class BulkChange(msgspec.Struct, frozen=True, omit_defaults=True):
     folder: str = ""
     last_uid: Uid = 0
     query: Annotated[str, msgspec.Meta(max_length=MAX_CHARS)] = ""
+    search: PageSearch | None = None
     before: Document | None = None
     is_undo: bool = False  # reverses the change with this id
     # Set by `start`
@@ -205,10 +223,13 @@ class BulkChanges:
             yield parts, change
 
     async def _change_found(self, change: BulkChange) -> AsyncIterator[_Step]:
-        query = parse_query(change.query)
+        search = change.search or PageSearch(
+            change.query, Circumstances(int(self._environment.now()))
+        )
+        query = parse_query(search.text, search.circumstances)
         while True:
             found = await self._search.search(query, before=change.before, limit=_MESSAGES_PER_STEP)
-            if not found.messages:
+            if not found.messages and found.next is None:
                 return
             parts = _parts(change, ((each.folder, each.uid) for each in found.messages))
             # No message is older than the last value, so the next search finds nothing.

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
+from penncloud.services.mail.bulk_changes import PageSearch, select_found
 from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.mail.search.query import MAX_CHARS, BadQuery, parse_query
+from penncloud.services.mail.search.query import MAX_ADDRESSES, BadQuery, Circumstances, parse_query
 from penncloud.services.mail.search.searcher import MailSearch, SearchResult
 from penncloud.services.mail.search.segments import Document
 from penncloud.web.context import WebContext
@@ -14,6 +16,7 @@ from penncloud.web.mail._layout import mail_page
 from penncloud.web.request import WebRequest
 
 _POSITION = re.compile(r"(\d{1,12})-([0-9a-f]{1,40})")
+_ME = re.compile(r"\bme\b", re.IGNORECASE)
 
 
 class SearchPages:
@@ -24,11 +27,17 @@ class SearchPages:
         self._local_delivery = local_delivery
 
     async def search(self, request: WebRequest) -> bytes:
-        text = request.query.text("q", "")[:MAX_CHARS]
+        text = request.query.text("q", "")
         before = _position(request.query.text("before", ""))
         mailbox = self._local_delivery.mailbox(request.login.name)
         result: SearchResult | None = None
         problem = ""
+        notes: Sequence[str] = ()
+        now = int(self._context.environment.now())
+        addresses: Sequence[str] = ()
+        if _ME.search(text):
+            addresses = await self._local_delivery.sender_addresses(request.login.name)
+        circumstances = Circumstances(now, "UTC", tuple(addresses[:MAX_ADDRESSES]))
         if text.strip():
             search = MailSearch(
                 self._context.table,
@@ -37,10 +46,10 @@ class SearchPages:
                 mailbox,
             )
             try:
-                result = await search.search(parse_query(text), before=before)
+                query = parse_query(text, circumstances)
+                result, notes = await search.search(query, before=before), query.notes
             except BadQuery as error:
                 problem = str(error)
-        now = int(self._context.environment.now())
         return mail_page(
             self._context,
             request,
@@ -48,10 +57,11 @@ class SearchPages:
             await mailbox.overview(),
             query=text,
             problem=problem,
+            notes=notes,
             result=result,
             is_first_page=before is None,
             # Without messages that arrive later. "~" comes after all ids.
-            selection={"query": text, "before": (now, "~")},
+            selection=select_found(PageSearch(text, circumstances), (now, "~")),
         )
 
 

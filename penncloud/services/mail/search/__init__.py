@@ -1,5 +1,8 @@
 """Full-text search in a user's mail.
 
-`terms` defines what is indexed of a message, `segments` stores the terms, and `index` adds new messages.
-`query` parses what users enter, and `searcher` finds the messages.
+`texts` defines what is searched in a message, and `words` how it is divided. `terms` makes terms of the
+words, `segments` stores them, and `index` adds new messages. `query` and `dates` parse what users enter into
+`conditions`, and `searcher` finds the messages. `substrings` serves IMAP.
+
+The index only saves reading messages. Where it cannot tell whether a message matches, the message is read.
 """

@@ -1,9 +1,13 @@
 """The search index of a user's mail: adds new messages, and merges segments.
 
     row mail-index/NAME
-      state       the published segments and the indexed messages of each folder, `IndexState` as JSON
-      segment/... see `segments`
-      flags       see `flags`
+      2-state        the published segments and the indexed messages of each folder, `IndexState` as JSON
+      2-segment/...  see `segments`
+      flags          see `flags`
+      retired        Unix seconds: since when the index of version 1 is no longer needed here
+
+The columns begin with the version of the terms. Version 1, with `state` and `segment/...`, has other words.
+Servers of 0.3 use it during an upgrade, so it is deleted only after a week.
 
 The index refers to messages by their id in `bodies`, so moving a message does not change it. Deleted messages
 stay in it until their segment is merged; searches leave out messages that are not in the mailbox.
@@ -16,9 +20,9 @@ segments that are never published are deleted by the cleanup.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 
@@ -26,14 +30,20 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.concurrency import gather, retry_on_conflict
 from penncloud.services.mail.bodies import Bodies
-from penncloud.services.mail.mailbox_cells import Entry, at_prefix
+from penncloud.services.mail.mailbox_cells import (
+    Entry,
+    at_prefix,
+    decode_message,
+    message_column,
+    message_prefix,
+    uid_of,
+)
 from penncloud.services.mail.mailbox_reader import (
     FolderStatus,
     MailboxReader,
     mailbox_row,
 )
 from penncloud.services.mail.search.flags import read_flags
-from penncloud.services.mail.search.query import TermRange
 from penncloud.services.mail.search.segments import (
     SEGMENTS,
     Document,
@@ -47,7 +57,7 @@ from penncloud.services.mail.search.segments import (
     merge_terms,
     segment_prefix,
 )
-from penncloud.services.mail.search.terms import terms_of
+from penncloud.services.mail.search.terms import TermRange, terms_of
 from penncloud.store.table import (
     Conflict,
     DeleteCell,
@@ -62,9 +72,15 @@ from penncloud.store.table import (
 # Messages that are added at once, and segments that one update adds.
 _NEW_PER_SEGMENT: Final = 500
 _SEGMENTS_PER_UPDATE: Final = 10
-# Messages that are read and parsed at the same time, and bytes that are read of each.
+# A segment is written when it has more terms, which are in memory until then.
+_MAX_NEW_TERMS: Final = 300_000
+# A search first adds messages in such steps, for about this time.
+_NEW_PER_STEP: Final = 250
+_STEPS_PER_SEARCH: Final = 8
+_CATCH_UP_S: Final = 3.0
+# Messages that are read and parsed at the same time, and their size if there are several.
 _CONCURRENT_READS: Final = 16
-_MAX_READ_BYTES: Final = 4 * 1024 * 1024
+_CONCURRENT_BYTES: Final = 16 * 1024 * 1024
 
 # More segments are merged. A term of a larger segment would need too much space in its cell.
 _MAX_SEGMENTS: Final = 8
@@ -79,7 +95,13 @@ _ABANDONED_S: Final = 3600.0
 _SINGLE_LOOKUPS: Final = 200
 _MAX_COPIES: Final = 20
 
-_STATE: Final = b"state"
+_STATE: Final = b"2-state"
+_OLD_STATE: Final = b"state"
+_OLD_SEGMENTS: Final = b"segment/"
+_RETIRED: Final = b"retired"
+_RETIRED_S: Final = 7 * 86_400
+
+_T = TypeVar("_T")
 
 
 class Progress(msgspec.Struct, frozen=True):
@@ -119,22 +141,33 @@ class MailIndex:
             return 0, IndexState()
         return cell.version, msgspec.json.decode(cell.value, type=IndexState)
 
+    async def progress(self, state: IndexState, folder_id: str) -> Progress:
+        """Return which messages of a folder are in the index. Raises NoSuchFolder."""
+        return _progress(state, await self._mailbox.folder(folder_id))
+
     # -- adding messages -------------------------------------------------------------------------
 
-    async def add_new(self, at_most: int, *, only_newest: bool = False) -> bool:
-        """Add messages to the index, the newest first. Return whether there are more.
+    async def catch_up(self) -> bool:
+        """Add messages for as long as a search can wait. Return whether the index is complete."""
+        clock = self._environment.reactor
+        end_s = clock.seconds() + _CATCH_UP_S
+        for _ in range(_STEPS_PER_SEARCH):
+            if not await self.add_new(_NEW_PER_STEP):
+                return True
+            if clock.seconds() >= end_s:
+                break
+        return False
 
-        `only_newest`: leave out messages that were there before the index was created.
-        """
+    async def add_new(self, at_most: int) -> bool:
+        """Add messages to the index, the newest first. Return whether there are more."""
         version, state = await self.read_state()
         statuses = [each for each in await self._mailbox.folders() if each.folder.is_selectable]
         progress = {each.folder.id: _progress(state, each) for each in statuses}
         entries: dict[str, Entry] = {}
         for status in statuses:
             await self._find_new(status, progress, entries, at_most)
-        if not only_newest or not state.folders:
-            for status in statuses:
-                await self._find_old(status, progress, entries, at_most)
+        for status in statuses:
+            await self._find_old(status, progress, entries, at_most)
         has_more = any(
             progress[each.folder.id].first > 1 or progress[each.folder.id].last < each.last_uid
             for each in statuses
@@ -144,11 +177,7 @@ class MailIndex:
         for known in await self._known(state, entries):
             del entries[known]
         writer = SegmentWriter(self._table, self.row)
-        segments = state.segments
-        if entries:
-            segment = Segment(self._new_id(), len(entries))
-            segments = [*segments, segment]
-            await self._write(writer, segment, list(entries.values()))
+        segments = [*state.segments, *await self._write(writer, entries.values())]
         try:
             await writer.publish(*_put_state(version, IndexState(segments, progress)))
         except Conflict:
@@ -185,13 +214,19 @@ class MailIndex:
     ) -> None:
         """Add the entries before `progress` to `entries`."""
         folder_id = status.folder.id
-        first = progress[folder_id].first
-        if first <= 1 or len(entries) >= at_most:
+        first, count = progress[folder_id].first, at_most - len(entries)
+        if first <= 1 or count <= 0:
             return
-        start = max(1, first - at_most + len(entries))
-        async for _, entry in self._mailbox.entries(folder_id, start, first - 1):
-            entries[entry.id] = entry
-        progress[folder_id] = msgspec.structs.replace(progress[folder_id], first=start)
+        page = await self._table.scan(
+            mailbox_row(self._mailbox.name),
+            message_prefix(folder_id),
+            message_column(folder_id, first),
+            limit=count,
+            reverse=True,
+        )
+        entries.update((entry.id, entry) for _, entry in map(decode_message, page.cells))
+        first = uid_of(page.cells[-1]) if page.more else 1
+        progress[folder_id] = msgspec.structs.replace(progress[folder_id], first=first)
 
     async def _known(self, state: IndexState, ids: Collection[str]) -> set[str]:
         """Return those of the messages that are in the index, because they were moved or copied."""
@@ -206,22 +241,29 @@ class MailIndex:
 
         return await self._environment.run_in_thread(find)
 
-    async def _write(
-        self, writer: SegmentWriter, segment: Segment, entries: Sequence[Entry]
-    ) -> None:
+    async def _write(self, writer: SegmentWriter, entries: Iterable[Entry]) -> list[Segment]:
+        """Write segments with these messages: one, unless they have very many words."""
         ordered = sorted(entries, key=document_of, reverse=True)
-        await writer.add(encode_documents(segment.id, list(map(document_of, ordered))))
+        segments: list[Segment] = []
+        documents: list[Document] = []
         postings: Postings = {}
-        for start in range(0, len(ordered), _CONCURRENT_READS):
-            batch = ordered[start : start + _CONCURRENT_READS]
-            messages = await gather(self._read(each) for each in batch)
-            await self._environment.run_in_thread(_add_terms, postings, start, batch, messages)
-        await writer.add(await self._environment.run_in_thread(encode_terms, segment.id, postings))
+        run_in_thread = self._environment.run_in_thread
+        for batch in in_batches(ordered, lambda entry: entry.size):
+            messages = await gather(self.read(each.id) for each in batch)
+            await run_in_thread(_add_terms, postings, len(documents), batch, messages)
+            documents += map(document_of, batch)
+            if len(postings) > _MAX_NEW_TERMS or batch[-1] is ordered[-1]:
+                segment = Segment(self._new_id(), len(documents))
+                await writer.add(encode_documents(segment.id, documents))
+                await writer.add(await run_in_thread(encode_terms, segment.id, postings))
+                segments.append(segment)
+                documents, postings = [], {}
+        return segments
 
-    async def _read(self, entry: Entry) -> bytes:
-        """Return the beginning of a message, or nothing if it is deleted or damaged."""
+    async def read(self, message_id: str) -> bytes:
+        """Return a message, or nothing if it is deleted or damaged."""
         try:
-            return await self._bodies.read_all(entry.id, _MAX_READ_BYTES)
+            return b"".join([piece async for piece in self._bodies.read(message_id)])
         except PennCloudError as error:
             if error.retryable:
                 raise
@@ -243,6 +285,7 @@ class MailIndex:
         await read_flags(self._table, self.row, self._mailbox, await self._mailbox.folders())
         await self._remove_deleted_messages()
         await self._delete_abandoned()
+        await self._delete_old_version()
 
     async def rebuild(self) -> int:
         """Create the index again. Return the number of messages in it."""
@@ -357,6 +400,34 @@ class MailIndex:
                 except Conflict:
                     return  # It may just have been published. The next cleanup decides.
                 await self._delete_segments([Segment(id_, 0)])
+
+    async def _delete_old_version(self) -> None:
+        """Delete the index of version 1. If a server of 0.3 still runs, it creates the index again."""
+        now_s = int(self._environment.now())
+        retired = await self._table.get(self.row, _RETIRED)
+        if retired is None:
+            if await self._table.get(self.row, _OLD_STATE) is not None:
+                await self._table.put(self.row, _RETIRED, b"%d" % now_s)
+        elif int(retired.value) + _RETIRED_S < now_s:
+            await self._table.delete(self.row, _OLD_STATE)
+            # Ids of segments begin with their time. Later ones belong to a new `state`.
+            await delete_all(self._table, self.row, _OLD_SEGMENTS, _OLD_SEGMENTS + b"%08x" % now_s)
+            await self._table.delete(self.row, _RETIRED)
+
+
+def in_batches(messages: Iterable[_T], size_of: Callable[[_T], int]) -> Iterator[list[_T]]:
+    """Divide messages into groups that can be read and held in memory at the same time."""
+    batch: list[_T] = []
+    total = 0
+    for each in messages:
+        size = size_of(each)
+        if len(batch) == _CONCURRENT_READS or (batch and total + size > _CONCURRENT_BYTES):
+            yield batch
+            batch, total = [], 0
+        batch.append(each)
+        total += size
+    if batch:
+        yield batch
 
 
 async def find_places(

@@ -1,102 +1,305 @@
-"""Searches as users enter them, for example `invoice from:anna after:2026-01 is:unread`."""
+"""Searches as users enter them, for example `invoice from:anna -is:read (paid OR "thank you")`. No I/O.
+
+The syntax is that of Gmail, see docs/search.md. Results appear while the user types, so missing quotes,
+parentheses and operands at the end are no errors.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
-from datetime import UTC, datetime
-from typing import Final
+from collections.abc import Mapping, Sequence
+from datetime import UTC, tzinfo
+from typing import Annotated, Final
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from attrs import frozen
+import msgspec
+from attrs import define, field, frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.mail.search.terms import day_term, query_words
+from penncloud.services.folding import fold
+from penncloud.services.mail.search.conditions import (
+    EVERYWHERE,
+    AllOf,
+    AnyOf,
+    Condition,
+    Contains,
+    HasAttachment,
+    InFolder,
+    InState,
+    Limit,
+    Not,
+    negate,
+)
+from penncloud.services.mail.search.dates import BadDate, parse_period, time_ago
+from penncloud.services.mail.search.texts import BODY, FILENAME
+from penncloud.services.mail.search.words import parse_phrase
 
 MAX_CHARS: Final = 500
-_MAX_WORDS: Final = 30
+MAX_ADDRESSES: Final = 20
+_MAX_CONDITIONS: Final = 60
+_MAX_DEPTH: Final = 20
 
-_WORD_FIELDS: Final = ("from", "to", "subject", "filename")
-_FIELDS: Final = (*_WORD_FIELDS, "before", "after", "in", "is", "has")
-# Value of `is:` -> state in `flags.STATES`, and whether a message is in it.
-_STATES: Final[Mapping[str, tuple[str, bool]]] = {
-    "unread": ("unread", True),
-    "read": ("unread", False),
-    "starred": ("starred", True),
-    "answered": ("answered", True),
+_FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
+    "": EVERYWHERE,
+    "from": ("from",),
+    "to": ("to", "cc", "bcc"),
+    "cc": ("cc",),
+    "bcc": ("bcc",),
+    "subject": ("subject",),
+    "body": (BODY,),
+    "filename": (FILENAME,),
+    "list": ("list-id", "list-post"),
+    "deliveredto": ("delivered-to", "x-original-to"),
+    "rfc822msgid": ("message-id",),
 }
-_TOKEN: Final = re.compile(r'(?:[^\s"]|"[^"]*"?)+')
-_DAY: Final = re.compile(r"(\d{4})(?:[-/](\d\d?))?(?:[-/](\d\d?))?")
-_LAST: Final = "\U0010ffff"
+_FOLDERS: Final = ("in", "label", "folder")
+_DATES: Final = ("before", "older", "after", "newer", "since", "until", "on", "date")
+_AGES: Final = ("older_than", "newer_than")
+_SIZES: Final = ("larger", "smaller", "size")
+_OPERATORS: Final = frozenset({*_FIELDS, *_FOLDERS, *_DATES, *_AGES, *_SIZES, "is", "has"})
+_IS: Final[Mapping[str, Condition]] = {
+    "unread": InState("unread"),
+    "read": Not(InState("unread")),
+    "starred": InState("starred"),
+    "unstarred": Not(InState("starred")),
+    "flagged": InState("starred"),
+    "answered": InState("answered"),
+    "unanswered": Not(InState("answered")),
+    "replied": InState("answered"),
+    "draft": InFolder("drafts"),
+    "sent": InFolder("sent"),
+}
+
+# Quotation marks that begin a phrase, and those that can end it.
+_DOUBLE: Final = '"\u201c\u201d\u201e\u201f\uff02'
+_QUOTES: Final[Mapping[str, str]] = {
+    **dict.fromkeys(_DOUBLE, _DOUBLE),
+    **dict.fromkeys("«»", "«»"),
+    **dict.fromkeys("\u2018\u201a", "\u2018\u2019"),
+    "「": "」",
+    "『": "』",
+}
+_BRACKETS: Final[Mapping[str, str]] = {"(": ")", "\uff08": "\uff09", "{": "}"}
+_SPACES: Final = re.compile(r"\s*")
+_MINUS: Final = re.compile(r"[-\u2013\u2212\uff0d](?![-\s]|\Z)")
+_OR: Final = re.compile(r"(?:OR|\|\|?)(?![^\s(\"\u201c])")
+_AND: Final = re.compile(r"(?:AND|&&)(?![^\s(\"\u201c])")
+_NOT: Final = re.compile(r"NOT(?=[\s(\"\u201c])")
+_OPERATOR: Final = re.compile(r"([^\W\d][\w-]*)[:\uff1a]")
+# A word with a colon that was probably meant as an operator, unlike "Re:", "http://x" and "std::map".
+_UNKNOWN: Final = re.compile(r"(?!mailto:|tel:|urn:)([a-z][a-z_-]+):[^/\\:\s]", re.IGNORECASE)
+_SIZE: Final = re.compile(r"(\d{1,15})(?:[.,](\d\d?))? ?(?:([kmg])i?)?(?:b|bytes?)?")
+_SIZE_UNIT: Final = re.compile(r"\s+([kmg]i?b|bytes)(?!\w)", re.IGNORECASE)
 
 
 class BadQuery(PennCloudError):
     """The search contains an invalid value. The text is shown to the user."""
 
 
-@frozen
-class TermRange:
-    """All terms with start <= term < stop. A message matches if it has one of them."""
+class Circumstances(msgspec.Struct, frozen=True):
+    """When, in which time zone and by whom a search was entered. `addresses` are what `me` stands for."""
 
-    start: str
-    stop: str
+    now: Annotated[int, msgspec.Meta(ge=0, le=2**36)] | None = None
+    zone: Annotated[str, msgspec.Meta(pattern=r"^[\w/+-]{0,64}$")] = ""
+    addresses: Annotated[
+        tuple[Annotated[str, msgspec.Meta(max_length=MAX_CHARS)], ...],
+        msgspec.Meta(max_length=MAX_ADDRESSES),
+    ] = ()
 
 
 @frozen
 class Query:
-    """A message matches if it matches all ranges and is in the folder, if one is given.
+    """A parsed search. `notes` tell the user where it may not do what was meant."""
 
-    `states` has states from `flags.STATES`, and whether a message has to be in them.
-    """
-
-    ranges: tuple[TermRange, ...]
-    states: Mapping[str, bool]
-    folder: str = ""
+    condition: Condition
+    notes: Sequence[str] = ()
 
 
-def parse_query(text: str) -> Query:
+def parse_query(text: str, circumstances: Circumstances | None = None) -> Query:
     """Parse a search. The last word also matches longer words, unless a space follows. Raises BadQuery."""
-    text = text[:MAX_CHARS]
-    ranges: dict[TermRange, None] = {}
-    states: dict[str, bool] = {}
-    folder = ""
-    for match in _TOKEN.finditer(text):
-        name, colon, value = match.group().partition(":")
-        name = name.lower()
-        if not colon or name not in _FIELDS:
-            name, value = "text", match.group()
-        value = value.replace('"', " ").strip()
-        if not value:
-            continue  # The user is still typing.
-        if name == "text" or name in _WORD_FIELDS:
-            found = [f"{name}:{word}" for word in query_words(value)]
-            is_typing = match.end() == len(text) and not text.endswith('"')
-            for term in found:
-                is_prefix = is_typing and term is found[-1]
-                ranges[TermRange(term, term + (_LAST if is_prefix else "\0"))] = None
-        elif name == "before":
-            ranges[TermRange("day:", day_term(_day(value)))] = None
-        elif name == "after":
-            ranges[TermRange(day_term(_day(value)), "day:" + _LAST)] = None
-        elif name == "in":
-            folder = value
-        elif name == "is":
-            if value.lower() not in _STATES:
-                raise BadQuery(f"After “is:”, enter one of: {', '.join(_STATES)}.")
-            state, expected = _STATES[value.lower()]
-            states[state] = expected
-        elif value.lower() in ("attachment", "attachments"):
-            ranges[TermRange("has:attachment", "has:attachment\0")] = None
-        else:
-            raise BadQuery("After “has:”, enter “attachment”.")
-    return Query(tuple(ranges)[:_MAX_WORDS], states, folder)
-
-
-def _day(value: str) -> datetime:
-    match = _DAY.fullmatch(value)
+    if len(text) > MAX_CHARS:
+        raise BadQuery(f"A search can have at most {MAX_CHARS} characters.")
+    parser = _Parser(text, circumstances or Circumstances())
     try:
-        if match is None:
-            raise ValueError
-        year, month, day = (int(part or 1) for part in match.groups())
-        return datetime(year, month, day, tzinfo=UTC)
-    except ValueError:
-        raise BadQuery("Enter dates as in “before:2026-01-31”, “2026-01” or “2026”.") from None
+        conditions = parser.sequence(_Scope())
+    except BadDate as error:
+        raise BadQuery(str(error)) from error
+    if not conditions and not parser.has_operator:
+        # It has nothing but syntax, such as "OR" or "(".
+        phrase = parse_phrase(text)
+        conditions = [AnyOf(()) if phrase is None else Contains(EVERYWHERE, phrase)]
+    return Query(AllOf(tuple(conditions)), list(dict.fromkeys(parser.notes)))
+
+
+@frozen
+class _Scope:
+    """What encloses a part of the search: an operator, the bracket that will end it, and negations."""
+
+    operator: str = ""
+    closing: str = ""
+    is_negated: bool = False
+    depth: int = 0
+
+
+@define
+class _Parser:
+    _text: str
+    _circumstances: Circumstances
+    notes: list[str] = field(factory=list, init=False)
+    has_operator: bool = field(default=False, init=False)
+    _at: int = field(default=0, init=False)
+    _count: int = field(default=0, init=False)
+
+    def sequence(self, scope: _Scope) -> list[Condition]:
+        """Read conditions up to the closing bracket. OR binds more tightly than a space."""
+        groups: list[list[Condition]] = []
+        is_alternative = False
+        while not self._is_at_end(scope):
+            if self._skip(_OR):
+                is_alternative = bool(groups)
+            elif not self._skip(_AND) and (condition := self._condition(scope)) is not None:
+                groups.append([*(groups.pop() if is_alternative else ()), condition])
+                is_alternative = False
+        return [each[0] if len(each) == 1 else AnyOf(tuple(each)) for each in groups]
+
+    def _skip(self, pattern: re.Pattern[str]) -> bool:
+        match = pattern.match(self._text, self._at)
+        self._at = match.end() if match else self._at
+        return match is not None
+
+    def _is_at_end(self, scope: _Scope) -> bool:
+        self._skip(_SPACES)
+        return self._text[self._at : self._at + 1] in ("", scope.closing)
+
+    def _condition(self, scope: _Scope) -> Condition | None:
+        if scope.depth > _MAX_DEPTH:
+            raise BadQuery("This search has too many parentheses or negations.")
+        if self._is_at_end(scope):
+            return None
+        operator, closing, is_negated = scope.operator, scope.closing, scope.is_negated
+        if self._skip(_MINUS) or self._skip(_NOT):
+            inner = self._condition(_Scope(operator, closing, not is_negated, scope.depth + 1))
+            return None if inner is None else negate(inner)
+        if closing := _BRACKETS.get(self._text[self._at], ""):
+            self._at += 1
+            found = tuple(self.sequence(_Scope(operator, closing, is_negated, scope.depth + 1)))
+            self._at += 1
+            return None if not found else AnyOf(found) if closing == "}" else AllOf(found)
+        if name := self._operator():
+            self.has_operator = True
+            if self._is_at_end(scope) or self._operator(is_read=False):
+                return None  # The user is still typing.
+            return self._condition(_Scope(name, scope.closing, is_negated, scope.depth + 1))
+        return self._value(scope)
+
+    def _operator(self, *, is_read: bool = True) -> str:
+        """Return the name of the operator that follows, or ""."""
+        match = _OPERATOR.match(self._text, self._at)
+        name = fold(match[1]).replace("-", "_") if match else ""
+        if match is None or name not in _OPERATORS:
+            return ""
+        self._at = match.end() if is_read else self._at
+        return name
+
+    def _value(self, scope: _Scope) -> Condition | None:
+        self._count += 1
+        if self._count > _MAX_CONDITIONS:
+            raise BadQuery(
+                f"A search can have at most {_MAX_CONDITIONS} words. Put a longer text in quotes."
+            )
+        is_quoted = self._text[self._at] in _QUOTES
+        value, is_open = self._quoted() if is_quoted else self._word(scope)
+        if not value.strip():
+            return None
+        if scope.operator not in _FIELDS:
+            unit = _SIZE_UNIT.match(self._text, self._at) if scope.operator in _SIZES else None
+            if unit is not None:
+                value, self._at = value + unit[1], unit.end()
+            return self._filter(scope.operator, value.strip())
+        is_prefix = is_open and not scope.is_negated
+        if not is_quoted:
+            if not scope.operator and (unknown := _UNKNOWN.match(value)):
+                self.notes.append(
+                    f"“{unknown[1]}:” is not an operator, so “{value}” was searched as text."
+                )
+            if value[0] == "+" and value[1:2].isalpha():
+                value, is_prefix = value[1:], False
+            elif value[-1] == "*" and value[-2:-1].isalnum():
+                value, is_prefix = value[:-1], True
+        values: Sequence[str] = [value]
+        if (
+            scope.operator in ("from", "to", "cc", "bcc")
+            and value.lower() == "me"
+            and not is_quoted
+        ):
+            values, is_prefix = self._circumstances.addresses or values, False
+            self._count += len(values) - 1
+        phrases = [parse_phrase(each, is_prefix=is_prefix) for each in values]
+        found = tuple(Contains(_FIELDS[scope.operator], each) for each in phrases if each)
+        return AnyOf(found) if len(found) > 1 else found[0] if found else None
+
+    def _quoted(self) -> tuple[str, bool]:
+        """Read a text in quotes. Return it, and whether the search ends within it."""
+        start, closing = self._at + 1, _QUOTES[self._text[self._at]]
+        ends = (at for at in range(start, len(self._text)) if self._text[at] in closing)
+        end = next(ends, len(self._text))
+        self._at = end + 1
+        return self._text[start:end], end == len(self._text) and not self._text[-1].isspace()
+
+    def _word(self, scope: _Scope) -> tuple[str, bool]:
+        """Read up to a space or the closing bracket. Return the text, and whether the search ends with it."""
+        start, opened = self._at, 0
+        for char in self._text[start:]:
+            opened += (_BRACKETS.get(char) == scope.closing) - (char == scope.closing)
+            if char.isspace() or opened < 0:
+                break
+            self._at += 1
+        return self._text[start : self._at], self._at == len(self._text)
+
+    def _filter(self, operator: str, value: str) -> Condition:
+        """Return the condition for an operator that does not look for words. Raises BadQuery, BadDate."""
+        folded, now_s = fold(value), self._circumstances.now
+        if operator in _FOLDERS:
+            return InFolder(value)
+        if operator in _SIZES:
+            return _size_limit(operator, folded)
+        if operator in _AGES:
+            time_s = time_ago(folded, self._zone(), now_s)
+            return Limit("date", time_s, is_minimum=operator == "newer_than")
+        if operator in _DATES:
+            return _date_limit(operator, *parse_period(folded, self._zone(), now_s))
+        if operator == "is":
+            if folded not in _IS:
+                raise BadQuery(f"After “is:”, enter one of: {', '.join(_IS)}.")
+            return _IS[folded]
+        if folded not in ("attachment", "attachments"):
+            raise BadQuery("After “has:”, enter “attachment”. “filename:pdf” finds a kind of file.")
+        return HasAttachment()
+
+    def _zone(self) -> tzinfo:
+        try:
+            return ZoneInfo(self._circumstances.zone)
+        except (ZoneInfoNotFoundError, ValueError, OSError):
+            return UTC
+
+
+def _date_limit(operator: str, start_s: float, end_s: float) -> Condition:
+    since, until = Limit("date", start_s, is_minimum=True), Limit("date", end_s, is_minimum=False)
+    match operator:
+        case "before" | "older":
+            return negate(since)
+        case "until":
+            return until
+        case "on" | "date":
+            return AllOf((since, until))
+    return since
+
+
+def _size_limit(operator: str, value: str) -> Condition:
+    match = _SIZE.fullmatch(value)
+    if match is None:
+        raise BadQuery(f"“{value}” is not a size. Enter sizes as in “{operator}:500k” or “1.5M”.")
+    size = float(f"{match[1]}.{match[2] or 0}") * 1024 ** " kmg".index(match[3] or " ")
+    if operator == "smaller":
+        return Limit("size", size, is_minimum=False)
+    return Limit("size", int(size) + 1, is_minimum=True)

@@ -1,45 +1,77 @@
-"""Searches in a user's mail."""
+"""Searches in a user's mail.
+
+The index tells which messages may match. Of those, the newest are examined until a page is full: first their
+folders and flags, then their entries, and only if necessary their texts.
+"""
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
+from contextlib import aclosing
+from itertools import chain
 from typing import Final
 
-from attrs import frozen
+from attrs import define, field, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.services.concurrency import gather, retry_on_conflict
+from penncloud.services.folding import fold
 from penncloud.services.mail.bodies import Bodies
-from penncloud.services.mail.folders import JUNK, SEPARATOR, TRASH
+from penncloud.services.mail.folders import DRAFTS, JUNK, SEPARATOR, TRASH
 from penncloud.services.mail.mailbox_reader import FolderStatus, MailboxMessage, MailboxReader
+from penncloud.services.mail.search.conditions import (
+    Condition,
+    Contains,
+    Facts,
+    Hits,
+    Indexed,
+    InFolder,
+    InState,
+    Lookup,
+    combine,
+    evaluate,
+    lookup_of,
+    required,
+    simple_conditions,
+)
 from penncloud.services.mail.search.flags import FolderFlags, read_flags
-from penncloud.services.mail.search.index import MailIndex, document_of, find_places
+from penncloud.services.mail.search.index import MailIndex, find_places, in_batches
 from penncloud.services.mail.search.query import BadQuery, Query
 from penncloud.services.mail.search.segments import (
     DOCUMENTS_PER_CELL,
     Document,
     Segment,
-    matching_documents,
+    decode_terms,
 )
+from penncloud.services.mail.search.terms import HAS_MORE, TermRange, only
+from penncloud.services.mail.search.texts import read_texts
 from penncloud.store.table import Conflict, Table
 
-# Messages that a search adds to the index before it begins.
-_NEW_PER_SEARCH: Final = 50
-# If so few messages have the right folder and flags, all of them are read.
+# If so few messages have the right folder and flags, only they are examined.
 _FEW: Final = 500
+_MAX_BATCH: Final = 3200
+# A page ends early when so many messages or bytes have been read for it.
+_MAX_READ_MESSAGES: Final = 3000
+_MAX_READ_BYTES: Final = 256 * 1024 * 1024
+
+_ALL_FOLDERS: Final = ("anywhere", "all")
+_OTHER_NAMES: Final = {"spam": JUNK, "bin": TRASH, "draft": DRAFTS}
 
 
 @frozen
 class SearchResult:
     """The newest messages that were found. `next` is the position of the next page, or None at the end.
 
-    `is_complete` is false while old messages are not in the index yet.
+    `is_complete` is false while some messages are not in the index yet. `is_interrupted`: the page is not
+    full, because too many messages had to be read.
     """
 
     messages: list[MailboxMessage]
     next: Document | None
     is_complete: bool
+    is_interrupted: bool = False
 
 
 class MailSearch:
@@ -60,137 +92,127 @@ class MailSearch:
 
         Messages in Junk and Trash are only found with `in:`. Raises BadQuery.
         """
-        await self._index.add_new(_NEW_PER_SEARCH, only_newest=True)
-        return await self._search(query, before, limit)
+        is_complete = await self._index.catch_up()
+        return await self._search(query.condition, before, limit, is_complete)
 
     @retry_on_conflict
-    async def _search(self, query: Query, before: Document | None, limit: int) -> SearchResult:
+    async def _search(
+        self, condition: Condition, before: Document | None, limit: int, is_complete: bool
+    ) -> SearchResult:
         _, state = await self._index.read_state()
-        all_folders = await self._mailbox.folders()
-        folders = _searched_folders(query.folder, all_folders)
+        folders = await self._mailbox.folders()
         flags: Mapping[str, FolderFlags] = {}
-        if query.states:
-            flags = await read_flags(self._table, self._index.row, self._mailbox, all_folders)
-        selection = _Selection(query.states, {each.folder.id: each for each in folders}, flags)
-        numbers = await gather(self._matching_numbers(each, query) for each in state.segments)
-        matches = [pair for pair in zip(state.segments, numbers, strict=True) if pair[1]]
-        few = await self._read_few(selection)
-        if few is None:
-            found = await self._find_newest(matches, selection, before, limit + 1)
-        else:
-            found = await self._find_among(few, matches, before)
+        if any(isinstance(each, InState) for each, _ in simple_conditions(condition)):
+            flags = await read_flags(self._table, self._index.row, self._mailbox, folders)
+        selection = _select(condition, folders, flags)
+        matches = await gather(self._look_up(each, condition) for each in state.segments)
+        few = await self._few_ids(condition, selection)
+        page = _Page(condition, selection, limit)
+        batch: list[_Candidate] = []
+        batch_size = limit + 1
+        async with aclosing(self._newest_first(matches if few != set() else [])) as candidates:
+            async for each in candidates:
+                if (before is None or each.document < before) and (
+                    few is None or each.document[1] in few
+                ):
+                    batch.append(each)
+                if len(batch) == batch_size:
+                    await self._examine(batch, page)
+                    batch, batch_size = [], min(batch_size * 4, _MAX_BATCH)
+                    if page.next is not None:
+                        break
+        await self._examine(batch, page)
         # If a segment was merged meanwhile, some of its terms may have been missing.
         _, new_state = await self._index.read_state()
         if not set(state.segments) <= set(new_state.segments):
             raise Conflict(0, None)
-        return SearchResult(
-            found[:limit],
-            next=document_of(found[limit - 1].entry) if len(found) > limit else None,
-            is_complete=all(each.first <= 1 for each in state.folders.values()),
-        )
+        is_interrupted = page.next is not None and len(page.messages) < limit
+        return SearchResult(page.messages, page.next, is_complete, is_interrupted)
 
-    async def _matching_numbers(self, segment: Segment, query: Query) -> Sequence[int]:
-        """Return the numbers of the messages in a segment that match the ranges of terms."""
-        if not query.ranges:
-            return range(segment.documents)
-        blocks = await gather(
-            self._index.segments.read_terms(segment, each) for each in query.ranges
-        )
-        return await self._environment.run_in_thread(matching_documents, query.ranges, blocks)
+    # -- the index -------------------------------------------------------------------------------
 
-    # -- few messages with the right folder and flags --------------------------------------------
+    async def _look_up(self, segment: Segment, condition: Condition) -> _Matches:
+        """Return the messages in a segment that may match."""
+        lookups = {
+            each: lookup_of(each)
+            for each, _ in simple_conditions(condition)
+            if not isinstance(each, InFolder | InState)
+        }
+        ranges = {each for lookup in lookups.values() for each in chain(*lookup.groups)}
+        if any(isinstance(each, Contains) for each in lookups):
+            ranges.add(only(HAS_MORE))
+        blocks = await self._index.segments.read_ranges(segment, ranges)
+        return await self._environment.run_in_thread(_match, segment, condition, lookups, blocks)
 
-    async def _read_few(self, selection: _Selection) -> list[MailboxMessage] | None:
-        """Return the selected messages, or None if there are many."""
-        uids = selection.uids()
-        if uids is None:
-            if sum(each.messages for each in selection.folders.values()) > _FEW:
-                return None
-            pages = await gather(self._mailbox.page(each, limit=_FEW) for each in selection.folders)
-            return [
-                each for page, _ in pages for each in page if selection.has(each.folder, each.uid)
-            ]
-        if sum(map(len, uids.values())) > _FEW:
-            return None
-        return await self._read_messages(uids)
-
-    async def _find_among(
-        self,
-        messages: Iterable[MailboxMessage],
-        matches: Sequence[tuple[Segment, Sequence[int]]],
-        before: Document | None,
-    ) -> list[MailboxMessage]:
-        """Return those of the messages that are in `matches`, newest first."""
-        by_document = {document_of(each.entry): each for each in messages}
-        if not by_document:
-            return []
-        found: list[Document] = []
-        for segment, numbers in matches:
-            documents = await self._index.segments.all_documents(segment)
-            found += [documents[each] for each in numbers if documents[each] in by_document]
-        found.sort(reverse=True)
-        return [by_document[each] for each in found if before is None or each < before]
-
-    # -- many messages ---------------------------------------------------------------------------
-
-    async def _find_newest(
-        self,
-        matches: Sequence[tuple[Segment, Sequence[int]]],
-        selection: _Selection,
-        before: Document | None,
-        count: int,
-    ) -> list[MailboxMessage]:
-        """Return the newest selected messages in `matches`, at least `count` if there are so many."""
-        found: list[MailboxMessage] = []
-        batch: list[Document] = []
-        batch_size = count
-        async for document in self._newest_first(matches):
-            if before is not None and document >= before:
-                continue
-            batch.append(document)
-            if len(batch) == batch_size:
-                found += await self._read_selected(batch, selection)
-                if len(found) >= count:
-                    return found
-                batch, batch_size = [], batch_size * 4
-        return found + await self._read_selected(batch, selection)
-
-    async def _newest_first(
-        self, matches: Sequence[tuple[Segment, Sequence[int]]]
-    ) -> AsyncIterator[Document]:
-        streams = [self._documents(*each) for each in matches]
+    async def _newest_first(self, matches: Sequence[_Matches]) -> AsyncGenerator[_Candidate, None]:
+        streams = [self._candidates(each) for each in matches if each.numbers]
         newest = dict(zip(streams, await gather(map(_first, streams)), strict=True))
         while newest:
-            stream = max(newest, key=newest.__getitem__)
+            stream = max(newest, key=lambda each: newest[each].document)
             yield newest[stream]
             try:
                 newest[stream] = await anext(stream)
             except StopAsyncIteration:
                 del newest[stream]
 
-    async def _documents(self, segment: Segment, numbers: Sequence[int]) -> AsyncIterator[Document]:
+    async def _candidates(self, matches: _Matches) -> AsyncIterator[_Candidate]:
         start, documents = -1, list[Document]()
-        for number in numbers:
+        for number in matches.numbers:
             if number - number % DOCUMENTS_PER_CELL != start:
                 start = number - number % DOCUMENTS_PER_CELL
-                documents = await self._index.segments.documents(segment, start)
-            yield documents[number - start]
+                documents = await self._index.segments.documents(matches.segment, start)
+            yield _Candidate(documents[number - start], number, matches.hits)
 
-    async def _read_selected(
-        self, documents: Sequence[Document], selection: _Selection
-    ) -> list[MailboxMessage]:
-        """Return those of the messages that are selected, in the same order."""
-        places = await find_places(self._table, self._mailbox.name, {id_ for _, id_ in documents})
+    # -- the mailbox -----------------------------------------------------------------------------
+
+    async def _few_ids(self, condition: Condition, selection: _Selection) -> set[str] | None:
+        """Return the ids of the messages in a folder or state that is required, or None if there are many."""
+        for each in required(condition):
+            if isinstance(each, InState):
+                uids = {id_: selection.flags[id_].uids[each.state] for id_ in selection.searched}
+                if sum(map(len, uids.values())) <= _FEW:
+                    return {found.entry.id for found in await self._read_entries(uids)}
+            elif isinstance(each, InFolder):
+                folders = selection.named[each.name]
+                if sum(status.messages for status in folders.values()) <= _FEW:
+                    pages = await gather(self._mailbox.page(id_, limit=_FEW) for id_ in folders)
+                    return {found.entry.id for page, _ in pages for found in page}
+        return None
+
+    async def _examine(self, batch: Sequence[_Candidate], page: _Page) -> None:
+        """Add the messages that match to a page, until it ends."""
+        if not batch:
+            return
+        ids = {each.document[1] for each in batch}
+        places = await find_places(self._table, self._mailbox.name, ids)
         uids: dict[str, list[int]] = defaultdict(list)
-        for copies in places.values():
-            for folder_id, uid in copies:
-                if selection.has(folder_id, uid):
+        for each in batch:
+            each.copies = page.selection.copies(each, places.get(each.document[1], ()))
+            for (folder_id, uid), facts in each.copies.items():
+                if evaluate(page.condition, facts) is not False:
                     uids[folder_id].append(uid)
-                    break
-        messages = {each.entry.id: each for each in await self._read_messages(uids)}
-        return [messages[id_] for _, id_ in documents if id_ in messages]
+        messages = {(each.folder, each.uid): each for each in await self._read_entries(uids)}
+        run_in_thread = self._environment.run_in_thread
+        await run_in_thread(_add_entries, page.condition, batch, messages)
+        unread = in_batches([each for each in batch if not each.is_decided], _Candidate.size)
+        for each in batch:
+            if not each.is_decided:
+                if page.is_exhausted:
+                    page.next = page.examined
+                    return
+                part = next(unread)
+                contents = await gather(self._index.read(other.document[1]) for other in part)
+                await run_in_thread(_add_texts, page.condition, part, contents)
+                page.read_messages += len(part)
+                page.read_bytes += sum(map(len, contents))
+            if each.message is not None:
+                if len(page.messages) == page.limit:
+                    page.next = page.examined
+                    return
+                page.messages.append(each.message)
+            page.examined = each.document
 
-    async def _read_messages(self, uids: Mapping[str, Iterable[int]]) -> list[MailboxMessage]:
+    async def _read_entries(self, uids: Mapping[str, Collection[int]]) -> list[MailboxMessage]:
         return [
             MailboxMessage(folder_id, known.uid, entry, known.flags)
             for folder_id, selected in uids.items()
@@ -198,46 +220,161 @@ class MailSearch:
         ]
 
 
+# Id of a folder, and UID.
+_Place = tuple[str, int]
+
+
+@frozen
+class _Matches:
+    """Numbers of the messages in a segment that may match, and what the index tells about them."""
+
+    segment: Segment
+    numbers: Sequence[int]
+    hits: Mapping[Indexed, Hits]
+
+
+@define
+class _Candidate:
+    """A message that may match. Once it `is_decided`, `message` is a copy that matches, or None."""
+
+    document: Document
+    number: int
+    hits: Mapping[Indexed, Hits]
+    copies: Mapping[_Place, Facts] = field(factory=dict)
+    entries: dict[_Place, MailboxMessage] = field(factory=dict)
+    is_decided: bool = False
+    message: MailboxMessage | None = None
+
+    def decide(self, condition: Condition) -> None:
+        results = {place: evaluate(condition, self.copies[place]) for place in self.entries}
+        self.message = next((self.entries[place] for place in results if results[place]), None)
+        self.is_decided = self.message is not None or None not in results.values()
+
+    def size(self) -> int:
+        return max(each.entry.size for each in self.entries.values())
+
+
 @frozen
 class _Selection:
-    """The messages in some folders that are in the given states."""
+    """The ids of the folders that are searched, and what conditions need to know about the mailbox.
 
-    states: Mapping[str, bool]
-    folders: Mapping[str, FolderStatus]
+    `named` has the folders of each `InFolder`, and `preferred` those that the search asks for.
+    """
+
+    searched: Collection[str]
+    preferred: Collection[str]
+    named: Mapping[str, Mapping[str, FolderStatus]]
     flags: Mapping[str, FolderFlags]
 
-    def has(self, folder_id: str, uid: int) -> bool:
-        return folder_id in self.folders and all(
-            (uid in self.flags[folder_id].uids[state]) == expected
-            for state, expected in self.states.items()
-        )
-
-    def uids(self) -> Mapping[str, list[int]] | None:
-        """Return the UIDs by folder, or None if the query does not ask for messages in a state."""
-        state = next((each for each, expected in self.states.items() if expected), None)
-        if state is None:
-            return None
-        return {
-            folder_id: [uid for uid in flags.uids[state] if self.has(folder_id, uid)]
-            for folder_id, flags in self.flags.items()
-        }
+    def copies(self, candidate: _Candidate, places: Sequence[_Place]) -> dict[_Place, Facts]:
+        """Return what is known about the copies of a message. The first one that matches is shown."""
+        places = [each for each in places if each[0] in self.searched]
+        names = [name for name, ids in self.named.items() if any(id_ in ids for id_, _ in places)]
+        found = {}
+        for folder_id, uid in sorted(places, key=lambda each: each[0] not in self.preferred):
+            uids = self.flags[folder_id].uids if self.flags else {}
+            states = [state for state in uids if uid in uids[state]]
+            found[folder_id, uid] = Facts(candidate.number, candidate.hits, names, states)
+        return found
 
 
-async def _first(stream: AsyncIterator[Document]) -> Document:
+@define
+class _Page:
+    """A page of results while it is filled. It has ended when `next` is set."""
+
+    condition: Condition
+    selection: _Selection
+    limit: int
+    messages: list[MailboxMessage] = field(factory=list)
+    examined: Document | None = None  # the oldest message so far
+    next: Document | None = None
+    read_messages: int = 0
+    read_bytes: int = 0
+
+    @property
+    def is_exhausted(self) -> bool:
+        return self.read_messages >= _MAX_READ_MESSAGES or self.read_bytes >= _MAX_READ_BYTES
+
+
+def _match(
+    segment: Segment,
+    condition: Condition,
+    lookups: Mapping[Indexed, Lookup],
+    blocks: Mapping[TermRange, list[bytes]],
+) -> _Matches:
+    numbers = {
+        terms: set(chain.from_iterable(found for _, found in decode_terms(each, terms)))
+        for terms, each in blocks.items()
+    }
+    hits = {}
+    for each, lookup in lookups.items():
+        groups = [set[int]().union(*(numbers[terms] for terms in group)) for group in lookup.groups]
+        found = set.intersection(*groups)
+        incomplete = numbers[only(HAS_MORE)] if isinstance(each, Contains) else set()
+        hits[each] = Hits(found if lookup.is_exact else set(), found | incomplete)
+    possible = combine(condition, hits, set(range(segment.documents))).possible
+    return _Matches(segment, sorted(possible), hits)
+
+
+def _add_entries(
+    condition: Condition, batch: Sequence[_Candidate], messages: Mapping[_Place, MailboxMessage]
+) -> None:
+    for each in batch:
+        for place, facts in each.copies.items():
+            if place in messages:
+                each.entries[place], facts.entry = messages[place], messages[place].entry
+        each.decide(condition)
+
+
+def _add_texts(
+    condition: Condition, batch: Sequence[_Candidate], contents: Sequence[bytes]
+) -> None:
+    for each, content in zip(batch, contents, strict=True):
+        texts = read_texts(content)
+        for facts in each.copies.values():
+            facts.texts = texts
+        each.decide(condition)
+        each.copies = {}  # frees the texts
+
+
+async def _first(stream: AsyncIterator[_Candidate]) -> _Candidate:
     return await anext(stream)
 
 
-def _searched_folders(name: str, folders: Iterable[FolderStatus]) -> list[FolderStatus]:
-    """Return the folders for `in:name`, or all but Junk and Trash without a name. Raises BadQuery."""
-    if not name:
-        return [each for each in folders if each.folder.id not in (JUNK, TRASH)]
-    wanted = name.casefold()
-    found = [
-        each
-        for each in folders
-        if wanted in (each.folder.id, each.folder.name.casefold(), "anywhere")
-        or each.folder.name.casefold().startswith(wanted + SEPARATOR)
-    ]
+def _select(
+    condition: Condition, folders: Sequence[FolderStatus], flags: Mapping[str, FolderFlags]
+) -> _Selection:
+    """Junk and Trash are searched only if the condition asks for them. Raises BadQuery."""
+    named: dict[str, Mapping[str, FolderStatus]] = {}
+    preferred: set[str] = set()
+    for each, is_met in simple_conditions(condition):
+        if isinstance(each, InFolder):
+            named[each.name] = {status.folder.id: status for status in _named(each.name, folders)}
+            preferred.update(named[each.name] if is_met else ())
+    searched = ({each.folder.id for each in folders} - {JUNK, TRASH}) | preferred
+    return _Selection(searched, preferred, named, flags)
+
+
+def _named(name: str, folders: Sequence[FolderStatus]) -> list[FolderStatus]:
+    """Return the folders for `in:name` and those below them. Raises BadQuery."""
+    wanted = _label(name)
+    paths = [each.folder.name for each in folders]
+    found = (
+        [path for path in paths if path.casefold() == name.casefold()]
+        or [path for path in paths if _label(path) == wanted]
+        or [
+            each.folder.name
+            for each in folders
+            if each.folder.id == _OTHER_NAMES.get(wanted, name) or wanted in _ALL_FOLDERS
+        ]
+        or [path for path in paths if _label(path.rpartition(SEPARATOR)[2]) == wanted]
+    )
     if not found:
         raise BadQuery(f"There is no folder “{name}”.")
-    return found
+    prefixes = tuple(path + SEPARATOR for path in found)
+    return [each for each in folders if (each.folder.name + SEPARATOR).startswith(prefixes)]
+
+
+def _label(name: str) -> str:
+    """Return the name of a folder with hyphens for spaces and slashes, as Gmail writes labels."""
+    return re.sub(r"[\s/-]+", "-", fold(name))

@@ -3,15 +3,15 @@
 A segment covers some messages and is never changed. Its messages are numbered from 0, newest first. Cells of
 the index that belong to a segment:
 
-    segment/ID/documents/NUMBER   up to 1,000 messages from NUMBER on, as `Document`
-    segment/ID/terms/TERM         a block of terms, of which TERM is the first: term -> numbers
+    2-segment/ID/documents/NUMBER   up to 1,000 messages from NUMBER on, as `Document`
+    2-segment/ID/terms/TERM         a block of terms, of which TERM is the first: term -> numbers
 
 Numbers are stored as differences, which mostly take one byte. All values are compressed MessagePack.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate, chain
 from operator import sub
 from typing import Any, Final
@@ -20,7 +20,7 @@ import msgspec
 import zstandard
 
 from penncloud.services.concurrency import gather
-from penncloud.services.mail.search.query import TermRange
+from penncloud.services.mail.search.terms import TermRange
 from penncloud.store.table import (
     Conflict,
     IfVersion,
@@ -32,7 +32,7 @@ from penncloud.store.table import (
     scan_all,
 )
 
-SEGMENTS: Final = b"segment/"
+SEGMENTS: Final = b"2-segment/"
 DOCUMENTS_PER_CELL: Final = 1000
 # Approximate size of a block before it is compressed. The numbers of one term are never divided.
 _BLOCK_BYTES: Final = 48 * 1024
@@ -93,15 +93,6 @@ def decode_terms(blocks: Iterable[bytes], terms: TermRange) -> Iterator[tuple[st
                 yield term, list(accumulate(differences))
 
 
-def matching_documents(ranges: Sequence[TermRange], blocks: Sequence[list[bytes]]) -> list[int]:
-    """Return the numbers of the messages that have a term of each range. `blocks` are those of each range."""
-    sets = [
-        set(chain.from_iterable(numbers for _, numbers in decode_terms(each, terms)))
-        for terms, each in zip(ranges, blocks, strict=True)
-    ]
-    return sorted(set.intersection(*sets))
-
-
 def merge_terms(
     segment_id: str,
     terms: TermRange,
@@ -154,6 +145,13 @@ class SegmentReader:
             blocks += [cell.value async for cell in found]
         return blocks
 
+    async def read_ranges(
+        self, segment: Segment, ranges: Collection[TermRange]
+    ) -> dict[TermRange, list[bytes]]:
+        """Return the result of `read_terms` for each range."""
+        blocks = await gather(self.read_terms(segment, each) for each in ranges)
+        return dict(zip(ranges, blocks, strict=True))
+
     async def next_block(self, segment: Segment, start: str, count: int) -> str | None:
         """Return the first term of the block that is `count` blocks after `start`, or None at the end."""
         prefix = segment_prefix(segment.id) + b"terms/"
@@ -164,7 +162,7 @@ class SegmentReader:
 
 
 class SegmentWriter:
-    """Writes a segment in as few mutations as possible, and publishes it with the last one."""
+    """Writes segments in as few mutations as possible, and publishes them with the last one."""
 
     def __init__(self, table: Table, row: bytes) -> None:
         self._table = table
@@ -173,13 +171,17 @@ class SegmentWriter:
         self._conditions: list[SubOperation] = []
 
     async def add(self, cells: Iterable[PutCell]) -> None:
-        """Add cells. The first one has the smallest column of the segment."""
+        """Add cells. Of each segment, the cells of its messages come first."""
         for cell in cells:
             size = sum(len(each.value) for each in self._held)
             if len(self._held) == _CELLS_PER_WRITE or size + len(cell.value) > _BYTES_PER_WRITE:
                 version = (await self._table.mutate(self._row, self._held)).version
-                # Detects that the cleanup has deleted the unfinished segment.
-                self._conditions = self._conditions or [IfVersion(self._held[0].col, version)]
+                # Detects that the cleanup has deleted an unfinished segment, beginning with this cell.
+                self._conditions += [
+                    IfVersion(each.col, version)
+                    for each in self._held
+                    if each.col == _documents_column(each.col.split(b"/")[1].decode(), 0)
+                ]
                 self._held = []
             self._held.append(cell)
 

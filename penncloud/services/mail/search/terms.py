@@ -1,96 +1,88 @@
-"""Terms of the search index.
+"""Terms of the search index. No I/O.
 
-A term is a field and a word, such as `subject:invoice`. The fields are:
+A term is a field and a word (see `words`), such as `subject:invoice`. The fields are:
 
-    text        words of all other fields and of the body
-    from, to    names and addresses; `to` includes Cc and Bcc
-    subject
-    filename    names of the attachments
-    day         when the message was received (UTC), as in `day:20260131`
-    has         only `has:attachment`
-    id          id of the message in `bodies`
-
-Words are compared without case and accents. An address is a word of its own, and also its parts are.
+    body                    all texts of the message and its attachments
+    from, to, cc, bcc, subject, filename
+    head                    all fields of the previous line together
+    header                  the rest of the header sections, with the names of the fields
+    day                     when the message was received, in days since 1970
+    size                    number of binary digits of its size
+    has                     `has:attachment`, and `has:more` if the message has too many words for the index
+    id                      id of the message in `bodies`
 """
 
 from __future__ import annotations
 
-import re
-import unicodedata
-from collections.abc import Iterator
-from datetime import UTC, datetime
+from collections.abc import Iterator, Mapping
 from typing import Final
 
-from penncloud.services.mail import html, mime
+from attrs import frozen
+
 from penncloud.services.mail.mailbox_cells import Entry
+from penncloud.services.mail.search.texts import BODY, FILENAME, MessageTexts, read_texts
+from penncloud.services.mail.search.words import indexed_words
 
-# Characters of a word that are compared.
-MAX_WORD_CHARS: Final = 64
-# Limits for one message: characters that are read, and different words.
-_MAX_TEXT_CHARS: Final = 1_000_000
-_MAX_WORDS: Final = 20_000
+# Names for `MessageTexts.values`, and their fields in the index.
+HEAD_FIELDS: Final[Mapping[str, str]] = {
+    **{name: f"{name}:" for name in ("from", "to", "cc", "bcc", "subject")},
+    FILENAME: "filename:",
+}
+HAS_ATTACHMENT: Final = "has:attachment"
+HAS_MORE: Final = "has:more"
 
-# Chinese and Japanese have no spaces between words, so each character counts as a word.
-_CJK: Final = "\u3040-\u30ff\u3400-\u4dbf\u4e00-\u9fff\uf900-\ufaff"
-_WORD: Final = re.compile(rf"[{_CJK}]|[^\W_{_CJK}]+")
-_ADDRESS: Final = re.compile(r"(?<![\w.+-])[\w.+-]{1,64}+@[^\W_](?:[\w.-]{0,188}\w)?")
-_ACCENTS: Final = re.compile("[\u0300-\u036f]+")
-
-
-def words(text: str) -> Iterator[str]:
-    """Yield the words and addresses in a text, in the form in which they are compared."""
-    normal = normalize(text)
-    if "@" in normal:
-        yield from _ADDRESS.findall(normal)
-    for word in _WORD.findall(normal):
-        yield word[:MAX_WORD_CHARS]
+# Terms of one message. Each search for words reads the messages that have more.
+_MAX_TERMS: Final = 100_000
+_DAY_S: Final = 86_400
+_MAX_DAY: Final = 9_999_999
 
 
-def query_words(text: str) -> list[str]:
-    """Return the words that a message has to contain to match `text`."""
-    normal = normalize(text).strip()
-    return [normal] if _ADDRESS.fullmatch(normal) else list(words(text))
+@frozen
+class TermRange:
+    """All terms with start <= term < stop. A message matches if it has one of them."""
+
+    start: str
+    stop: str
 
 
-def normalize(text: str) -> str:
-    """Return a text without case and accents."""
-    if text.isascii():
-        return text.lower()
-    decomposed = unicodedata.normalize("NFKD", text.casefold())
-    return unicodedata.normalize("NFC", _ACCENTS.sub("", decomposed))
+def only(term: str) -> TermRange:
+    return TermRange(term, term + "\0")
 
 
-def day_term(day: datetime) -> str:
-    return f"day:{day:%Y%m%d}"
+def beginning_with(prefix: str) -> TermRange:
+    return TermRange(prefix, prefix + "\U0010ffff")
+
+
+def day_term(unix_s: float) -> str:
+    return f"day:{min(max(int(unix_s // _DAY_S), 0), _MAX_DAY):07}"
+
+
+def size_term(size_bytes: float) -> str:
+    return f"size:{int(size_bytes).bit_length():03}"
 
 
 def terms_of(entry: Entry, message: bytes) -> set[str]:
-    """Return the terms of a message. `message` can be cut or empty."""
-    structure = mime.parse(message)
-    headers = structure.headers
-    found = {f"id:{entry.id}", day_term(datetime.fromtimestamp(entry.date, UTC))}
-    if entry.has_attachments:
-        found.add("has:attachment")
-    addresses = {"from": ("from",), "to": ("to", "cc", "bcc")}
-    fields = {
-        name: " ".join(
-            f"{each.name} {each.address}" for header in names for each in headers.addresses(header)
-        )
-        for name, names in addresses.items()
-    }
-    fields["subject"] = headers.text("subject")
-    fields["filename"] = " ".join(part.filename for part in structure.attachments)
-    for name, text in fields.items():
-        for word in words(text):
-            found |= {f"{name}:{word}", f"text:{word}"}
-    remaining_chars = _MAX_TEXT_CHARS
-    for part in structure.texts("text/html"):
-        text = mime.text(message, part, remaining_chars)[0]
-        remaining_chars -= len(text)
-        if part.content_type == "text/html":
-            text = html.as_text(text)
-        for word in words(text):
-            found.add(f"text:{word}")
-            if len(found) > _MAX_WORDS:
-                return found
+    """Return the terms of a message. `message` can be empty."""
+    texts = read_texts(message)
+    found = {f"id:{entry.id}", day_term(entry.date), size_term(entry.size)}
+    if texts.has_attachments:
+        found.add(HAS_ATTACHMENT)
+    for field, word in _words(texts):
+        found.add(field + word)
+        if len(found) > _MAX_TERMS:
+            return found | {HAS_MORE}
     return found
+
+
+def _words(texts: MessageTexts) -> Iterator[tuple[str, str]]:
+    head: set[str] = set()
+    for name, field in HEAD_FIELDS.items():
+        for words in indexed_words(" ".join(texts.values(name))):
+            head |= words
+            yield from ((field, word) for word in words)
+    yield from (("head:", word) for word in head)
+    for words in indexed_words(" ".join(texts.header_lines())):
+        yield from (("header:", word) for word in words - head)
+    for text in texts.values(BODY):
+        for words in indexed_words(text):
+            yield from (("body:", word) for word in words)

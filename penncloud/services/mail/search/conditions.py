@@ -1,0 +1,262 @@
+"""Conditions of a search, and whether a message meets them. No I/O.
+
+A condition is evaluated with what is known about a message so far. The result is None if more has to be read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from typing import Final, Literal
+
+from attrs import define, frozen
+
+from penncloud.services.mail.mailbox_cells import Entry
+from penncloud.services.mail.search.terms import (
+    HAS_ATTACHMENT,
+    HEAD_FIELDS,
+    TermRange,
+    beginning_with,
+    day_term,
+    only,
+    size_term,
+)
+from penncloud.services.mail.search.texts import BODY, MessageTexts, field_values, listed_headers
+from penncloud.services.mail.search.words import Phrase
+from penncloud.services.mail.summary import LISTED_FIELDS
+
+# Where words without an operator are searched.
+EVERYWHERE: Final = (*HEAD_FIELDS, BODY)
+# Words of one phrase that are looked up. Reading the messages tells the rest.
+_MAX_LOOKUPS: Final = 8
+
+
+@frozen(eq=False)
+class Contains:
+    """One of the fields contains a phrase. `fields` are names for `MessageTexts.values`."""
+
+    fields: tuple[str, ...]
+    phrase: Phrase
+
+
+@frozen
+class HasAttachment:
+    pass
+
+
+@frozen
+class Limit:
+    """The date in Unix seconds or the size in bytes is at least `value`, or else less than it."""
+
+    kind: Literal["date", "size"]
+    value: float
+    is_minimum: bool
+
+
+@frozen
+class InFolder:
+    """The message or a copy of it is in the folder with this name, or below it."""
+
+    name: str
+
+
+@frozen
+class InState:
+    """The message is in a state of `flags.STATES`."""
+
+    state: str
+
+
+@frozen
+class Not:
+    condition: Condition
+
+
+@frozen
+class AllOf:
+    conditions: tuple[Condition, ...]
+
+
+@frozen
+class AnyOf:
+    conditions: tuple[Condition, ...]
+
+
+Indexed = Contains | HasAttachment | Limit
+Simple = Indexed | InFolder | InState
+Condition = Simple | Not | AllOf | AnyOf
+
+
+def negate(condition: Condition) -> Condition:
+    match condition:
+        case Not(inner):
+            return inner
+        case Limit(kind, value, is_minimum):
+            return Limit(kind, value, not is_minimum)
+    return Not(condition)
+
+
+def simple_conditions(
+    condition: Condition, *, is_met: bool = True
+) -> Iterator[tuple[Simple, bool]]:
+    """Yield the simple conditions in a condition, and whether it asks for messages that meet them."""
+    match condition:
+        case Not(inner):
+            yield from simple_conditions(inner, is_met=not is_met)
+        case AllOf(conditions) | AnyOf(conditions):
+            for each in conditions:
+                yield from simple_conditions(each, is_met=is_met)
+        case _:
+            yield condition, is_met
+
+
+def required(condition: Condition) -> Iterator[Condition]:
+    """Yield conditions that each matching message meets."""
+    if isinstance(condition, AllOf):
+        for each in condition.conditions:
+            yield from required(each)
+    else:
+        yield condition
+
+
+# -- with the index ------------------------------------------------------------------------------
+
+
+@frozen
+class Lookup:
+    """A message that meets a condition has a term in one of the ranges of each group.
+
+    `is_exact`: all such messages meet it.
+    """
+
+    groups: Sequence[Sequence[TermRange]]
+    is_exact: bool
+
+
+@frozen
+class Hits:
+    """Numbers of the messages in a segment that meet a condition, and of all that may meet it."""
+
+    certain: Set[int]
+    possible: Set[int]
+
+
+def lookup_of(condition: Indexed) -> Lookup:
+    if isinstance(condition, HasAttachment):
+        return Lookup([[only(HAS_ATTACHMENT)]], is_exact=True)
+    if isinstance(condition, Limit):
+        term = (day_term if condition.kind == "date" else size_term)(condition.value)
+        whole = beginning_with(term.partition(":")[0] + ":")
+        start, stop = (term, whole.stop) if condition.is_minimum else (whole.start, only(term).stop)
+        return Lookup([[TermRange(start, stop)]], is_exact=False)
+    phrase, is_exact = condition.phrase, condition.phrase.is_exact
+    if condition.fields == EVERYWHERE:
+        fields = ["head:", "body:"]
+    elif condition.fields == (BODY,):
+        fields = ["body:"]
+    elif HEAD_FIELDS.keys() >= set(condition.fields):
+        fields = [HEAD_FIELDS[each] for each in condition.fields]
+    else:
+        fields, is_exact = ["head:", "header:"], False
+    groups = [[only(field + word) for field in fields] for word in phrase.words]
+    if phrase.is_prefix:
+        groups[-1] = [beginning_with(field + phrase.words[-1]) for field in fields]
+    # Long words are rarer.
+    groups.sort(key=lambda ranges: -len(ranges[0].start))
+    return Lookup(groups[:_MAX_LOOKUPS], is_exact)
+
+
+def combine(condition: Condition, hits: Mapping[Indexed, Hits], everything: Set[int]) -> Hits:
+    """Return which messages of a segment meet a condition, as far as the index tells."""
+    match condition:
+        case Not(inner):
+            found = combine(inner, hits, everything)
+            return Hits(everything - found.possible, everything - found.certain)
+        case AllOf(conditions):
+            found = Hits(everything, everything)
+            for each in (combine(each, hits, everything) for each in conditions):
+                found = Hits(found.certain & each.certain, found.possible & each.possible)
+            return found
+        case AnyOf(conditions):
+            found = Hits(frozenset(), frozenset())
+            for each in (combine(each, hits, everything) for each in conditions):
+                found = Hits(found.certain | each.certain, found.possible | each.possible)
+            return found
+        case InFolder() | InState():
+            return Hits(frozenset(), everything)
+        case _:
+            return hits[condition]
+
+
+# -- for one message -----------------------------------------------------------------------------
+
+
+@define
+class Facts:
+    """What is known about a message. `number` is its number in the segment of `hits`.
+
+    `folders` has the names of the conditions `InFolder` that it meets.
+    """
+
+    number: int
+    hits: Mapping[Indexed, Hits]
+    folders: Collection[str]
+    states: Collection[str]
+    entry: Entry | None = None
+    texts: MessageTexts | None = None
+
+
+def evaluate(condition: Condition, facts: Facts) -> bool | None:
+    """Return whether a message meets a condition, or None if more has to be read."""
+    match condition:
+        case Not(inner):
+            result = evaluate(inner, facts)
+            return None if result is None else not result
+        case AllOf(conditions):
+            return all_true(evaluate(each, facts) for each in conditions)
+        case AnyOf(conditions):
+            return any_true(evaluate(each, facts) for each in conditions)
+        case InFolder(name):
+            return name in facts.folders
+        case InState(state):
+            return state in facts.states
+        case _:
+            return _evaluate_indexed(condition, facts)
+
+
+def _evaluate_indexed(condition: Indexed, facts: Facts) -> bool | None:
+    hits = facts.hits[condition]
+    if facts.number in hits.certain or facts.number not in hits.possible:
+        return facts.number in hits.certain
+    if facts.entry is None or isinstance(condition, HasAttachment):
+        return None
+    if isinstance(condition, Limit):
+        value = facts.entry.date if condition.kind == "date" else facts.entry.size
+        return (value >= condition.value) == condition.is_minimum
+    is_in = condition.phrase.is_in
+    if facts.texts is not None:
+        return any(is_in(text) for name in condition.fields for text in facts.texts.values(name))
+    headers = listed_headers(facts.entry)
+    return any_true(
+        any(map(is_in, field_values(headers, name))) if headers and name in LISTED_FIELDS else None
+        for name in condition.fields
+    )
+
+
+def all_true(results: Iterable[bool | None]) -> bool | None:
+    """Like `all`, where None is unknown."""
+    return _first(results, deciding=False)
+
+
+def any_true(results: Iterable[bool | None]) -> bool | None:
+    """Like `any`, where None is unknown."""
+    return _first(results, deciding=True)
+
+
+def _first(results: Iterable[bool | None], *, deciding: bool) -> bool | None:
+    found: bool | None = not deciding
+    for result in results:
+        if result is deciding:
+            return deciding
+        if result is None:
+            found = None
+    return found

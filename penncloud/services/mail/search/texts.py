@@ -1,0 +1,94 @@
+"""What searches find in a message, as folded text. The index and searches without it use the same. No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.folding import fold
+from penncloud.services.mail import contents
+from penncloud.services.mail.headers import Headers, decode_text, parse_headers
+from penncloud.services.mail.mailbox_cells import Entry
+
+# Stand for the text and the names of attachments where names of header fields are expected.
+BODY: Final = ":body"
+FILENAME: Final = ":filename"
+
+# Parts of a long field that are within the limits of `decode_text`.
+_VALUE_PART: Final = re.compile(rb"(?s).{1,8000}\Z|.{1,8000},\s|.{1,8000}\s|.{1,30000}")
+# Signatures, keys and the data of spam filters would be most of the index, and contain any short word.
+_ENCODED_FIELD: Final = re.compile(
+    r"(?:.*-)?(?:signature|seal)|autocrypt.*|face|x-(?:gm|ymail|microsoft-antispam|ms-exchange-antispam)-.*"
+)
+_BASE64: Final = re.compile(r"[a-z0-9+/_=.-]{40,}")
+
+
+@frozen
+class MessageTexts:
+    """The folded texts of a message. `inner_headers` are those of its parts and of attached messages."""
+
+    headers: Headers
+    inner_headers: Sequence[Headers]
+    filenames: Sequence[str]
+    bodies: Sequence[str]
+    has_attachments: bool
+
+    def values(self, name: str) -> Sequence[str]:
+        """Return the texts of `BODY`, `FILENAME` or a header field."""
+        if name == BODY:
+            return self.bodies
+        return self.filenames if name == FILENAME else field_values(self.headers, name)
+
+    def header_lines(self) -> Iterator[str]:
+        """Yield the fields of all header sections as "name: value", and the names of attachments."""
+        for headers in (self.headers, *self.inner_headers):
+            yield from header_lines(headers)
+        yield from self.filenames
+
+
+def read_texts(message: bytes) -> MessageTexts:
+    """Return the texts of a message. Accepts any bytes."""
+    found = contents.read(message)
+    nested = list(found.walk())
+    parts = [item.part for each in nested for item in each.items]
+    sections = [*(each.headers for each in nested), *(each.headers for each in parts)]
+    return MessageTexts(
+        found.headers,
+        [each for each in sections if each.fields != found.headers.fields],
+        [fold(each.filename) for each in parts if each.filename],
+        [fold(each) for each in contents.all_texts(message)],
+        # Images within the text do not count.
+        has_attachments=any(
+            not (part.content_id and part.content_type.startswith("image/"))
+            or part.disposition == "attachment"
+            for part in (each.part for each in found.attachments)
+        ),
+    )
+
+
+def listed_headers(entry: Entry) -> Headers | None:
+    """Return all `LISTED_FIELDS` of a message if its entry has them, which saves reading it."""
+    if not entry.fields.isascii() or "\x1b" in entry.fields:
+        return None  # They may be in the character set of the text.
+    headers, _ = parse_headers(entry.fields.encode())
+    return headers if headers.fields else None
+
+
+def field_values(headers: Headers, name: str) -> list[str]:
+    """Return the folded values of all fields with this name."""
+    return [_decode(value, headers.charset) for known, value in headers.fields if known == name]
+
+
+def header_lines(headers: Headers) -> Iterator[str]:
+    """Yield the folded fields as "name: value"."""
+    for name, raw in headers.fields:
+        value = _decode(raw, headers.charset)
+        yield f"{name}: {_BASE64.sub(' ', value) if _ENCODED_FIELD.fullmatch(name) else value}"
+
+
+def _decode(value: bytes, charset: str) -> str:
+    parts = _VALUE_PART.findall(value.replace(b"\r\n", b""))
+    return fold(" ".join(decode_text(each, charset) for each in parts))

@@ -1,0 +1,164 @@
+"""Words of folded texts, as the index has them and as searches look for them. No I/O.
+
+A text consists of spaces and three kinds of tokens:
+
+    word      letters and digits with their marks
+    syllable  one letter with its marks, in scripts where spaces do not tell where a word ends
+    sign      any other character, such as an emoji or a comma
+
+The index has all tokens, each pair of neighbouring syllables, and mail addresses. It has no positions, so a
+message has to be read to tell whether it contains a longer `Phrase`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from typing import Final
+
+import regex
+from attrs import frozen
+
+from penncloud.services.folding import UNSPACED, fold, pieces
+
+# A longer word is indexed as overlapping parts, of which all but the first begin with a space. So each
+# string of `MAX_PART_CHARS` in the word is in one of them.
+MAX_WORD_CHARS: Final = 64
+MAX_PART_CHARS: Final = MAX_WORD_CHARS // 2
+
+# Korean has spaces, but writes particles and compounds without them.
+_SYLLABLE_LETTER: Final = rf"[{UNSPACED}[\p{{Hangul}}&&\p{{L}}]]"
+_LETTER: Final = rf"[[\p{{L}}\p{{N}}]--{_SYLLABLE_LETTER}]"
+_IN_WORD: Final = rf"[{_LETTER}\p{{M}}]"
+_WORD: Final = rf"{_LETTER}{_IN_WORD}*+"
+_SYLLABLE: Final = rf"{_SYLLABLE_LETTER}\p{{M}}*+"
+_IN_LOCAL_PART: Final = rf"[{_IN_WORD}_.+\-]"
+
+_TOKEN: Final = regex.compile(rf"({_WORD})|({_SYLLABLE})|\S", regex.VERSION1)
+_RUN: Final = regex.compile(rf"{_WORD}|(?:{_SYLLABLE})++|\S", regex.VERSION1)
+_ASCII_RUN: Final = re.compile(r"[a-z0-9]+|\S")
+_SYLLABLES: Final = regex.compile(_SYLLABLE, regex.VERSION1)
+_ADDRESS: Final = regex.compile(
+    rf"(?<!{_IN_LOCAL_PART})[.+\-]*+({_IN_LOCAL_PART}++@{_WORD}(?:(?:\.|-++){_WORD})++)",
+    regex.VERSION1,
+)
+# Signs that a phrase has to match. The others are punctuation, which only separates words.
+_SIGNIFICANT: Final = regex.compile(r"[[\p{S}\p{Cn}\p{Co}\p{Cf}#%&@§]--[<>]]", regex.VERSION1)
+# Signs that are written with or without a space, as in "5 €".
+_UNIT: Final = regex.compile(r"[\p{Sc}%&§°]")
+# Spaces and punctuation between two words of a phrase.
+_MAX_GAP_CHARS: Final = 100
+
+
+def indexed_words(text: str) -> Iterator[set[str]]:
+    """Yield what the index has of a folded text, in portions."""
+    for piece in pieces(text):
+        chunks = set(piece.split())
+        found = {each for chunk in chunks if "@" in chunk for each in _ADDRESS.findall(chunk)}
+        for chunk in chunks:
+            if not chunk.isascii():
+                for run in _RUN.findall(chunk):
+                    found.update(_split(run, with_single=True))
+            elif chunk.isalnum():
+                found.add(chunk)
+            else:
+                found.update(_ASCII_RUN.findall(chunk))
+        for word in [each for each in found if len(each) > MAX_WORD_CHARS]:
+            found.remove(word)
+            found.add(word[:MAX_WORD_CHARS])
+            starts = range(MAX_PART_CHARS, len(word) - MAX_PART_CHARS, MAX_PART_CHARS)
+            found.update(" " + word[start : start + MAX_WORD_CHARS] for start in starts)
+        yield found
+
+
+def searched_words(text: str) -> list[str]:
+    """Return the words, signs and pairs of syllables in a folded text."""
+    runs = _RUN.findall(" ".join(text.split()))
+    return [each for run in runs for each in _split(run, with_single=False)]
+
+
+def _split(run: str, *, with_single: bool) -> list[str]:
+    """Return the pairs in a run of syllables. Other runs are one token."""
+    if not _SYLLABLES.match(run):
+        return [run]
+    syllables: list[str] = _SYLLABLES.findall(run)
+    pairs = [one + two for one, two in pairwise(syllables)]
+    return syllables + pairs if with_single or not pairs else pairs
+
+
+@frozen
+class Phrase:
+    """Tokens that follow each other, or a mail address.
+
+    A text with the phrase has all `words` in the index. `is_prefix`: the last one may be longer there.
+    `is_exact`: each text with these words has the phrase.
+    """
+
+    words: Sequence[str]
+    is_prefix: bool
+    is_exact: bool
+    _pattern: regex.Pattern[str] | None  # None for an address
+    _first: str
+
+    def is_in(self, text: str) -> bool:
+        """Return whether a folded text contains the phrase."""
+        if self._first not in text:
+            return False
+        if self._pattern is not None:
+            return self._pattern.search(text) is not None
+        return any(
+            each.startswith(self._first) if self.is_prefix else each == self._first
+            for each in _ADDRESS.findall(text)
+        )
+
+
+def parse_phrase(text: str, *, is_prefix: bool = False) -> Phrase | None:
+    """Return the phrase for what a user has entered, or None if it has no visible character.
+
+    `is_prefix`: a word at its end also matches longer words.
+    """
+    text = " ".join(fold(text).split())
+    address = text.removeprefix("mailto:").strip("<>,;.'")
+    if _ADDRESS.findall(address) == [address]:
+        is_short = len(address) < MAX_WORD_CHARS
+        return Phrase([address[:MAX_WORD_CHARS]], is_prefix, is_short, None, address)
+    tokens = list(_TOKEN.finditer(text))
+    tokens = [each for each in tokens if each.lastindex or _SIGNIFICANT.match(each[0])] or tokens
+    if not tokens:
+        return None
+    is_prefix = is_prefix and bool(tokens[-1][1]) and tokens[-1].end() == len(text)
+    pattern = _token_pattern(tokens[0], is_prefix=is_prefix and len(tokens) == 1)
+    kept = tokens[0][0]
+    for before, token in pairwise(tokens):
+        pattern += _gap_pattern(before, token)
+        pattern += _token_pattern(token, is_prefix=is_prefix and token is tokens[-1])
+        kept += token[0] if before.end() == token.start() else " " + token[0]
+    words = searched_words(kept)
+    return Phrase(
+        [each[:MAX_WORD_CHARS] for each in words],
+        is_prefix,
+        words == [kept] and len(kept) < MAX_WORD_CHARS,
+        regex.compile(pattern, regex.VERSION1, cache_pattern=False),
+        tokens[0][0],
+    )
+
+
+def _token_pattern(token: regex.Match[str], *, is_prefix: bool) -> str:
+    literal = regex.escape(token[0])
+    if token[2]:
+        return rf"{literal}(?!\p{{M}})"
+    end = rf"(?!{_IN_WORD})" if token[1] and not is_prefix else ""
+    if token[1]:
+        return rf"{literal}{end}(?<!{_LETTER}\p{{M}}*{literal})"
+    if regex.match(r"\p{M}", token[0]):
+        return rf"{literal}(?<![\p{{L}}\p{{N}}]\p{{M}}+)"  # It is a sign only without a letter.
+    return literal
+
+
+def _gap_pattern(before: regex.Match[str], token: regex.Match[str]) -> str:
+    if before.end() < token.start():
+        following = regex.escape(token[0][0])
+        return rf"[^\p{{L}}\p{{N}}{following}]{{0,{_MAX_GAP_CHARS}}}+"
+    changes_script = {before.lastindex, token.lastindex} == {1, 2}
+    return r"\s?" if changes_script or _UNIT.match(before[0]) or _UNIT.match(token[0]) else ""
