@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import argparse
 import getpass
+import re
 import sys
+from contextlib import closing
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from penncloud.cli._cluster import add_cluster_options, get_cluster, with_table
 from penncloud.cli._command import DONE, FAILED, add_command, add_group
@@ -18,14 +20,16 @@ from penncloud.services.mail.imports import (
     Counts,
     ImapAccount,
     Importer,
-    Maildir,
-    Mbox,
+    MailFiles,
+    Skipped,
     Source,
     SourceFolder,
-    SourceMessage,
 )
 from penncloud.services.quotas import Quotas
 from penncloud.store.table import Table
+
+# Lines about files that are not mail. A directory can have thousands of them.
+_MAX_NOTES: Final = 100
 
 
 def add_to(commands: Any) -> None:
@@ -34,9 +38,15 @@ def add_to(commands: Any) -> None:
         "Run the command again after an interruption, or to import new messages:"
         " no message is added twice."
     )
-    mbox = add_command(sources, "mbox", "import an mbox file", _import_mbox, details=repeat)
+    any_format = (
+        "The format is recognized: mbox, Maildir, .eml, Thunderbird, Apple Mail and Google Takeout,"
+        f" also compressed or in a zip or tar archive. {repeat}"
+    )
+    mbox = add_command(
+        sources, "mbox", "import an mbox file or other files", _import_files, details=any_format
+    )
     maildir = add_command(
-        sources, "maildir", "import a Maildir with its folders", _import_maildir, details=repeat
+        sources, "maildir", "import a Maildir or other files", _import_files, details=any_format
     )
     imap = add_command(
         sources,
@@ -50,11 +60,14 @@ def add_to(commands: Any) -> None:
         parser.add_argument(
             "user", metavar="USER", type=str.lower, help="name of the account in PennCloud"
         )
-    mbox.add_argument("path", metavar="FILE", type=Path, help="the mbox file")
-    mbox.add_argument(
-        "--folder", metavar="NAME", default="INBOX", help="folder to import into (default: INBOX)"
-    )
-    maildir.add_argument("path", metavar="DIRECTORY", type=Path, help="directory with `cur`")
+    for parser in (mbox, maildir):
+        parser.add_argument("path", metavar="PATH", type=Path, help="file, archive or directory")
+        parser.add_argument(
+            "--folder",
+            metavar="NAME",
+            help="folder to import into, with all other folders in it (default: INBOX, and the"
+            " others beside it)",
+        )
     imap.add_argument("--host", required=True, help="name or address of the IMAP server")
     imap.add_argument("--port", type=int, default=993, help="its port with TLS (default: 993)")
     imap.add_argument("--login", metavar="NAME", required=True, help="name of the account there")
@@ -65,14 +78,9 @@ def add_to(commands: Any) -> None:
         add_cluster_options(parser)
 
 
-def _import_mbox(arguments: argparse.Namespace) -> int:
-    if arguments.path.is_dir():
-        raise ConfigurationError(f"{arguments.path} is a directory; try `penncloud import maildir`")
-    return _import(arguments, Mbox(arguments.path, arguments.folder), arguments.path)
-
-
-def _import_maildir(arguments: argparse.Namespace) -> int:
-    return _import(arguments, Maildir(arguments.path), arguments.path)
+def _import_files(arguments: argparse.Namespace) -> int:
+    with closing(MailFiles(arguments.path, arguments.folder)) as files:
+        return _import(arguments, files, arguments.path)
 
 
 def _import_imap(arguments: argparse.Namespace) -> int:
@@ -116,7 +124,7 @@ def _import(arguments: argparse.Namespace, source: Source, path: Path | None = N
         )
         counts = await importer.run(source)
         if path is not None and counts == Counts():
-            print(f"{path} contains no messages")
+            print(_printable(f"{path} contains no messages"))
             return FAILED
         failed = f", failed: {counts.failed:,}" if counts.failed else ""
         print(f"Imported messages: {counts.added:,}{failed}")
@@ -130,21 +138,37 @@ class _Progress:
 
     def __init__(self) -> None:
         self._is_terminal = sys.stdout.isatty()
+        self._notes = 0
 
     def progress(self, folder: SourceFolder, counts: Counts, part: float) -> None:
         if self._is_terminal:
-            print(f"\r{_describe(folder, counts)} ({part:.0%})\x1b[K", end="", flush=True)
+            line = _printable(_describe(folder, counts))
+            print(f"\r{line} ({part:.0%})\x1b[K", end="", flush=True)
 
     def finished(self, folder: SourceFolder, counts: Counts) -> None:
         self._print(_describe(folder, counts))
 
-    def problem(self, message: SourceMessage) -> None:
-        self._print(f"{message.position}: {message.problem}")
+    def problem(self, skipped: Skipped) -> None:
+        if skipped.is_failure:
+            self._print(f"{skipped.position}: {skipped.problem}")
+            return
+        self._notes += 1
+        if self._notes <= _MAX_NOTES:
+            self._print(f"{skipped.position}: left out: {skipped.problem}")
+        elif self._notes == _MAX_NOTES + 1:
+            self._print("More is left out, but only failures are listed from here on.")
 
-    def _print(self, line: str) -> None:
+    def _print(self, text: str) -> None:
+        line = _printable(text)
         print(f"\r{line}\x1b[K" if self._is_terminal else line, flush=True)
 
 
 def _describe(folder: SourceFolder, counts: Counts) -> str:
     text = f"{folder.target}: {counts.added:,} imported"
-    return f"{text}, {counts.present:,} imported before" if counts.present else text
+    text += f", {counts.present:,} imported before" if counts.present else ""
+    return f"{text}, {counts.failed:,} failed" if counts.failed else text
+
+
+def _printable(text: str) -> str:
+    """Replace control characters and invalid bytes, which the names of files can contain."""
+    return re.sub(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]", "?", text)

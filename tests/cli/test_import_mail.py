@@ -28,13 +28,9 @@ class ImportTests(SynchronousTestCase):
         with self.assertRaisesRegex(ConfigurationError, "--no-tls: .*imap.example.org"):
             arguments.run(arguments)
 
-    def test_directory_as_mbox(self) -> None:
-        arguments = parser().parse_args(["import", "mbox", "ada", "."])
-        with self.assertRaisesRegex(ConfigurationError, "import maildir"):
-            arguments.run(arguments)
 
-    def test_empty_file(self) -> None:
-        """A file without messages is probably the wrong one."""
+class FileImportTests(SynchronousTestCase):
+    def setUp(self) -> None:
         world = MailWorld()
         creating = Accounts(world.table, world.environment).create("ada", "correct horse")
         self.successResultOf(Deferred.fromCoroutine(creating))
@@ -48,9 +44,37 @@ class ImportTests(SynchronousTestCase):
 
         self.patch(import_mail, "with_table", with_table)
         self.patch(import_mail, "get_cluster", lambda _: Cluster())
-        path = Path(self.mktemp())
-        for content, code in ((b"", 1), (b"From \nSubject: hi\n\nhello\n", 0)):
-            path.write_bytes(content)
-            with contextlib.redirect_stdout(io.StringIO()) as output:
-                self.assertEqual(run(["import", "mbox", "ada", str(path)]), code)
-            self.assertEqual("contains no messages" in output.getvalue(), code == 1)
+        self.path = Path(self.mktemp())
+
+    def command(self, format_: str = "mbox", user: str = "ada") -> tuple[int, list[str]]:
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            code = run(["import", format_, user, str(self.path)])
+        return code, output.getvalue().splitlines()
+
+    def test_empty_file(self) -> None:
+        """A file without messages is probably the wrong one."""
+        for content, expected in ((b"", 1), (b"From \nSubject: hi\n\nhello\n", 0)):
+            self.path.write_bytes(content)
+            code, lines = self.command()
+            self.assertEqual((code, "contains no messages" in lines[-1]), (expected, expected == 1))
+
+    def test_both_commands_read_all_formats(self) -> None:
+        self.path.mkdir()
+        self.assertEqual(self.command(), (1, [f"{self.path} contains no messages"]))
+        (self.path / "Lab").write_bytes(b"From \nSubject: hi\n\nhello\n")
+        self.assertEqual(self.command("maildir"), (0, ["Lab: 1 imported", "Imported messages: 1"]))
+        self.assertEqual(
+            self.command("mbox"),
+            (0, ["Lab: 0 imported, 1 imported before", "Imported messages: 0"]),
+        )
+
+    def test_only_unreadable_mail_is_a_failure(self) -> None:
+        self.path.mkdir()
+        (self.path / "a.eml").write_bytes(b"Subject: hi\n\nhello\n")
+        (self.path / "\x1b[2J\udcfc.jpg").write_bytes(b"\xff\xd8")
+        code, lines = self.command()
+        self.assertEqual((code, lines[1]), (0, f"{self.path}/?[2J?.jpg: left out: it is not mail"))
+        (self.path / "old.pst").write_bytes(b"!BDN")
+        code, lines = self.command()
+        self.assertEqual((code, lines[-1]), (1, "Imported messages: 0, failed: 1"))
+        self.assertIn("old.pst: it is an Outlook data file", lines[-2])

@@ -10,18 +10,19 @@ from pathlib import Path
 from typing import Any
 
 from attrs import frozen
+from imapclient import imap_utf7
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
 from penncloud.services.mail.imports import (
     Counts,
     ImapAccount,
     Importer,
-    Maildir,
-    Mbox,
+    MailFiles,
+    Skipped,
     Source,
     SourceError,
     SourceFolder,
-    SourceMessage,
+    imap,
 )
 from penncloud.services.mail.imports.folder_names import target_name
 from penncloud.services.mail.imports.source import PIECE_BYTES
@@ -52,6 +53,7 @@ class ImportTestCase(TestCase):
         self.world = MailWorld()
         self.box = self.world.local_delivery.mailbox("bob")
         self.problems: list[str] = []
+        self.notes: list[str] = []
         self.parts: list[float] = []
         self.quotas = Quotas(self.world.table)
 
@@ -61,8 +63,9 @@ class ImportTestCase(TestCase):
     def finished(self, folder: SourceFolder, counts: Counts) -> None:
         pass
 
-    def problem(self, message: SourceMessage) -> None:
-        self.problems.append(f"{message.position}: {message.problem}")
+    def problem(self, skipped: Skipped) -> None:
+        lines = self.problems if skipped.is_failure else self.notes
+        lines.append(f"{skipped.position}: {skipped.problem}")
 
     async def run_import(self, source: Source) -> tuple[int, int, int]:
         """Return the numbers of added, present and failed messages."""
@@ -136,7 +139,7 @@ class MboxTests(ImportTestCase):
         path = Path(self.mktemp())
         path.write_bytes(content)
         self.path = path
-        return await self.run_import(Mbox(path, folder))
+        return await self.run_import(MailFiles(path, folder))
 
     async def test_file_of_another_program(self) -> None:
         """Python's `mailbox` module writes the file."""
@@ -148,7 +151,7 @@ class MboxTests(ImportTestCase):
         other.add(message)
         other.add(b"Subject: two\n\n")
         other.close()
-        self.assertEqual(await self.run_import(Mbox(Path(path))), (2, 0, 0))
+        self.assertEqual(await self.run_import(MailFiles(Path(path))), (2, 0, 0))
         first, second = await self.messages()
         self.assertEqual(
             first.content, b"Subject: one\r\n\r\n8-bit: \xe4\xff\r\n\r\nFrom now on\r\n\r\n\r\n"
@@ -229,7 +232,7 @@ class MboxTests(ImportTestCase):
 
     async def test_missing_file(self) -> None:
         with self.assertRaises(SourceError) as caught:
-            await self.run_import(Mbox(Path("/nowhere/mail")))
+            await self.run_import(MailFiles(Path("/nowhere/mail")))
         self.assertIn("/nowhere/mail: No such file", str(caught.exception))
 
 
@@ -249,7 +252,7 @@ class MaildirTests(ImportTestCase):
         (root / ".Entw&APw-rfe/cur/1608800400.M4.host:2,D").write_bytes(b"Subject: 4\n\n")
         (root / "cur/1608800402.M5.host:2,S").write_bytes(b"")
 
-        self.assertEqual(await self.run_import(Maildir(root)), (4, 0, 1))
+        self.assertEqual(await self.run_import(MailFiles(root)), (4, 0, 1))
         self.assertEqual(
             self.problems,
             [f"{root}/cur/1608800402.M5.host:2,S: the message is damaged: it has no header"],
@@ -272,7 +275,7 @@ class MaildirTests(ImportTestCase):
 
     async def test_no_maildir(self) -> None:
         with self.assertRaises(SourceError):
-            await self.run_import(Maildir(Path(self.mktemp())))
+            await self.run_import(MailFiles(Path(self.mktemp())))
 
 
 class RepeatedImportTests(ImportTestCase):
@@ -282,7 +285,7 @@ class RepeatedImportTests(ImportTestCase):
         super().setUp()
         self.path = Path(self.mktemp())
         self.path.write_bytes(mbox_of(*numbered(200)))
-        self.source = Mbox(self.path)
+        self.source = MailFiles(self.path)
         self.expected = [str(number) for number in range(200)]
 
     async def test_order(self) -> None:
@@ -324,14 +327,14 @@ class RepeatedImportTests(ImportTestCase):
 
     async def test_folder_that_contains_others(self) -> None:
         """Mail can be imported into a folder that existed only because of the folders in it."""
-        await self.run_import(Mbox(self.path, "Work/2026"))
-        self.assertEqual(await self.run_import(Mbox(self.path, "Work")), (200, 0, 0))
+        await self.run_import(MailFiles(self.path, "Work/2026"))
+        self.assertEqual(await self.run_import(MailFiles(self.path, "Work")), (200, 0, 0))
         self.assertEqual(await self.subjects("Work"), self.expected)
 
     async def test_deleted_folders_do_not_come_back(self) -> None:
-        await self.run_import(Mbox(self.path, "Work"))
+        await self.run_import(MailFiles(self.path, "Work"))
         await self.box.delete_folder(await self.folder_id("Work"))
-        self.assertEqual(await self.run_import(Mbox(self.path, "Work")), (0, 200, 0))
+        self.assertEqual(await self.run_import(MailFiles(self.path, "Work")), (0, 200, 0))
         self.assertNotIn("Work", await self.folder_names())
 
     async def test_changed_flags(self) -> None:
@@ -445,10 +448,59 @@ class ImapTests(ImportTestCase):
         self.append("Work/2026", b"Subject: b\r\n\r\nb\r\n")
         copy = self.mktemp()
         shutil.copytree(self.server.maildir("ada"), copy)
-        self.assertEqual(await self.run_import(Maildir(Path(copy))), (2, 0, 0))
+        self.assertEqual(await self.run_import(MailFiles(Path(copy))), (2, 0, 0))
         before = await self.messages()
         self.assertEqual((before[0].flags, before[0].date), ({"\\Seen", "work"}, CHRISTMAS_S))
         self.assertEqual(await self.run_import(self.account()), (0, 2, 0))
+
+    async def test_unusual_names_and_keywords(self) -> None:
+        names = ["007", "a[b", "NIL", 'say "hi"', "back\\slash", "R&D", "Bücher", " spaces "]
+        for name in names:
+            encoded = imap_utf7.encode(name).decode().replace("\\", "\\\\").replace('"', '\\"')
+            self.client.create(f'"{encoded}"')
+            self.append(f'"{encoded}"', b"Subject: a\r\n\r\n", "2026 work")
+        self.assertEqual(await self.run_import(self.account()), (len(names), 0, 0))
+        for name in names:
+            self.assertEqual((await self.messages(name))[0].flags, {"2026", "work"})
+
+    async def test_unreadable_folder_does_not_stop_the_others(self) -> None:
+        for folder in ("A", "B", "C"):
+            self.client.create(folder)
+            self.append(folder, b"Subject: a\r\n\r\n")
+        locked = self.server.maildir("ada") / ".B" / "cur"
+        locked.chmod(0)
+        self.addCleanup(locked.chmod, 0o700)
+        self.assertEqual(await self.run_import(self.account()), (2, 0, 1))
+        self.assertIn("B: the server does not send the folder", self.problems[0])
+
+    async def test_message_at_which_the_server_disconnects(self) -> None:
+        """It is named, the others are imported, and the next import tries it again."""
+        for content in numbered(15):
+            self.append("INBOX", content, r"\Seen")
+        files = self.server.maildir("ada").glob("cur/*")
+        locked = next(each for each in files if each.read_bytes().startswith(b"Subject: 3"))
+        locked.chmod(0)
+        self.assertEqual(await self.run_import(self.account()), (14, 0, 1))
+        self.assertIn("INBOX, UID 4: the server closes the connection", self.problems[0])
+        locked.chmod(0o600)
+        self.assertEqual(await self.run_import(self.account()), (1, 0, 0))
+
+    async def test_any_number_of_failures_is_tried_again(self) -> None:
+        self.patch(imap, "_MAX_FAILED", 2)
+        for content in numbered(5):
+            self.append("INBOX", content)
+        self.max_bytes = 5
+        self.assertEqual(await self.run_import(self.account()), (0, 0, 5))
+        self.max_bytes = 1000
+        self.assertEqual(await self.run_import(self.account()), (5, 0, 0))
+
+    async def test_message_that_begins_with_a_from_line(self) -> None:
+        self.append("INBOX", b"From a@x Thu Dec 24 09:00:00 2020\r\nSubject: a\r\n\r\n")
+        self.assertEqual(await self.run_import(self.account()), (1, 0, 0))
+
+    async def test_password_that_is_not_ascii_reaches_the_server(self) -> None:
+        with self.assertRaisesRegex(SourceError, "login failed: .*Authentication failed"):
+            await self.run_import(self.account(password="geheimß"))
 
     async def test_refused_connections(self) -> None:
         for options, expected in (

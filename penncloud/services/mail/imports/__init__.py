@@ -1,24 +1,34 @@
 """Import of existing mail.
 
 - `source`: interface of all sources of mail
-- `mbox`, `maildir`, `imap`: read them from files and IMAP servers
+- `imap`: the source for an account on an IMAP server
+- `files`: the source for files, directories and archives
+    - `file_tree`, `compression`: read their bytes
+    - `layout`, `formats`: find the folders and the files with mail
+    - `mbox`, `mbox_splitter`, `message_files`, `emlx`: read the messages
+    - `status_fields`, `gmail_labels`: read flags and labels in their headers
 - `folder_names`: folders of other systems and the corresponding ones of PennCloud
-- `importer`: adds them to a mailbox
+- `importer`: adds the messages of a source to a mailbox
 """
 
+from penncloud.services.mail.imports.files import MailFiles
 from penncloud.services.mail.imports.imap import ImapAccount
 from penncloud.services.mail.imports.importer import Counts, Importer, Observer
-from penncloud.services.mail.imports.maildir import Maildir
-from penncloud.services.mail.imports.mbox import Mbox
-from penncloud.services.mail.imports.source import Source, SourceError, SourceFolder, SourceMessage
+from penncloud.services.mail.imports.source import (
+    Skipped,
+    Source,
+    SourceError,
+    SourceFolder,
+    SourceMessage,
+)
 
 __all__ = [
     "Counts",
     "ImapAccount",
     "Importer",
-    "Maildir",
-    "Mbox",
+    "MailFiles",
     "Observer",
+    "Skipped",
     "Source",
     "SourceError",
     "SourceFolder",

@@ -9,9 +9,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
+from imapclient import imap_utf7
+
 from penncloud.services.mail.folders import DEFAULT_FOLDERS, MAX_NAME_CHARS, SEPARATOR, Role
+from penncloud.services.mail.headers import decode_bytes
 
 # Special uses. `\All` is a view of all messages (Gmail's "All Mail").
 ALL: Final = "\\All"
@@ -54,7 +58,7 @@ def target_name(path: Sequence[str], special_uses: Collection[str] = ()) -> str:
     for special_use in special_uses:
         if special_use in _SPECIAL_USES:
             return DEFAULT_FOLDERS[_SPECIAL_USES[special_use]]
-    parts = [_CONTROL.sub("", part).replace(SEPARATOR, "_") or "_" for part in path]
+    parts = [_valid_part(part) for part in path]
     if len(parts) > 1 and (
         parts[0].casefold() in _GMAIL
         or (parts[0].upper() == "INBOX" and parts[1].casefold() in _ROLES)
@@ -63,4 +67,31 @@ def target_name(path: Sequence[str], special_uses: Collection[str] = ()) -> str:
     role = _ROLES.get(parts[0].casefold())
     if role is not None:
         parts[0] = DEFAULT_FOLDERS[role]
-    return SEPARATOR.join(parts)[:MAX_NAME_CHARS].rstrip(SEPARATOR)
+    return valid_name(parts)
+
+
+def valid_name(path: Sequence[str]) -> str:
+    """Return the most similar name that a mailbox accepts."""
+    return SEPARATOR.join(map(_valid_part, path))[:MAX_NAME_CHARS].rstrip(SEPARATOR)
+
+
+def _valid_part(part: str) -> str:
+    return _CONTROL.sub("", part).replace(SEPARATOR, "_") or "_"
+
+
+def name_within(parent: str, name: str) -> str:
+    """Return the name of a folder if `parent` takes the place of the inbox and contains all others."""
+    if parent == DEFAULT_FOLDERS["inbox"]:
+        return name
+    if name == DEFAULT_FOLDERS["inbox"]:
+        return parent
+    return valid_name(f"{parent}{SEPARATOR}{name}".split(SEPARATOR))
+
+
+def decode_name(name: bytes) -> str:
+    """Decode modified UTF-7 (RFC 3501, 5.1.3), or else UTF-8 or windows-1252."""
+    with suppress(ValueError):
+        decoded = str(imap_utf7.decode(name))
+        if imap_utf7.encode(decoded) == name:
+            return decoded
+    return decode_bytes(name, "")

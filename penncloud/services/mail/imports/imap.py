@@ -13,17 +13,20 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final
 
 import msgspec
-from imapclient import IMAPClient
+from imapclient import IMAPClient, imap_utf7
 from imapclient.exceptions import IMAPClientAbortError, IMAPClientError, LoginError
 
-from penncloud.services.mail.imports.folder_names import ALL, target_name
+from penncloud.services.mail.imports.folder_names import ALL, decode_name, target_name
 from penncloud.services.mail.imports.source import (
     PIECE_BYTES,
     Content,
+    Skipped,
     SourceError,
     SourceFolder,
     SourceMessage,
-    valid_keywords,
+    Unreadable,
+    as_keywords,
+    failed_message,
 )
 
 _TIMEOUT_S: Final = 60.0
@@ -36,11 +39,17 @@ _MAX_FAILED: Final = 1000
 _SYSTEM_FLAGS: Final = frozenset({"\\Seen", "\\Answered", "\\Flagged", "\\Draft", "\\Deleted"})
 # Folders without messages, and Gmail's views of messages that are also in "All Mail".
 _WITHOUT_MESSAGES: Final = frozenset({"\\noselect", "\\nonexistent"})
-_VIEWS: Final = frozenset({"\\Flagged", "\\Important"})
+_VIEWS: Final = frozenset({"\\flagged", "\\important"})
+# Flags, delimiter, and the name with or without quotes (RFC 3501, 7.2.2).
+_LISTED: Final = re.compile(
+    rb'\(([^)]*)\) +(?:"\\?(.?)"|NIL) +(?:"((?:[^"\\]|\\.)*)".*|(.+))', re.I
+)
+# Connections for one folder. A damaged message takes two.
+_MAX_CONNECTIONS: Final = 20
 
 
 class _Checkpoint(msgspec.Struct, frozen=True, array_like=True):
-    """The messages up to `uid` were read. The latest ones with problems are in `failed`."""
+    """The messages up to `uid` were read. Those with problems are in `failed`."""
 
     validity: int
     uid: int = 0
@@ -49,11 +58,42 @@ class _Checkpoint(msgspec.Struct, frozen=True, array_like=True):
     def has(self, uid: int) -> bool:
         return uid <= self.uid and uid not in self.failed
 
-    def after(self, uid: int, *, is_failed: bool) -> _Checkpoint:
-        failed = tuple(each for each in self.failed if each != uid)
-        if is_failed:
-            failed = (*failed, uid)[-_MAX_FAILED:]
-        return _Checkpoint(self.validity, max(uid, self.uid), failed)
+
+class _Scan:
+    """How far a folder has been read, over several connections.
+
+    `fetching` are the UIDs that were requested last. `suspects` were requested when a connection broke.
+    """
+
+    def __init__(self, done: _Checkpoint | None) -> None:
+        self.progress = 0.0
+        self.fetching: list[int] = []
+        self.suspects: set[int] = set()
+        self._done = done or _Checkpoint(0)
+        self._last_uid = 0
+        self._is_recorded = True
+
+    def start(self, validity: int) -> None:
+        """Forget the UIDs if they may mean other messages now (RFC 3501, 2.3.1.1)."""
+        if not validity or validity != self._done.validity:
+            self._done, self._last_uid = _Checkpoint(validity), 0
+
+    def needs(self, uid: int) -> bool:
+        return uid > self._last_uid and not self._done.has(uid)
+
+    def finish(self, uid: int | None, *, is_failed: bool) -> None:
+        """Record a message. The checkpoint does not pass a failure that it cannot list."""
+        done = self._done
+        failed = tuple(each for each in done.failed if each != uid)
+        if uid is None or (is_failed and len(failed) >= _MAX_FAILED):
+            self._is_recorded = False
+        elif self._is_recorded:
+            failed = (*failed, uid) if is_failed else failed
+            self._done = _Checkpoint(done.validity, max(uid, done.uid), failed)
+        self._last_uid = uid or self._last_uid
+
+    def checkpoint(self) -> bytes:
+        return msgspec.json.encode(self._done)
 
 
 class ImapAccount:
@@ -69,74 +109,137 @@ class ImapAccount:
         self._password = password
         self._tls = tls
         self._client: Any = None
+        self._raw_names: dict[str, bytes] = {}
 
-    def folders(self) -> Sequence[SourceFolder]:
+    def folders(self) -> Sequence[SourceFolder | Skipped]:
         """Connect, and return the folders of the user. Those with copies are the last ones."""
         with self._source_errors():
             self._connect()
             prefix, foreign = self._namespaces()
-            listed = [
-                ({flag.decode() for flag in flags}, delimiter, name)
-                for flags, delimiter, name in self._client.list_folders()
-                if not name.startswith(foreign)
-            ]
-        has_all = any(ALL in flags for flags, _, _ in listed)
-        found = []
-        for flags, delimiter, name in listed:
-            if {flag.lower() for flag in flags} & _WITHOUT_MESSAGES or (has_all and flags & _VIEWS):
+            listed = self._list()
+        if not any(name.upper() == b"INBOX" for _, _, name in listed):
+            listed.insert(0, (set(), "", b"INBOX"))
+        has_all = any(ALL.lower() in flags for flags, _, _ in listed)
+        found: list[SourceFolder] = []
+        skipped: list[Skipped] = []
+        for flags, delimiter, raw_name in listed:
+            name = decode_name(raw_name)
+            if flags & _WITHOUT_MESSAGES or (has_all and flags & _VIEWS):
                 continue
-            own_name = name.removeprefix(prefix)
-            path = own_name.split(delimiter.decode()) if delimiter else [own_name]
-            found.append(SourceFolder(name, target_name(path, flags), ALL in flags))
-        return sorted(found, key=lambda folder: folder.has_copies)
+            if raw_name.startswith(foreign):
+                skipped.append(Skipped(name, "it belongs to others", is_failure=False))
+                continue
+            own_name = decode_name(raw_name.removeprefix(prefix))
+            path = own_name.split(delimiter) if delimiter else [own_name]
+            special_uses = [flag.title() for flag in sorted(flags)]
+            found.append(SourceFolder(name, target_name(path, special_uses), ALL in special_uses))
+            self._raw_names[name] = raw_name if raw_name.isascii() else imap_utf7.encode(name)
+        return [*sorted(found, key=lambda folder: folder.has_copies), *skipped]
 
     def _connect(self) -> None:
+        self.close()
         context = ssl.create_default_context() if self._tls else None
         self._client = IMAPClient(
             self._host, self._port, ssl=self._tls, ssl_context=context, timeout=_TIMEOUT_S
         )
         self._client.normalise_times = False  # Keep the time zones.
         self._client.use_uid = False
-        self._client.login(self._login, self._password)
+        self._client.folder_encode = False  # One invalid name would make the whole list unreadable.
+        if f"{self._login}{self._password}".isascii():
+            self._client.login(self._login, self._password)
+        else:
+            self._client.plain_login(self._login, self._password)
 
-    def _namespaces(self) -> tuple[str, tuple[str, ...]]:
+    def _namespaces(self) -> tuple[bytes, tuple[bytes, ...]]:
         """Return the prefixes of the user's own and of all other folders (RFC 2342)."""
         if not self._client.has_capability("NAMESPACE"):
-            return "", ()
+            return b"", ()
         found = self._client.namespace()
         foreign = [prefix for prefix, _ in (*(found.other or ()), *(found.shared or ())) if prefix]
-        return found.personal[0][0] if found.personal else "", tuple(foreign)
+        return found.personal[0][0] if found.personal else b"", tuple(foreign)
+
+    def _list(self) -> list[tuple[set[str], str, bytes]]:
+        """Return the flags in lower case, the delimiter and the name of each folder.
+
+        The parser of `list_folders` fails on names that need no quotes, such as `a[b` and `NIL`.
+        """
+        status, lines = self._client._imap.list('""', "*")
+        if status != "OK":
+            raise IMAPClientError(f"LIST failed: {lines[0].decode(errors='replace')}")
+        listed = []
+        for line in filter(None, lines):
+            text, literal = line if isinstance(line, tuple) else (line, None)
+            match = _LISTED.fullmatch(text)
+            if match is None:
+                raise IMAPClientError(f"invalid answer to LIST: {text.decode(errors='replace')}")
+            flags = set(match[1].decode("ascii", "replace").lower().split())
+            name = match[4] if match[3] is None else re.sub(rb"\\(.)", rb"\1", match[3])
+            listed.append((flags, (match[2] or b"").decode("latin-1"), literal or name))
+        return listed
 
     def messages(
         self, folder: SourceFolder, max_bytes: int, checkpoint: bytes
     ) -> Iterator[SourceMessage]:
-        with self._source_errors():
-            status = self._client.select_folder(folder.name, readonly=True)
-            total = status[b"EXISTS"]
-            done = _Checkpoint(status.get(b"UIDVALIDITY", 0))
-            if checkpoint:
-                previous = msgspec.json.decode(checkpoint, type=_Checkpoint)
-                done = previous if previous.validity == done.validity else done
-            for first in range(1, total + 1, _UIDS_PER_FETCH):
-                numbers = range(first, min(first + _UIDS_PER_FETCH, total + 1))
-                found = self._client.fetch(numbers, ["UID"])
-                uids = {number: found[number][b"UID"] for number in numbers if number in found}
-                new = [number for number, uid in uids.items() if not done.has(uid)]
-                for start in range(0, len(new), _MESSAGES_PER_FETCH):
-                    batch = new[start : start + _MESSAGES_PER_FETCH]
-                    for number, item in self._fetch(batch, _ITEMS).items():
-                        content, problem = self._read(number, item, max_bytes)
-                        done = done.after(uids[number], is_failed=bool(problem))
-                        date = item.get(b"INTERNALDATE")
-                        yield SourceMessage(
-                            position=f"{folder.name}, UID {uids[number]}",
-                            progress=number / total,
-                            content=content,
-                            flags=_flags(item.get(b"FLAGS", ())),
-                            date=date.timestamp() if date else None,
-                            problem=problem,
-                            checkpoint=msgspec.json.encode(done),
-                        )
+        """Connect again if the connection breaks. Dovecot closes it when a message is damaged."""
+        scan = _Scan(msgspec.json.decode(checkpoint, type=_Checkpoint) if checkpoint else None)
+        for _ in range(_MAX_CONNECTIONS):
+            with self._source_errors():
+                if self._client is None:
+                    self._connect()
+                try:
+                    yield from self._messages(folder, max_bytes, scan)
+                    return
+                except (IMAPClientAbortError, OSError) as error:
+                    cause = _text(error)
+                    self.close()
+                except IMAPClientError as error:
+                    raise Unreadable(
+                        f"the server does not send the folder: {_text(error)}"
+                    ) from error
+            if len(scan.fetching) == 1 and scan.fetching[0] in scan.suspects:
+                scan.finish(scan.fetching[0], is_failed=True)
+                problem = (
+                    f"the server closes the connection instead of sending the message: {cause}"
+                )
+                yield failed_message(
+                    f"{folder.name}, UID {scan.fetching[0]}", scan.progress, problem
+                )
+            scan.suspects.update(scan.fetching)
+            scan.fetching = []
+        raise Unreadable(f"the connection broke {_MAX_CONNECTIONS} times: {cause}")
+
+    def _messages(
+        self, folder: SourceFolder, max_bytes: int, scan: _Scan
+    ) -> Iterator[SourceMessage]:
+        status = self._client.select_folder(self._raw_names[folder.name], readonly=True)
+        total = status[b"EXISTS"]
+        scan.start(status.get(b"UIDVALIDITY", 0))
+        for first in range(1, total + 1, _UIDS_PER_FETCH):
+            numbers = range(first, min(first + _UIDS_PER_FETCH, total + 1))
+            uids = {
+                number: item.get(b"UID") for number, item in self._fetch(numbers, ["UID"]).items()
+            }
+            new = [number for number, uid in uids.items() if uid is None or scan.needs(uid)]
+            step = 1 if scan.suspects.intersection(uids.values()) else _MESSAGES_PER_FETCH
+            for start in range(0, len(new), step):
+                batch = new[start : start + step]
+                scan.fetching = [uids[number] for number in batch if uids[number]]
+                for number, item in self._fetch(batch, _ITEMS).items():
+                    content, problem = self._read(number, item, max_bytes)
+                    uid, date = uids[number], item.get(b"INTERNALDATE")
+                    scan.finish(uid, is_failed=bool(problem))
+                    scan.progress = number / total
+                    yield SourceMessage(
+                        position=f"{folder.name}, "
+                        + (f"UID {uid}" if uid else f"message {number}"),
+                        progress=scan.progress,
+                        content=content,
+                        flags=_flags(item.get(b"FLAGS", ())),
+                        date=date.timestamp() if date else None,
+                        problem=problem,
+                        checkpoint=scan.checkpoint(),
+                    )
+                scan.fetching = []
 
     def _fetch(self, numbers: Sequence[int], items: Sequence[str]) -> dict[int, dict[bytes, Any]]:
         """Return items of messages. Of a message that the server cannot read, return nothing."""
@@ -169,6 +272,9 @@ class ImapAccount:
         if self._client is not None:
             with suppress(IMAPClientError, OSError):
                 self._client.logout()
+            with suppress(OSError):
+                self._client.shutdown()
+            self._client = None
 
     @contextmanager
     def _source_errors(self) -> Iterator[None]:
@@ -185,6 +291,12 @@ def _text(error: Exception) -> str:
     return re.sub(r"^b(['\"])(.*)\1$", r"\2", str(error))
 
 
-def _flags(flags: Sequence[bytes]) -> frozenset[str]:
-    names = {flag.decode("ascii", "replace") for flag in flags}
-    return frozenset(names & _SYSTEM_FLAGS) | valid_keywords(names)
+def _flags(flags: Sequence[bytes | int | None]) -> frozenset[str]:
+    """Return flags. The parser has turned a keyword such as `2026` into a number."""
+    names = {
+        flag.decode("utf-8", "replace") if isinstance(flag, bytes) else str(flag)
+        for flag in flags
+        if flag is not None
+    }
+    keywords = as_keywords(name for name in names if not name.startswith("\\"))
+    return keywords | ({name.title() for name in names} & _SYSTEM_FLAGS)

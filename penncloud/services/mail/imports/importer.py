@@ -14,10 +14,11 @@ the messages keep their order.
 from __future__ import annotations
 
 import hashlib
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final, Protocol
+from unicodedata import normalize
 
 from attrs import define, evolve, frozen
 from twisted.internet.defer import Deferred, DeferredList
@@ -25,9 +26,17 @@ from twisted.internet.defer import Deferred, DeferredList
 from penncloud.platform.environment import Environment
 from penncloud.services.concurrency import gather
 from penncloud.services.mail.bodies import Bodies, BodyWriter
-from penncloud.services.mail.folders import same_name
+from penncloud.services.mail.folders import BadFolder, same_name
 from penncloud.services.mail.headers import parse_headers
-from penncloud.services.mail.imports.source import Source, SourceFolder, SourceMessage, parse_date
+from penncloud.services.mail.imports.source import (
+    Skipped,
+    Source,
+    SourceFolder,
+    SourceMessage,
+    Unreadable,
+    failed_message,
+    parse_date,
+)
 from penncloud.services.mail.mailbox import MAX_IMPORTED, Mailbox, NewEntry, mailbox_reference
 from penncloud.services.mail.summary import summarize
 from penncloud.services.quotas import Quotas
@@ -47,6 +56,11 @@ class Counts:
     present: int = 0
     failed: int = 0
 
+    def __add__(self, other: Counts) -> Counts:
+        return Counts(
+            self.added + other.added, self.present + other.present, self.failed + other.failed
+        )
+
 
 class Observer(Protocol):
     """Shows the user what an import does."""
@@ -56,11 +70,11 @@ class Observer(Protocol):
         ...
 
     def finished(self, folder: SourceFolder, counts: Counts) -> None:
-        """Called at the end of each folder."""
+        """Called at the end of each folder, for each target of its messages."""
         ...
 
-    def problem(self, message: SourceMessage) -> None:
-        """Called for each message that cannot be imported."""
+    def problem(self, skipped: Skipped) -> None:
+        """Called for each message, file or folder that is not imported."""
         ...
 
 
@@ -73,11 +87,20 @@ class _Stored:
 
 
 @frozen
+class _Group:
+    """The messages of a batch that belong into one folder, and the stored bodies of the new ones."""
+
+    target: str
+    size: int
+    stored: Sequence[_Stored]
+
+
+@frozen
 class _Batch:
-    """Consecutive messages of a folder, and the stored bodies of the new ones."""
+    """Consecutive messages of a source's folder."""
 
     messages: Sequence[SourceMessage]
-    stored: Sequence[_Stored]
+    groups: Sequence[_Group]
 
 
 class Importer:
@@ -103,33 +126,46 @@ class Importer:
         self._mailbox = Mailbox(table, self._bodies, environment, user)
         # Size of messages that the mailbox will contain soon. The quota does not include them yet.
         self._storing_bytes = 0
+        # Folders that cannot be created.
+        self._refused: set[str] = set()
 
     async def run(self, source: Source) -> Counts:
-        """Import all folders. Raises SourceError, QuotaExceeded, BadFolder, Unavailable."""
+        """Import all folders. Raises SourceError, QuotaExceeded, Unavailable."""
         total = Counts()
-        for folder in await self._environment.run_in_thread(source.folders):
-            counts = await self._import_folder(source, folder)
-            total.added += counts.added
-            total.present += counts.present
-            total.failed += counts.failed
+        for each in await self._environment.run_in_thread(source.folders):
+            if isinstance(each, Skipped):
+                self._observer.problem(each)
+                total.failed += each.is_failure
+            else:
+                total += await self._import_folder(source, each)
         return total
 
     async def _import_folder(self, source: Source, folder: SourceFolder) -> Counts:
         row = b"mail-import/" + self._user.encode()
         column = _digest(f"{source.id}\n{folder.name}").encode()
         checkpoint = await self._table.get(row, column)
-        messages = source.messages(
-            folder, self._max_message_bytes, b"" if checkpoint is None else checkpoint.value
+        messages = _until_unreadable(
+            folder,
+            source.messages(
+                folder, self._max_message_bytes, b"" if checkpoint is None else checkpoint.value
+            ),
         )
-        counts = Counts()
+        by_target: defaultdict[str, Counts] = defaultdict(Counts)
+        problems = Counts()
         storing: deque[Deferred[_Batch]] = deque()
 
         async def add_oldest() -> None:
             batch = await storing.popleft()
-            await self._add(folder, batch, counts)
-            if batch.messages[-1].checkpoint:
-                await self._table.put(row, column, batch.messages[-1].checkpoint)
-            self._observer.progress(folder, counts, batch.messages[-1].progress)
+            for group in batch.groups:
+                by_target[group.target] += await self._add(group)
+            for each in batch.messages:
+                if each.problem:
+                    self._observer.problem(Skipped(each.position, each.problem))
+                    problems.failed += 1
+            last = batch.messages[-1]
+            if last.checkpoint and folder.target not in self._refused:
+                await self._table.put(row, column, last.checkpoint)
+            self._observer.progress(folder, sum(by_target.values(), problems), last.progress)
 
         try:
             while batch := await self._environment.run_in_thread(_next_batch, messages):
@@ -140,76 +176,121 @@ class Importer:
                 await add_oldest()
         finally:
             await DeferredList(list(storing), consumeErrors=True)
-        if checkpoint is None and not counts.present:
-            await self._find_or_create(folder.target)  # It may be empty.
-        self._observer.finished(folder, counts)
-        return counts
+        if not by_target:
+            is_refused = checkpoint is None and await self._find_or_create(folder.target) is None
+            by_target[folder.target] = Counts(failed=int(is_refused))
+        for target, counts in by_target.items():
+            self._observer.finished(evolve(folder, target=target), counts)
+        return sum(by_target.values(), problems)
 
     async def _store(self, folder: SourceFolder, messages: Sequence[SourceMessage]) -> _Batch:
         """Store the bodies of those messages that were not imported before."""
-        valid = [each for each in messages if not each.problem]
+        by_target: dict[str, list[SourceMessage]] = {}
+        for each in messages:
+            for target in () if each.problem else each.targets or [folder.target]:
+                by_target.setdefault(target, []).append(each)
+        try:
+            groups = await gather(self._store_group(folder, *each) for each in by_target.items())
+        finally:
+            for each in messages:
+                each.content.close()
+        return _Batch(messages, groups)
+
+    async def _store_group(
+        self, folder: SourceFolder, target: str, messages: Sequence[SourceMessage]
+    ) -> _Group:
         # Of a folder with copies, ignore messages that were imported into any folder.
-        tokens = [f"{each.content.digest}/" for each in valid]
-        if not folder.has_copies:
-            tokens = [token + _digest(folder.target) for token in tokens]
-        were_imported = await gather(self._mailbox.was_imported(token) for token in tokens)
-        new = [each for each, known in zip(valid, were_imported, strict=True) if not known]
+        were_imported = await gather(
+            self._was_imported(each, None if folder.has_copies else target) for each in messages
+        )
+        new = [each for each, known in zip(messages, were_imported, strict=True) if not known]
         stored: list[_Stored] = []
         if new:
             self._storing_bytes += sum(each.content.size for each in new)
             await self._quotas.check(self._user, self._storing_bytes)
-            stored = await gather(self._write(folder, each) for each in new)
-        for each in messages:
-            each.content.close()
-        return _Batch(messages, stored)
+            stored = await gather(self._write(target, each) for each in new)
+        return _Group(target, len(messages), stored)
 
-    async def _write(self, folder: SourceFolder, message: SourceMessage) -> _Stored:
+    async def _was_imported(self, message: SourceMessage, target: str | None) -> bool:
+        if await self._mailbox.was_imported(_token(message, target)):
+            return True
+        if not message.former_digest:
+            return False
+        # Release 0.3 put a message with targets of its own into the folder of its file.
+        former_target = "" if message.targets or target is None else _digest(target)
+        return await self._mailbox.was_imported(f"{message.former_digest}/{former_target}")
+
+    async def _write(self, target: str, message: SourceMessage) -> _Stored:
         content = message.content
         head = content.head()
         writer = await self._bodies.open()
         for piece in content.pieces():
             await writer.write(piece)
         await writer.finish([mailbox_reference("inbox", self._user)])
-        date = message.date
-        if date is None:
-            date = parse_date(parse_headers(head)[0].text("date"))
         new_entry = NewEntry(
-            token=f"{content.digest}/{_digest(folder.target)}",
+            token=_token(message, target),
             id=writer.message_id,
             # The other system has checked the sender.
             summary=evolve(summarize(head, content.size), is_external=False),
             flags=message.flags,
-            date=date,
+            date=_header_date(head) if message.date is None else message.date,
         )
         return _Stored(writer, new_entry)
 
-    async def _add(self, folder: SourceFolder, batch: _Batch, counts: Counts) -> None:
-        """Add stored messages to their folder, and count all messages of the batch."""
-        added: set[str] = set()
-        if batch.stored:
-            folder_id = await self._find_or_create(folder.target)
-            new_entries = [each.new_entry for each in batch.stored]
-            added = await self._mailbox.add_imported(folder_id, new_entries)
-            self._storing_bytes -= sum(each.summary.size for each in new_entries)
-        for each in batch.stored:
+    async def _add(self, group: _Group) -> Counts:
+        """Add stored messages to their folder, and count all messages of the group."""
+        if not group.stored:
+            return Counts(present=group.size)
+        new_entries = [each.new_entry for each in group.stored]
+        folder_id = await self._find_or_create(group.target)
+        added = await self._mailbox.add_imported(folder_id, new_entries) if folder_id else set()
+        self._storing_bytes -= sum(each.summary.size for each in new_entries)
+        for each in group.stored:
             if each.writer.message_id not in added:
-                # The source has it twice, or another import was faster.
+                # The source has it twice, another import was faster, or there is no folder.
                 reference = mailbox_reference("inbox", self._user)
                 await self._bodies.release(each.writer.message_id, reference)
             await each.writer.settle()
-        problems = [each for each in batch.messages if each.problem]
-        for message in problems:
-            self._observer.problem(message)
-        counts.added += len(added)
-        counts.failed += len(problems)
-        counts.present += len(batch.messages) - len(added) - len(problems)
+        failed = 0 if folder_id else len(new_entries)
+        return Counts(len(added), group.size - len(added) - failed, failed)
 
-    async def _find_or_create(self, name: str) -> str:
-        """Return the id of a folder."""
+    async def _find_or_create(self, target: str) -> str | None:
+        """Return the id of a folder, or None if it cannot be created."""
+        if target in self._refused:
+            return None
+        # macOS writes the accents in names of files as separate characters.
+        name = normalize("NFC", target)
         for status in await self._mailbox.folders():
-            if status.folder.is_selectable and same_name(status.folder.name, name):
-                return status.folder.id
-        return (await self._mailbox.create_folder(name)).id
+            folder = status.folder
+            if folder.is_selectable and same_name(normalize("NFC", folder.name), name):
+                return folder.id
+        try:
+            return (await self._mailbox.create_folder(name)).id
+        except BadFolder as error:
+            self._refused.add(target)
+            self._observer.problem(Skipped(target, f"the folder cannot be created: {error}"))
+            return None
+
+
+def _until_unreadable(
+    folder: SourceFolder, messages: Iterator[SourceMessage]
+) -> Iterator[SourceMessage]:
+    try:
+        yield from messages
+    except Unreadable as error:
+        yield failed_message(folder.name, 1.0, str(error))
+
+
+def _token(message: SourceMessage, target: str | None) -> str:
+    """Return the mark of a message in a folder, or the beginning of its marks in all folders."""
+    return f"{message.digest or message.content.digest}/{_digest(target) if target else ''}"
+
+
+def _header_date(head: bytes) -> float | None:
+    headers = parse_headers(head)[0]
+    return parse_date(headers.text("date")) or parse_date(
+        headers.text("received").rpartition(";")[2]
+    )
 
 
 def _next_batch(messages: Iterator[SourceMessage]) -> list[SourceMessage]:

@@ -1,7 +1,7 @@
-"""Reader for mbox files (RFC 4155, variant mboxrd).
+"""Reader for mbox files of the variants mboxo, mboxrd, mboxcl and mboxcl2.
 
-Each message follows a line "From ADDRESS DATE". In its text, such lines are quoted with ">". An empty line
-follows the message. Python's `mailbox` module keeps the quotes and reads each message into memory.
+Most programs quote lines of the text that begin with "From " with ">", and write an empty line after each
+message. Python's `mailbox` module keeps the quotes, and takes every line with "From " for a separator.
 
 Programs store flags in fields of the header. These are removed, because they are not a part of the message
 and may have changed when the file is imported again.
@@ -10,185 +10,133 @@ and may have changed when the file is imported again.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import closing
 from typing import Final
 
-from penncloud.services.mail.imports.folder_names import target_name
+from attrs import evolve
+
+from penncloud.services.mail.headers import MAX_HEADER_BYTES
+from penncloud.services.mail.imports.folder_names import name_within
+from penncloud.services.mail.imports.gmail_labels import read_labels
+from penncloud.services.mail.imports.mbox_splitter import RawMessage, Splitter, separator_date
 from penncloud.services.mail.imports.source import (
+    EMPTY_LINE,
+    FIELD_NAME,
     PIECE_BYTES,
     Content,
-    SourceError,
-    SourceFolder,
     SourceMessage,
-    parse_date,
-    valid_keywords,
+    count_usual_fields,
+    failed_message,
+    too_large,
+)
+from penncloud.services.mail.imports.status_fields import (
+    FIELD,
+    STATUS_FIELDS,
+    is_expunged,
+    read_fields,
+    status_flags,
 )
 
-# Thunderbird writes "From - DATE", or "From " alone. In text, a time and a year are rare after "From ".
-_SEPARATOR: Final = re.compile(rb"From (?:\s*|\S.*\d:\d\d.*\d{4}.*)\r?\n?")
-_MAX_SEPARATOR_BYTES: Final = 1000
-_DATE: Final = re.compile(r"(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b.*")
-_QUOTED: Final = re.compile(rb">+From ")
-
-# Fields in which Dovecot, mutt, Pine and Thunderbird store the state of a message.
-_STATE_FIELDS: Final = frozenset(
-    {
-        "content-length",
-        "lines",
-        "status",
-        "x-imap",
-        "x-imapbase",
-        "x-keywords",
-        "x-mozilla-keys",
-        "x-mozilla-status",
-        "x-mozilla-status2",
-        "x-status",
-        "x-uid",
-    }
-)
-# Characters of Status and X-Status, and bits of X-Mozilla-Status.
-_STATUS: Final = {
-    "R": "\\Seen",
-    "A": "\\Answered",
-    "F": "\\Flagged",
-    "T": "\\Draft",
-    "D": "\\Deleted",
-}
-_MOZILLA_STATUS: Final = {1: "\\Seen", 2: "\\Answered", 4: "\\Flagged", 0x1000: "$Forwarded"}
-_MOZILLA_EXPUNGED: Final = 8
+_QUOTE: Final = re.compile(rb"^>(?=>*From )", re.MULTILINE)
+_TAKEOUT_FIELDS: Final = frozenset({"x-gmail-labels", "x-gm-thrid"})
+_TAKEOUT_SEPARATOR: Final = re.compile(r"From \d+@xxx ")
 
 
-class Mbox:
-    """An mbox file, which is imported into one folder."""
-
-    id = ""
-
-    def __init__(self, path: Path, folder: str = "INBOX") -> None:
-        self._path = path
-        self._folder = folder
-
-    def folders(self) -> Sequence[SourceFolder]:
-        return [SourceFolder(self._path.name, target_name(self._folder.split("/")))]
-
-    def messages(
-        self, folder: SourceFolder, max_bytes: int, checkpoint: bytes
-    ) -> Iterator[SourceMessage]:
-        try:
-            yield from self._messages(max_bytes)
-        except OSError as error:
-            raise SourceError(f"{self._path}: {error.strerror}") from error
-
-    def _messages(self, max_bytes: int) -> Iterator[SourceMessage]:
-        # Text before the first separator is reported as a damaged message.
-        message = _Message(b"", f"{self._path}, byte 0", max_bytes)
-        at = 0
-        is_after_empty = is_line_start = True
-        with self._path.open("rb") as file:
-            size = self._path.stat().st_size
-            while line := file.readline(PIECE_BYTES):
-                if is_line_start and is_after_empty and _is_separator(line):
-                    if not message.is_ignored():
-                        yield message.finish(at / size)
-                    message = _Message(line, f"{self._path}, byte {at}", max_bytes)
-                else:
-                    message.write(line, is_line_start)
-                is_after_empty = is_line_start and not line.rstrip(b"\r\n")
-                is_line_start = line.endswith(b"\n")
-                at += len(line)
-        if not message.is_ignored():
-            yield message.finish(1.0)
+def read_mbox(
+    pieces: Iterator[bytes],
+    position: str,
+    progress: Callable[[], float],
+    max_bytes: int,
+    parent: str,
+) -> Iterator[SourceMessage]:
+    """Yield the messages of a file. Folders for labels are within `parent`. Raises Unreadable."""
+    for raw in Splitter(pieces, max_bytes + MAX_HEADER_BYTES).messages():
+        where = f"{position}, byte {raw.offset}"
+        if not raw.separator and not _has_header(raw.text or b""):
+            if raw.text is None or raw.text.strip():
+                problem = "the file does not begin with a “From ” line"
+                yield failed_message(where, progress(), problem)
+        elif raw.text is None:
+            yield failed_message(where, progress(), too_large(max_bytes))
+        elif message := _message(raw, raw.text, max_bytes, parent):
+            yield evolve(message, position=where, progress=progress())
 
 
-def _is_separator(line: bytes) -> bool:
-    return len(line) <= _MAX_SEPARATOR_BYTES and _SEPARATOR.fullmatch(line) is not None
+def _has_header(text: bytes) -> bool:
+    return FIELD_NAME.match(text) is not None and count_usual_fields(text) > 0
 
 
-class _Message:
-    """A message that is being read."""
-
-    def __init__(self, separator: bytes, position: str, max_bytes: int) -> None:
-        self._separator = separator.decode("ascii", "replace")
-        self._position = position
-        self._content = Content(max_bytes)
-        self._state: dict[str, str] = {}
-        self._is_header = True
-        self._is_state_field = False
-        # The empty line before the next separator does not belong to the message.
-        self._held = b""
-        self._is_complete_line = True
-
-    def write(self, line: bytes, is_line_start: bool) -> None:
-        """Add a line, or a piece of a long one."""
-        is_empty = is_line_start and not line.rstrip(b"\r\n")
-        self._is_complete_line = line.endswith(b"\n")
-        if self._is_header:
-            if is_line_start and not is_empty:
-                self._is_state_field = self._read_state(line)
-            if not self._is_state_field or is_empty:
-                self._content.write_text(line)
-            self._is_header = not is_empty
-            return
-        self._content.write_text(self._held)
-        self._held = b""
-        if is_empty:
-            self._held = line
-        elif is_line_start and _QUOTED.match(line):
-            self._content.write_text(line[1:])
-        else:
-            self._content.write_text(line)
-
-    def _read_state(self, line: bytes) -> bool:
-        """Return whether a line of the header is not a part of the message."""
-        if line[:1] in b" \t":
-            return self._is_state_field
-        name, _, value = line.decode("utf-8", "replace").partition(":")
-        if name.lower() not in _STATE_FIELDS:
-            # Some forwarding programs write ">From ADDRESS DATE", which is no valid field.
-            return _QUOTED.match(line) is not None
-        self._state[name.lower()] = value.strip()
-        return True
-
-    def is_ignored(self) -> bool:
-        """Return whether to skip this message without a report.
-
-        Thunderbird keeps deleted messages in the file. Pine and Dovecot store their own data in a first
-        message with the field X-IMAP.
-        """
-        is_expunged = bool(_mozilla_status(self._state) & _MOZILLA_EXPUNGED)
-        is_start = not self._separator and not self._content.head().strip()
-        return is_expunged or is_start or "x-imap" in self._state
-
-    def finish(self, progress: float) -> SourceMessage:
-        if not self._is_complete_line:
-            self._content.write_text(b"\n")
-        # Thunderbird writes the time when the message was copied to this file.
-        date = None if self._separator.startswith("From -") else _DATE.search(self._separator)
-        return SourceMessage(
-            position=self._position,
-            progress=progress,
-            content=self._content,
-            flags=_flags(self._state),
-            date=parse_date(date[0]) if date else None,
-            problem=self._content.problem()
-            if self._separator
-            else "the file does not begin with a “From ” line",
+def _message(raw: RawMessage, text: bytes, max_bytes: int, parent: str) -> SourceMessage | None:
+    """Return a message, or None if its program would not show it."""
+    header, body = _header_and_body(text)
+    fields = read_fields(header)
+    if is_expunged(fields) or _is_internal(raw, fields):
+        return None
+    # Dovecot and mutt rely on Content-Length and quote nothing (mboxcl2).
+    is_verbatim = raw.is_counted and (
+        "x-uid" in fields or "lines" in fields or body.startswith(b"From ") or b"\nFrom " in body
+    )
+    unquoted = _QUOTE.sub(b"", body) if b">From " in body else body
+    body = body if is_verbatim else unquoted
+    content = _content(header, body, STATUS_FIELDS, max_bytes)
+    message = SourceMessage(
+        "", 0.0, content, status_flags(fields), separator_date(raw.separator), content.problem()
+    )
+    if len(body) != len(unquoted):
+        with closing(_content(header, unquoted, STATUS_FIELDS, max_bytes)) as former:
+            message = evolve(message, former_digest=former.digest)
+    if not _is_from_takeout(raw, fields):
+        return message
+    labels = read_labels(fields.get("x-gmail-labels", ""))
+    with closing(_content(header, body, STATUS_FIELDS | _TAKEOUT_FIELDS, max_bytes)) as constant:
+        return evolve(
+            message,
+            flags=message.flags | labels.flags,
+            targets=list(dict.fromkeys(name_within(parent, each) for each in labels.folders)),
+            digest=constant.digest,
+            former_digest=message.former_digest or content.digest,
         )
 
 
-def _mozilla_status(state: Mapping[str, str]) -> int:
-    try:
-        return int(state.get("x-mozilla-status", "0"), 16)
-    except ValueError:
-        return 0
+def _header_and_body(text: bytes) -> tuple[bytes, bytes]:
+    """Return the header with its empty line, and the body without the one before the next separator."""
+    if text and not text.endswith(b"\n"):
+        text += b"\n"
+    empty_line = EMPTY_LINE.search(text)
+    start = empty_line.end() if empty_line else len(text)
+    last_line = text.rfind(b"\n", 0, -1) + 1
+    end = last_line if EMPTY_LINE.match(text, last_line) else len(text)
+    return text[:start], text[start:end]
 
 
-def _flags(state: Mapping[str, str]) -> frozenset[str]:
-    letters = state.get("status", "") + state.get("x-status", "")
-    mozilla = _mozilla_status(state)
-    keywords = f"{state.get('x-keywords', '')} {state.get('x-mozilla-keys', '')}"
-    return (
-        frozenset(flag for letter, flag in _STATUS.items() if letter in letters)
-        | {flag for bit, flag in _MOZILLA_STATUS.items() if mozilla & bit}
-        | valid_keywords(re.split(r"[\s,]+", keywords))
+def _content(header: bytes, body: bytes, without: Collection[str], max_bytes: int) -> Content:
+    content = Content(max_bytes)
+    # Some forwarding programs write ">From ADDRESS DATE", which is no valid field.
+    content.write_text(
+        b"".join(
+            field[0]
+            for field in FIELD.finditer(header)
+            if field[1].decode("latin-1").lower() not in without and not _QUOTE.match(field[0])
+        )
+    )
+    for start in range(0, len(body), PIECE_BYTES):
+        content.write_text(body[start : start + PIECE_BYTES])
+    return content
+
+
+def _is_internal(raw: RawMessage, fields: Mapping[str, str]) -> bool:
+    """Return whether Pine or Dovecot stores its own data in this message."""
+    if "x-imap" not in fields:
+        return False
+    is_first = raw.offset == 0 and re.match(r"\d+ +\d+", fields["x-imap"]) is not None
+    return is_first or "DELETE THIS MESSAGE" in fields.get("subject", "")
+
+
+def _is_from_takeout(raw: RawMessage, fields: Mapping[str, str]) -> bool:
+    """Return whether labels apply. They are outdated if another program has filed the message since."""
+    if "x-mozilla-status" in fields or "x-uid" in fields:
+        return False
+    return "x-gmail-labels" in fields or (
+        "x-gm-thrid" in fields and _TAKEOUT_SEPARATOR.match(raw.separator) is not None
     )

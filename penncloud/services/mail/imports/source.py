@@ -10,21 +10,42 @@ from tempfile import SpooledTemporaryFile
 from typing import Final, Protocol
 
 from attrs import frozen
+from imapclient import imap_utf7
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.mail.headers import parse_headers
 from penncloud.services.mail.summary import HEAD_BYTES
 
 # Bytes that are read or written at once.
 PIECE_BYTES: Final = 256 * 1024
 
 # A keyword is an atom (RFC 9051, 9).
-_KEYWORD: Final = re.compile(r"[!#$&\'+-\[^-z|}~]{1,100}")
+_NOT_IN_KEYWORD: Final = re.compile(r"[^!#$&\'+-\[^-z|}~]")
+_MAX_KEYWORD_CHARS: Final = 100
 _BARE_LF: Final = re.compile(rb"(?<!\r)\n")
+EMPTY_LINE: Final = re.compile(rb"^\r*\n", re.MULTILINE)
+FIELD_NAME: Final = re.compile(rb"(?!--)[!-9;-~]+[ \t]*:")
+_USUAL_FIELD: Final = re.compile(
+    rb"^(from|to|cc|subject|date|message-id|received|return-path|delivered-to|mime-version"
+    rb"|content-type|x-mozilla-status|x-gmail-labels)[ \t]*:",
+    re.MULTILINE | re.IGNORECASE,
+)
 
 
 class SourceError(PennCloudError):
     """The source cannot be read. The text tells the user why."""
+
+
+class Unreadable(SourceError):
+    """The rest of one file or folder cannot be read, but the others can."""
+
+
+@frozen
+class Skipped:
+    """Something that is not imported. `is_failure`: it may contain mail."""
+
+    position: str
+    problem: str
+    is_failure: bool = True
 
 
 @frozen
@@ -80,8 +101,9 @@ class Content:
     def problem(self) -> str:
         """Return why the message cannot be imported, or ""."""
         if self.is_too_large:
-            return f"the message is larger than {self._max_bytes:,} bytes"
-        if not parse_headers(self.head())[0].fields:
+            return too_large(self._max_bytes)
+        head = self.head()
+        if not FIELD_NAME.match(head) and not count_usual_fields(head):
             return "the message is damaged: it has no header"
         return ""
 
@@ -91,9 +113,10 @@ class Content:
         return self._file.read(HEAD_BYTES)
 
     def pieces(self) -> Iterator[bytes]:
-        self._file.seek(0)
-        while piece := self._file.read(PIECE_BYTES):
-            yield piece
+        """Yield the message. Several readers can take turns."""
+        for start in range(0, self.size, PIECE_BYTES):
+            self._file.seek(start)
+            yield self._file.read(PIECE_BYTES)
 
     def close(self) -> None:
         self._file.close()
@@ -105,6 +128,9 @@ class SourceMessage:
 
     `position` tells the user where it is. `progress` is the part of the folder that has been read, from 0 to
     1. If there is a `problem`, the message cannot be imported. A source can continue after `checkpoint`.
+
+    `targets` replace the target of the folder. `digest` replaces the digest of the content, if that has parts
+    that change between exports. `former_digest` is the one that release 0.3 computed, if it differs.
     """
 
     position: str
@@ -114,6 +140,9 @@ class SourceMessage:
     date: float | None = None  # Unix seconds; None: unknown
     problem: str = ""
     checkpoint: bytes = b""
+    targets: Sequence[str] = ()
+    digest: str = ""
+    former_digest: str = ""
 
 
 class Source(Protocol):
@@ -124,20 +153,39 @@ class Source(Protocol):
         """Identifies the source among all sources that have checkpoints."""
         ...
 
-    def folders(self) -> Sequence[SourceFolder]: ...
+    def folders(self) -> Sequence[SourceFolder | Skipped]: ...
 
     def messages(
         self, folder: SourceFolder, max_bytes: int, checkpoint: bytes
     ) -> Iterator[SourceMessage]:
         """Yield the messages of a folder in their order, except those before the checkpoint.
 
-        A message with more than `max_bytes` is yielded with a problem.
+        A message with more than `max_bytes` is yielded with a problem. Unreadable ends only this folder.
         """
         ...
 
 
-def valid_keywords(words: Iterable[str]) -> frozenset[str]:
-    return frozenset(word for word in words if _KEYWORD.fullmatch(word))
+def too_large(max_bytes: int) -> str:
+    return f"the message is larger than {max_bytes:,} bytes"
+
+
+def failed_message(position: str, progress: float, problem: str) -> SourceMessage:
+    return SourceMessage(position, progress, Content(0), problem=problem)
+
+
+def count_usual_fields(text: bytes) -> int:
+    """Return how many different fields of a typical header the first paragraph of a text has."""
+    end = EMPTY_LINE.search(text)
+    names = _USUAL_FIELD.findall(text, 0, end.start() if end else len(text))
+    return len({name.lower() for name in names})
+
+
+def as_keywords(words: Iterable[str]) -> frozenset[str]:
+    """Return words as keywords. Like Thunderbird, use modified UTF-7 for what is not ASCII."""
+    encoded = (word if word.isascii() else imap_utf7.encode(word).decode() for word in words)
+    return frozenset(
+        _NOT_IN_KEYWORD.sub("_", word)[:_MAX_KEYWORD_CHARS] for word in encoded if word
+    )
 
 
 def parse_date(text: str) -> float | None:

@@ -1,0 +1,113 @@
+"""The mail in a file, an archive or a directory, as a source."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from penncloud.services.mail.imports.compression import text_pieces
+from penncloud.services.mail.imports.emlx import DetachedParts, read_emlx
+from penncloud.services.mail.imports.file_tree import Directory, Trees
+from penncloud.services.mail.imports.folder_names import name_within, target_name
+from penncloud.services.mail.imports.layout import Layout, MailFile
+from penncloud.services.mail.imports.mbox import read_mbox
+from penncloud.services.mail.imports.message_files import arrival_order, read_message
+from penncloud.services.mail.imports.source import (
+    Skipped,
+    SourceError,
+    SourceFolder,
+    SourceMessage,
+    Unreadable,
+    failed_message,
+)
+
+
+class MailFiles:
+    """All mail at a path. `folder` takes the place of the inbox, and contains the other folders."""
+
+    id = ""
+
+    def __init__(self, path: Path, folder: str | None = None) -> None:
+        self._path = path
+        self._has_parent = folder is not None
+        self._parent = target_name((folder or "INBOX").split("/"))
+        self._trees = Trees()
+        self._files: dict[str, list[MailFile]] = {}
+
+    def folders(self) -> Sequence[SourceFolder | Skipped]:
+        self._trees.skipped.clear()
+        layout = Layout(self._trees)
+        try:
+            root = self._trees.open(self._path)
+            name = self._path.resolve().name
+            layout.add_root(root, name, self._attachments(), keep_name=not self._has_parent)
+            self._mention_subfolders()
+        except OSError as error:
+            raise SourceError(f"{self._path}: {error.strerror}") from error
+        found = []
+        for path, files in layout.folders().items():
+            target = name_within(self._parent, target_name(path or ["INBOX"]))
+            found.append(SourceFolder("/".join(path), target))
+            self._files[found[-1].name] = sorted(files, key=lambda each: arrival_order(each.file))
+        # Last, so that they are still on the screen at the end.
+        return [*found, *self._trees.skipped]
+
+    def _attachments(self) -> Directory | None:
+        """Return the attachments of Apple Mail, if the path is its directory `Messages` or in it."""
+        path = self._path.resolve()
+        messages = path if path.is_dir() else path.parent
+        if messages.name != "Messages" or not messages.with_name("Attachments").is_dir():
+            return None
+        found = self._trees.open(messages.with_name("Attachments"))
+        return found if isinstance(found, Directory) else None
+
+    def _mention_subfolders(self) -> None:
+        """Thunderbird and Apple Mail keep the subfolders of a folder beside it."""
+        path = self._path
+        is_export = path.suffix == ".mbox" and path.is_dir()
+        beside = path.with_suffix("") if is_export else Path(f"{path}.sbd")
+        if beside.is_dir():
+            problem = "to import these subfolders too, name the directory that contains them"
+            self._trees.skipped.append(Skipped(str(beside), problem, is_failure=False))
+
+    def messages(
+        self, folder: SourceFolder, max_bytes: int, checkpoint: bytes
+    ) -> Iterator[SourceMessage]:
+        files = self._files[folder.name]
+        progress = _Progress(sum(each.file.size for each in files))
+        for each in files:
+            file, end = each.file, progress.done + each.file.size
+            try:
+                if each.format == "mbox":
+                    pieces = text_pieces(progress.count(file.read()))
+                    yield from read_mbox(
+                        pieces, file.position, progress.part, max_bytes, self._parent
+                    )
+                elif each.format == "emlx":
+                    detached = each.detached or DetachedParts({}, None)
+                    yield from read_emlx(file, progress.part(end), max_bytes, detached)
+                else:
+                    yield read_message(file, progress.part(end), max_bytes, each.keywords)
+            except Unreadable as error:
+                yield failed_message(file.position, progress.part(end), str(error))
+            progress.done = end
+
+    def close(self) -> None:
+        """Close archives and delete temporary files."""
+        self._trees.close()
+
+
+class _Progress:
+    """Counts the bytes of a folder's files that have been read."""
+
+    def __init__(self, total: int) -> None:
+        self.done = 0
+        self._total = total
+
+    def count(self, pieces: Iterator[bytes]) -> Iterator[bytes]:
+        for piece in pieces:
+            self.done += len(piece)
+            yield piece
+
+    def part(self, done: int = 0) -> float:
+        return min(max(done, self.done) / self._total, 1.0) if self._total else 1.0

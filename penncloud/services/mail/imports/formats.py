@@ -1,0 +1,65 @@
+"""Recognizes what a file contains."""
+
+from __future__ import annotations
+
+import codecs
+import re
+from typing import Final, Literal
+
+from penncloud.services.mail.imports.mbox_splitter import begins_with_separator, contains_separator
+from penncloud.services.mail.imports.source import FIELD_NAME, Unreadable, count_usual_fields
+
+Format = Literal["mbox", "message", "emlx", "zip", "tar", "empty", "other"]
+
+_USE_IMAP: Final = "use `penncloud import imap` while its server runs"
+_FOREIGN: Final = {
+    rb"!BDN": "it is an Outlook data file (PST or OST); convert it to mbox files with `readpst -r`",
+    rb"\xcf\xad\x12\xfe": "it is a folder of Outlook Express (DBX); convert it to .eml files",
+    rb"\d M[0-9a-f]+ C[0-9a-f]+\n": f"it is in Dovecot's format dbox; {_USE_IMAP}",
+    rb"CRYPTED\x03\x07": f"Dovecot has encrypted it; {_USE_IMAP}",
+    rb"\*mbx\*\r\n": "it is in the format mbx of UW IMAP; convert it to an mbox file",
+    rb"\x01\x01\x01\x01\r?\n": "it is in the format MMDF; convert it to an mbox file",
+    rb"BABYL OPTIONS:": "it is in the format Babyl; convert it to an mbox file",
+    rb"7z\xbc\xaf\x27\x1c": "it is a 7z archive; unpack it first",
+    rb"Rar!\x1a\x07": "it is a RAR archive; unpack it first",
+    rb"\x1f\x9d": "it is compressed with `compress`; unpack it first",
+}
+# Old Office documents begin in the same way.
+_COMPOUND_FILE: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
+_OFFICE_DOCUMENTS: Final = (".doc", ".xls", ".ppt")
+_EMLX: Final = re.compile(rb"\d+ *\r?\n")
+
+
+def foreign_format(head: bytes, name: str = "") -> str:
+    """Return what to do with a file that may contain mail in a format that we cannot read, or ""."""
+    if head.startswith(_COMPOUND_FILE) and not name.endswith(_OFFICE_DOCUMENTS):
+        return "it is an Outlook message (MSG); convert it to an .eml file with `msgconvert`"
+    if name.endswith(".olm"):
+        return "it is an archive of Outlook for Mac (OLM); convert it to mbox files"
+    return next((text for magic, text in _FOREIGN.items() if re.match(magic, head)), "")
+
+
+def recognize(head: bytes, name: str) -> Format:
+    """Return the format of a file whose text begins with `head`. Raises Unreadable."""
+    name = name.lower()
+    if problem := foreign_format(head, name):
+        raise Unreadable(problem)
+    if head.startswith((b"PK\x03\x04", b"PK\x05\x06", b"PK\x07\x08")):
+        return "zip"
+    if head.startswith((b"ustar\0", b"ustar  \0"), 257):
+        return "tar"
+    text = head.removeprefix(codecs.BOM_UTF8).lstrip()
+    if not text:
+        return "empty"
+    if begins_with_separator(head):
+        return "mbox"
+    if _EMLX.match(text) and count_usual_fields(text):
+        return "emlx"
+    # A note or a configuration file can have a line "Date:", too.
+    needed = 2 if re.search(r"\.(txt|md|ya?ml|log)$", name) else 1
+    is_message = FIELD_NAME.match(text) and count_usual_fields(text) >= needed
+    if not name.endswith(".eml") and contains_separator(head):
+        return "mbox"
+    if is_message:
+        return "mbox" if name.endswith((".mbox", ".mbx")) else "message"
+    return "other"

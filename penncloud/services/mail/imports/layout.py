@@ -1,0 +1,278 @@
+"""Finds the folders of mail in a tree of files, whichever program wrote it.
+
+    cur/, new/                       messages of the directory's folder (Maildir)
+    .Lab.2026/cur/                   Lab/2026 (Maildir++)
+    Lab/2026/cur/                    Lab/2026 (Dovecot's LAYOUT=fs, mbsync)
+    Lab, Lab.sbd/2026                Lab and Lab/2026 (mbox files of Thunderbird)
+    Lab.mbox/mbox                    Lab (export of Apple Mail)
+    Lab.mbox/ID/Data/Messages/       Lab (.emlx files of Apple Mail)
+    Lab/2026/letter.eml              Lab/2026
+
+Every file is imported, is known to contain no mail, or is reported.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from itertools import takewhile
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.mail.imports.compression import peek, text_pieces
+from penncloud.services.mail.imports.emlx import DetachedParts
+from penncloud.services.mail.imports.file_tree import Directory, File, Trees
+from penncloud.services.mail.imports.folder_names import decode_name, target_name
+from penncloud.services.mail.imports.formats import Format, recognize
+from penncloud.services.mail.imports.message_files import read_keywords
+from penncloud.services.mail.imports.source import Skipped, Unreadable
+from penncloud.services.mail.summary import HEAD_BYTES
+
+# The names of a folder's parents and its own. Empty for the mail that is in no folder.
+FolderPath = tuple[str, ...]
+
+# Indexes and settings of mail programs, and what file managers leave behind.
+_WITHOUT_MAIL: Final = re.compile(
+    r"\.?dovecot([.-](index|list|mailbox|uid|keywords|acl|shared|sieve|svbin|lda|attrib|quota).*)"
+    r"|\.?subscriptions|maildirfolder|maildirsize|courier(imap|pop3).*|\.uidvalidity|\.mbsyncstate.*"
+    r"|\.isyncuidmap\.db|\.mh_sequences|cyrus\.(index|cache|header|squat)|\.imap|\.notmuch|\.git"
+    r"|(lucene|xapian)-indexes|fts-flatcurve|.*\.(msf|mozmsgs|toc|lock|emlxpart|cmeta|ibex\.index.*)"
+    r"|(msgFilterRules|popstate|rules)\.dat|(filterlog|junklog|archive_browser)\.html|descmap\.pce"
+    r"|table_of_contents|Info\.plist|MailData|\._.*|\.DS_Store|__MACOSX|Thumbs\.db|desktop\.ini"
+)
+_COMPRESSED: Final = r"(\.(gz|bz2|xz|zst|lz4))*$"
+_MESSAGE: Final = re.compile(rf"\.eml{_COMPRESSED}", re.IGNORECASE)
+_EMLX: Final = re.compile(rf"\.emlx{_COMPRESSED}", re.IGNORECASE)
+_MBOX_ENDING: Final = re.compile(rf"(?<=.)(\.(mbox|mbx|mbs|txt))?{_COMPRESSED}", re.IGNORECASE)
+_ARCHIVE: Final = re.compile(rf"(?<=.)\.(zip|tar|tgz|tbz2?|txz|tzst){_COMPRESSED}", re.IGNORECASE)
+# Files with these names are expected to contain mail.
+_MAIL_NAME: Final = re.compile(
+    rf"(^[^.]+|\.(mbox|mbx|mbs|msg|pst|ost)){_COMPRESSED}", re.IGNORECASE
+)
+_APPLE_FOLDER: Final = re.compile(r"(?<=.)(\.partial)?\.(imap)?mbox$")
+_APPLE_INTERNAL: Final = re.compile(r"[0-9A-F]{8}(-[0-9A-F]{4}){3}-[0-9A-F]{12}|Data|\d|Messages")
+# Directories with the subfolders of a folder of Thunderbird, Eudora and KMail.
+_SUBFOLDERS: Final = re.compile(r"(.+)\.(?:sbd|fol)|\.(.+)\.directory")
+_EUDORA: Final = {"In.mbx": "INBOX", "Out.mbx": "Sent"}
+# Directories that contain a user's folders, and are none themselves.
+_STORES: Final = frozenset({"maildir", ".maildir", "mail", "local folders", "mailboxes"})
+_MAILDIR_PLACES: Final = ("cur", "new", "tmp")
+_MAX_NESTED_ARCHIVES: Final = 3
+
+
+@frozen
+class MailFile:
+    """A file with mail. `keywords` are those of its Maildir, if it is in one."""
+
+    file: File
+    format: Format
+    keywords: Mapping[str, str] | None = None
+    detached: DetachedParts | None = None
+
+
+@frozen
+class _Place:
+    """What the parents of a directory tell about it."""
+
+    path: FolderPath
+    archives: int = 0
+    is_apple: bool = False
+    attachments: Directory | None = None
+
+
+class Layout:
+    """Collects folders and their files. What it leaves out is added to `trees.skipped`."""
+
+    def __init__(self, trees: Trees) -> None:
+        self._trees = trees
+        self._folders: dict[FolderPath, list[MailFile]] = {}
+        self._maildir_roots: set[FolderPath] = set()
+
+    def folders(self) -> Mapping[FolderPath, list[MailFile]]:
+        """Return the folders, without the directories around them, as in `home/ada/Maildir`."""
+        levels = takewhile(lambda names: len(set(names)) == 1, zip(*self._folders, strict=False))
+        common = tuple(names[0] for names in levels)
+        depth = next((n for n in range(len(common), 0, -1) if self._is_store(common[:n])), 0)
+        return {path[depth:]: files for path, files in sorted(self._folders.items())}
+
+    def _is_store(self, path: FolderPath) -> bool:
+        children = (each[len(path)] for each in self._folders if len(each) > len(path))
+        return (
+            path[-1].lower() in _STORES
+            or path in self._maildir_roots
+            or any(target_name([name]) == "INBOX" for name in children)
+        )
+
+    def add_root(
+        self, root: File | Directory, name: str, attachments: Directory | None, *, keep_name: bool
+    ) -> None:
+        """Add what the user has named. `keep_name`: the directory `Lab.mbox` is the folder Lab."""
+        place = _Place((), attachments=attachments)
+        if isinstance(root, Directory):
+            self._add_top(root, name, place, keep_name=keep_name)
+            return
+        format_ = self._recognize(root)
+        if format_ in ("zip", "tar"):
+            self._add_archive(root, format_, place, keep_name=keep_name)
+        elif format_ is not None:
+            # The mbox reader finds messages after any amount of other text.
+            format_ = "mbox" if format_ in ("empty", "other") else format_
+            self._add((), MailFile(root, format_, detached=DetachedParts({}, attachments)))
+
+    def _add_top(self, directory: Directory, name: str, place: _Place, *, keep_name: bool) -> None:
+        is_apple = bool(_APPLE_FOLDER.search(name))
+        is_folder = keep_name and (is_apple or _SUBFOLDERS.fullmatch(name))
+        path = (*place.path, _folder_name(name)) if is_folder else place.path
+        self._add_directory(directory, _Place(path, place.archives, is_apple, place.attachments))
+
+    def _add_archive(self, file: File, format_: Format, place: _Place, *, keep_name: bool) -> None:
+        """Add an archive like the one directory or file that it contains, or else like a directory."""
+        if place.archives == _MAX_NESTED_ARCHIVES:
+            self._skip(file, "it is within too many other archives; unpack them first")
+            return
+        root = self._trees.open_zip(file) if format_ == "zip" else self._trees.open_tar(file)
+        inner = _Place(place.path, place.archives + 1)
+        match [
+            name for name in (*root.files, *root.directories) if not _WITHOUT_MAIL.fullmatch(name)
+        ]:
+            case [name] if name in root.files:
+                self._add_file(root.files[name], root, inner, is_alone=True)
+            case [name] if name not in _MAILDIR_PLACES and not name.startswith("."):
+                self._add_top(root.directories[name], name, inner, keep_name=keep_name)
+            case _:
+                self._add_directory(root, inner)
+
+    def _add_directory(self, directory: Directory, place: _Place) -> None:
+        is_maildir = _is_maildir(directory)
+        if is_maildir:
+            self._add_maildir(directory, place.path)
+        for name, file in sorted(directory.files.items()):
+            if not _WITHOUT_MAIL.fullmatch(file.name):
+                self._add_file(file, directory, place)
+            elif name.endswith(".msf") and not _has(directory, name.removesuffix(".msf")):
+                problem = "Thunderbird has not stored the messages of this folder, or it has none"
+                self._skip(file, problem, is_failure=False)
+        has_messages = "Messages" in directory.directories and (
+            place.is_apple or any(map(_EMLX.search, directory.directories["Messages"].files))
+        )
+        attachments = directory.directories.get("Attachments") if has_messages else None
+        has_dots = _is_of_offlineimap(directory)
+        for name, child in sorted(directory.directories.items()):
+            if _WITHOUT_MAIL.fullmatch(name) or child is attachments:
+                continue
+            if is_maildir and name in _MAILDIR_PLACES and not _is_maildir(child):
+                child = Directory(child.position, {}, child.directories)  # noqa: PLW2901
+            if (place.is_apple or has_messages) and _APPLE_INTERNAL.fullmatch(name):
+                self._add_directory(child, _Place(place.path, place.archives, True, attachments))
+                continue
+            names = _child_names(name, child, has_dots=has_dots)
+            if name.startswith(".") and _is_maildir(child):
+                self._maildir_roots.add(place.path)
+            is_apple = bool(_APPLE_FOLDER.search(name))
+            self._add_directory(child, _Place((*place.path, *names), place.archives, is_apple))
+
+    def _add_maildir(self, directory: Directory, path: FolderPath) -> None:
+        keywords = {}
+        if keywords_file := directory.files.get("dovecot-keywords"):
+            try:
+                keywords = read_keywords(keywords_file)
+            except Unreadable as error:
+                self._skip(keywords_file, str(error))
+        self._folders.setdefault(path, [])
+        for name in _MAILDIR_PLACES:
+            place = directory.directories.get(name)
+            if place is None or _is_maildir(place):  # A folder can have such a name.
+                continue
+            for file in place.files.values():
+                if file.name.startswith(".") or _WITHOUT_MAIL.fullmatch(file.name):
+                    continue
+                if name == "tmp":
+                    self._skip(file, "its delivery was not completed", is_failure=False)
+                else:
+                    self._add(path, MailFile(file, "message", keywords))
+
+    def _add_file(
+        self, file: File, directory: Directory, place: _Place, *, is_alone: bool = False
+    ) -> None:
+        name = file.name
+        format_ = "emlx" if _EMLX.search(name) else self._recognize(file)
+        is_mail_name = bool(_MAIL_NAME.search(name)) or f"{name}.msf" in directory.files
+        if format_ is None:
+            return
+        if format_ in ("message", "emlx") or _MESSAGE.search(name):
+            format_ = format_ if format_ in ("emlx", "mbox") else "message"
+            detached = DetachedParts(directory.files, place.attachments)
+            self._add(place.path, MailFile(file, format_, detached=detached))
+        elif format_ in ("zip", "tar") and (_ARCHIVE.search(name) or is_mail_name):
+            stem = () if is_alone else (_folder_name(_ARCHIVE.sub("", name)),)
+            inner = _Place((*place.path, *stem), place.archives)
+            self._add_archive(file, format_, inner, keep_name=is_alone)
+        elif format_ == "mbox" or (is_mail_name and format_ in ("empty", "other")):
+            is_export = name == "mbox" and (
+                place.is_apple or "table_of_contents" in directory.files
+            )
+            own = _EUDORA.get(name) or _decode(_MBOX_ENDING.sub("", name, 1))
+            path = place.path if is_alone or is_export else (*place.path, own)
+            if format_ == "other" and "." not in name and f"{name}.msf" not in directory.files:
+                self._skip(file, "it is neither a message nor an mbox file")
+            else:
+                self._add(path, MailFile(file, "mbox"))
+        elif _ARCHIVE.search(name):
+            self._skip(file, "the archive is damaged: it is neither a zip nor a tar archive")
+        else:
+            self._skip(file, "it is not mail", is_failure=False)
+
+    def _recognize(self, file: File) -> Format | None:
+        try:
+            return recognize(peek(text_pieces(file.read()), HEAD_BYTES)[0], file.name)
+        except Unreadable as error:
+            self._skip(file, str(error))
+            return None
+
+    def _add(self, path: FolderPath, file: MailFile) -> None:
+        self._folders.setdefault(path, []).append(file)
+
+    def _skip(self, file: File, problem: str, *, is_failure: bool = True) -> None:
+        self._trees.skipped.append(Skipped(file.position, problem, is_failure))
+
+
+def _is_maildir(directory: Directory) -> bool:
+    """Return whether a directory is a Maildir. Copies often lack its empty directories."""
+    cur, new = directory.directories.get("cur"), directory.directories.get("new")
+    if cur is not None or new is None:
+        return cur is not None
+    return "cur" not in new.directories and not any(
+        _MESSAGE.search(name) or _MBOX_ENDING.sub("", name, 1) != name for name in new.files
+    )
+
+
+def _is_of_offlineimap(directory: Directory) -> bool:
+    """Return whether offlineimap wrote the Maildirs in a directory. It names them like `Lab.2026`."""
+    places = (
+        place for child in directory.directories.values() for place in child.directories.values()
+    )
+    return any(",FMD5=" in next(iter(place.files), "") for place in places)
+
+
+def _child_names(name: str, child: Directory, *, has_dots: bool) -> list[str]:
+    if _is_maildir(child) and not _SUBFOLDERS.fullmatch(name):
+        if name.startswith("."):
+            return _decode(name[1:]).split(".")
+        if has_dots or name.startswith(("INBOX.", "[Gmail].", "[Google Mail].")):
+            return _decode(name).split(".")
+    return [_folder_name(name)]
+
+
+def _folder_name(directory_name: str) -> str:
+    if parent := _SUBFOLDERS.fullmatch(directory_name):
+        return _decode(parent[1] or parent[2])
+    return _decode(_APPLE_FOLDER.sub("", directory_name))
+
+
+def _decode(name: str) -> str:
+    return decode_name(name.encode("utf-8", "surrogateescape"))
+
+
+def _has(directory: Directory, name: str) -> bool:
+    return name in directory.files or name in directory.directories

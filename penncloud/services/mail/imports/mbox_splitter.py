@@ -1,0 +1,223 @@
+"""Finds the messages in an mbox file (RFC 4155).
+
+Each message follows a line "From ADDRESS DATE". Not all programs quote such lines in the text, and not all
+write an empty line before a separator. So the less a line looks like a separator, the more of a header has to
+follow it. Within the bytes that a correct Content-Length counts, there is no separator.
+"""
+
+from __future__ import annotations
+
+import codecs
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.mail.imports.source import (
+    EMPTY_LINE,
+    FIELD_NAME,
+    Unreadable,
+    count_usual_fields,
+    parse_date,
+)
+from penncloud.services.mail.summary import HEAD_BYTES
+
+_MAX_LINE_BYTES: Final = 1000
+# Each of several concatenated files can begin with a byte order mark.
+_FROM_LINE: Final = re.compile(rb"(?:\xef\xbb\xbf)?(From [^\n]{0,%d})(?:\n|\Z)" % _MAX_LINE_BYTES)
+_BEFORE_FROM: Final = re.compile(rb"\n(?=(?:\xef\xbb\xbf)?From )")
+_ENDS_WITH_EMPTY_LINE: Final = re.compile(rb"\n\r*\n\Z")
+_LINE_ENDS: Final = re.compile(rb"(?:\r*\n){0,3}")
+_CONTENT_LENGTH: Final = re.compile(rb"^content-length:[ \t]*(\d{1,12})\s*$", re.I | re.M)
+
+_MONTH: Final = r"(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)"
+_TIME: Final = r"\d\d?:\d\d(?::\d\d)?"
+_ZONE: Final = r"(?: (?:[+-]\d{4}|(?-i:[A-Z]{1,5})(?:[+-]\d{4})?)){0,2}"
+_DATE: Final = re.compile(
+    rf"\b[a-z]{{3}}(?: {_MONTH} \d\d? {_TIME}{_ZONE} \d{{4}}|, \d\d? {_MONTH} \d{{4}} {_TIME}){_ZONE}",
+    re.IGNORECASE,
+)
+# Mailman writes "ben at other.test".
+_USUAL: Final = re.compile(
+    rf'From (?:"[^"]*"\S*|\S+ at \S+|\S+) {_DATE.pattern}(?: remote from \S+)?', re.IGNORECASE
+)
+_THUNDERBIRD: Final = re.compile(r"From(?: -(?: .*)?)?")
+_UNUSUAL: Final = re.compile(r"From (?:\S+@\S+|MAILER-DAEMON|(?=.*\d:\d\d).*\d{4}.*)")
+# `git format-patch` writes this line, and people paste it into their messages.
+_PATCH: Final = re.compile(r"From [0-9a-f]{40,64} Mon Sep 17 00:00:00 2001")
+
+
+@frozen
+class RawMessage:
+    """What follows a separator, or precedes the first one.
+
+    `text` is None if it is too long. `is_counted`: its Content-Length is correct.
+    """
+
+    offset: int
+    separator: str
+    text: bytes | None
+    is_counted: bool = False
+
+
+def separator_date(separator: str) -> float | None:
+    """Return the time of the delivery. Thunderbird writes when it copied the message to the file."""
+    found = _DATE.search(separator)
+    if found is None or _THUNDERBIRD.fullmatch(separator) or _PATCH.fullmatch(separator):
+        return None
+    date = parse_date(found[0][4:])
+    # Some programs write the first day of 1970 for all messages.
+    return date if date is not None and date > 86400 else None
+
+
+def begins_with_separator(head: bytes) -> bool:
+    """Return whether a file begins like an mbox file."""
+    text = head.removeprefix(codecs.BOM_UTF8).lstrip()
+    line = _FROM_LINE.match(text)
+    if line is None or FIELD_NAME.match(text):
+        return False
+    return bool(_USUAL.fullmatch(_words(line[1])) or FIELD_NAME.match(text, line.end()))
+
+
+def contains_separator(head: bytes) -> bool:
+    """Return whether a message of an mbox file begins after the first line."""
+    lines = (_FROM_LINE.match(head, each.end()) for each in _BEFORE_FROM.finditer(head))
+    return any(
+        line and _USUAL.fullmatch(_words(line[1])) and FIELD_NAME.match(head, line.end())
+        for line in lines
+    )
+
+
+def _words(line: bytes) -> str:
+    return " ".join(line.decode("latin-1").split())
+
+
+class Splitter:
+    """Reads the messages of a file, and holds about one of them in memory.
+
+    Positions are offsets in the file.
+    """
+
+    def __init__(self, pieces: Iterator[bytes], max_bytes: int) -> None:
+        self._pieces = pieces
+        self._max_bytes = max_bytes
+        self._buffer = bytearray()
+        self._buffer_start = 0
+        self._damage: Unreadable | None = None
+        self._first_separator = ""
+
+    def messages(self) -> Iterator[RawMessage]:
+        """Yield the messages. If the file is damaged, yield the complete ones and raise Unreadable."""
+        head = self._read(0, HEAD_BYTES)
+        at = len(head) - len(head.removeprefix(codecs.BOM_UTF8).lstrip())
+        if not begins_with_separator(head):
+            at, text = self._read_message(at, at)
+            yield RawMessage(0, "", text)
+        while line := _FROM_LINE.match(self._read(at, 2 * _MAX_LINE_BYTES)):
+            separator, start = _words(line[1]), at + line.end()
+            self._first_separator = self._first_separator or separator
+            counted_end = self._counted_end(start)
+            end, text = self._read_message(start, counted_end or start)
+            yield RawMessage(at, separator, text, counted_end is not None)
+            at = end
+
+    def _read_message(self, start: int, earliest_end: int) -> tuple[int, bytes | None]:
+        """Return the position of the next separator or of the end, and the text before it."""
+        at = max(earliest_end - 1, 0)
+        while True:
+            # Keep the line ends before a separator.
+            self._forget((start if at - start <= self._max_bytes else at) - 4)
+            found = _BEFORE_FROM.search(self._buffer, at - self._buffer_start)
+            if found is not None:
+                at = self._buffer_start + found.end()
+                if self._is_separator(at):
+                    break
+                continue
+            end = self._buffer_start + len(self._buffer)
+            if not self._fill(end + 1):
+                if self._damage is not None:
+                    raise Unreadable(
+                        f"{self._damage}; the text from byte {start} on is not imported"
+                    )
+                at = end
+                break
+            at = max(at, end - len(b"\n\xef\xbb\xbfFrom"))
+        return at, self._read(start, at - start) if at - start <= self._max_bytes else None
+
+    def _is_separator(self, at: int) -> bool:
+        line = _FROM_LINE.match(self._read(at, 2 * _MAX_LINE_BYTES))
+        if line is None:
+            return False
+        words, first = _words(line[1]), self._first_separator
+        if _PATCH.fullmatch(words) and first and not _PATCH.fullmatch(first):
+            return False
+        following = self._read(at + line.end(), _MAX_LINE_BYTES)
+        has_field = bool(FIELD_NAME.match(following) or following.startswith(b">From "))
+        is_after_empty = _ENDS_WITH_EMPTY_LINE.search(self._read(max(at - 4, 0), min(at, 4)))
+        if _USUAL.fullmatch(words):
+            return bool(is_after_empty or has_field)
+        if not has_field:
+            return False
+        fields = count_usual_fields(self._read(at + line.end(), HEAD_BYTES))
+        if _THUNDERBIRD.fullmatch(words):
+            return fields >= 1
+        is_usual_file = _USUAL.fullmatch(first) or _THUNDERBIRD.fullmatch(first)
+        if _UNUSUAL.fullmatch(words):
+            return fields >= (2 if is_usual_file else 1)
+        # Text begins with "From " more often than a separator has neither address nor date.
+        return fields >= 1 and not is_usual_file and len(words.split()) == 2
+
+    def _counted_end(self, start: int) -> int | None:
+        """Return the end of a message if a separator or the end follows what Content-Length counts."""
+        head = self._read(start, HEAD_BYTES)
+        empty_line = EMPTY_LINE.search(head)
+        field = empty_line and _CONTENT_LENGTH.search(head, 0, empty_line.start())
+        if not empty_line or not field or (length := int(field[1])) > self._max_bytes:
+            return None
+        body = start + empty_line.end()
+        end = self._end_at(body + length)
+        if end is None and empty_line[0] == b"\r\n":
+            end = self._end_at(self._after_converted(body, length))
+        return end
+
+    def _after_converted(self, start: int, length: int) -> int:
+        """Return the position after a text that had this length before its LF became CRLF."""
+        at, end = start, start + length
+        while at < end and self._fill(end):
+            offset = self._buffer_start
+            self._fill(end + 1)
+            at, end = end, end + self._buffer.count(b"\r\n", at - offset, end + 1 - offset)
+        return end
+
+    def _end_at(self, at: int) -> int | None:
+        """Return the position of the separator or of the end that follows `at` after line ends."""
+        if not self._fill(at):
+            return None
+        line_ends = _LINE_ENDS.match(self._read(at, 9))
+        end = at + (line_ends.end() if line_ends else 0)
+        if not self._fill(end + 1):
+            return end
+        return end if self._read(end - 1, 1) == b"\n" and self._is_separator(end) else None
+
+    def _read(self, at: int, size: int) -> bytes:
+        self._fill(at + size)
+        start = at - self._buffer_start
+        return bytes(memoryview(self._buffer)[start : start + size])
+
+    def _fill(self, end: int) -> bool:
+        """Read up to a position. Return whether the file is that long."""
+        while self._buffer_start + len(self._buffer) < end:
+            try:
+                self._buffer += next(self._pieces)
+            except StopIteration:
+                return False
+            except Unreadable as error:
+                self._damage = error
+                return False
+        return True
+
+    def _forget(self, before: int) -> None:
+        if before > self._buffer_start:
+            del self._buffer[: before - self._buffer_start]
+            self._buffer_start = before

@@ -1,0 +1,77 @@
+"""Header fields in which Dovecot, mutt, Pine and Thunderbird store the state of a message."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from penncloud.services.mail.imports.source import as_keywords
+
+# They are removed from the messages of an mbox file. So a change of this list changes their digests.
+STATUS_FIELDS: Final = frozenset(
+    {
+        "content-length",
+        "lines",
+        "status",
+        "x-imap",
+        "x-imapbase",
+        "x-keywords",
+        "x-mozilla-keys",
+        "x-mozilla-status",
+        "x-mozilla-status2",
+        "x-status",
+        "x-uid",
+    }
+)
+# A field with its continuation lines, or a line that is no field.
+FIELD: Final = re.compile(rb"(?=.)([^:\n]*):?([^\n]*\n?(?:[ \t][^\n]*\n?)*)", re.DOTALL)
+
+_LETTERS: Final = {
+    "R": "\\Seen",
+    "A": "\\Answered",
+    "F": "\\Flagged",
+    "T": "\\Draft",
+    "D": "\\Deleted",
+}
+# Senders use fields with these names, too: "Status: Approved".
+_ONLY_LETTERS: Final = {"status": re.compile("[RONUAFD ]*"), "x-status": re.compile("[A-Z$ ]{0,6}")}
+_MOZILLA_STATUS: Final = {1: "\\Seen", 2: "\\Answered", 4: "\\Flagged", 0x1000: "$Forwarded"}
+_MOZILLA_EXPUNGED: Final = 8
+_MOZILLA_STATUS2: Final = {0x200000: "\\Deleted"}
+
+
+def read_fields(header: bytes) -> dict[str, str]:
+    """Return the last value of each field, unfolded, by its name in lower case."""
+    return {
+        name.decode("latin-1").lower(): re.sub(
+            "[\r\n]", "", value.decode("utf-8", "replace")
+        ).strip()
+        for name, value in FIELD.findall(header)
+    }
+
+
+def status_flags(fields: Mapping[str, str]) -> frozenset[str]:
+    letters = "".join(
+        fields[name]
+        for name, valid in _ONLY_LETTERS.items()
+        if valid.fullmatch(fields.get(name, "-"))
+    )
+    status, status2 = _bits(fields, "x-mozilla-status"), _bits(fields, "x-mozilla-status2")
+    keywords = f"{fields.get('x-keywords', '')} {fields.get('x-mozilla-keys', '')}"
+    return (
+        frozenset(flag for letter, flag in _LETTERS.items() if letter in letters)
+        | {flag for bit, flag in _MOZILLA_STATUS.items() if status & bit}
+        | {flag for bit, flag in _MOZILLA_STATUS2.items() if status2 & bit}
+        | as_keywords(word for word in re.split(r"[\s,]+", keywords) if not word.startswith("\\"))
+    )
+
+
+def is_expunged(fields: Mapping[str, str]) -> bool:
+    """Return whether Thunderbird has deleted or moved a message that is still in the file."""
+    return bool(_bits(fields, "x-mozilla-status") & _MOZILLA_EXPUNGED)
+
+
+def _bits(fields: Mapping[str, str], name: str) -> int:
+    value = fields.get(name, "")
+    return int(value, 16) if re.fullmatch("[0-9a-fA-F]{1,8}", value) else 0
