@@ -10,11 +10,12 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any, Final
 
-from penncloud.cli._cluster import add_cluster_options, get_cluster, with_table
+from penncloud.cli._cluster import add_cluster_options, get_cluster, get_user_name, with_table
 from penncloud.cli._command import DONE, FAILED, add_command, add_group
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.typed_text import read_stdin_line
 from penncloud.services.accounts import NoSuchAccount, find_account
 from penncloud.services.mail.imports import (
     Counts,
@@ -57,9 +58,7 @@ def add_to(commands: Any) -> None:
         example="penncloud import imap ada --host imap.example.com --login ada@example.com",
     )
     for parser in (mbox, maildir, imap):
-        parser.add_argument(
-            "user", metavar="USER", type=str.lower, help="name of the account in PennCloud"
-        )
+        parser.add_argument("user", metavar="USER", help="name or address of the account here")
     for parser in (mbox, maildir):
         parser.add_argument("path", metavar="PATH", type=Path, help="file, archive or directory")
         parser.add_argument(
@@ -104,20 +103,21 @@ def _import_imap(arguments: argparse.Namespace) -> int:
 def _read_password(prompt: str) -> str:
     if sys.stdin.isatty():
         return getpass.getpass(prompt)
-    return sys.stdin.readline().rstrip("\r\n")
+    return read_stdin_line() or ""
 
 
 def _import(arguments: argparse.Namespace, source: Source, path: Path | None = None) -> int:
     """Import all messages. `path` is the file or directory of `source`, which has to contain some."""
     cluster = get_cluster(arguments)
+    user = get_user_name(arguments, arguments.user)
 
     async def run(table: Table, environment: Environment) -> int:
-        if await find_account(table, arguments.user) is None:
-            raise NoSuchAccount(f"There is no account {arguments.user}.")
+        if await find_account(table, user) is None:
+            raise NoSuchAccount(f"There is no account {user}.")
         importer = Importer(
             table,
             environment,
-            arguments.user,
+            user,
             Quotas(table, cluster.quota_bytes),
             max_message_bytes=cluster.max_message_bytes,
             observer=_Progress(),

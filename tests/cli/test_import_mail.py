@@ -9,7 +9,7 @@ from pathlib import Path
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.cli import import_mail
+from penncloud.cli import _cluster, import_mail
 from penncloud.cli._cluster import TableCommand
 from penncloud.cli._main import parser, run
 from penncloud.platform.config import Cluster
@@ -44,6 +44,7 @@ class FileImportTests(SynchronousTestCase):
 
         self.patch(import_mail, "with_table", with_table)
         self.patch(import_mail, "get_cluster", lambda _: Cluster())
+        self.patch(_cluster, "get_cluster", lambda _: Cluster())
         self.path = Path(self.mktemp())
 
     def command(self, format_: str = "mbox", user: str = "ada") -> tuple[int, list[str]]:
@@ -57,6 +58,10 @@ class FileImportTests(SynchronousTestCase):
             self.path.write_bytes(content)
             code, lines = self.command()
             self.assertEqual((code, "contains no messages" in lines[-1]), (expected, expected == 1))
+
+    def test_user_can_be_an_address(self) -> None:
+        self.path.write_bytes(b"Subject: hi\n\nhello\n")
+        self.assertEqual(self.command(user=f"Ada@{Cluster().domain}")[0], 0)
 
     def test_both_commands_read_all_formats(self) -> None:
         self.path.mkdir()

@@ -194,7 +194,7 @@ class _CheckedMember(tarfile.TarInfo):
     """Raises ReadError for a damaged or missing header, which `tarfile` takes for the end."""
 
     @classmethod
-    def fromtarfile(cls, archive: tarfile.TarFile) -> Self:  # type: ignore[override]
+    def fromtarfile(cls, archive: tarfile.TarFile) -> Self:
         try:
             return super().fromtarfile(archive)
         except tarfile.EOFHeaderError:  # type: ignore[attr-defined]
