@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import argparse
 import getpass
-from collections.abc import Awaitable, Callable
+import re
+from collections.abc import Awaitable, Callable, Sequence
 
 import msgspec
 from twisted.internet.defer import maybeDeferred
@@ -19,7 +20,7 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.rpc.endpoints import address_text
 from penncloud.services.audit import AuditLog
-from penncloud.services.user_names import user_name
+from penncloud.services.user_names import user_name, user_names
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
 from penncloud.store.table import Table, Unavailable
@@ -70,7 +71,7 @@ def get_cluster(arguments: argparse.Namespace) -> Cluster:
     Raises ConfigurationError, or Unavailable if the data directory has no cluster.
     """
     if arguments.coordinators:
-        addresses = [part.strip() for part in arguments.coordinators.split(",") if part.strip()]
+        addresses = re.findall(r"[^\s,;]+", arguments.coordinators)
         for address in addresses:
             parse_address(address)
         return Cluster(coordinators=addresses, tls_dir=arguments.tls_dir or "")
@@ -92,10 +93,20 @@ def get_cluster(arguments: argparse.Namespace) -> Cluster:
 
 def get_user_name(arguments: argparse.Namespace, typed: str) -> str:
     """Return the name for an argument that is a name or mail address. Raises the errors of `get_cluster`."""
-    return user_name(typed, get_domains(arguments, typed))
+    return user_name(typed, _get_domains(arguments, typed))
 
 
-def get_domains(arguments: argparse.Namespace, typed: str) -> list[str]:
+def get_user_names(arguments: argparse.Namespace, words: Sequence[str]) -> list[str]:
+    """Return the names in a list, which the shell may have divided. Raises as `user_names`, `get_cluster`."""
+    # An argument in quotes, such as "Ada Lovelace <ada@example.org>", is an entry of its own.
+    text = " ".join(f";{word};" if "<" in word[1:] and len(words) > 1 else word for word in words)
+    names = user_names(text, _get_domains(arguments, text))
+    if not names:
+        raise ConfigurationError("expected at least one name")
+    return names
+
+
+def _get_domains(arguments: argparse.Namespace, typed: str) -> list[str]:
     """Return the domains in which the addresses in an argument are users. Raises as `get_cluster`."""
     if "@" not in typed.lstrip("@"):
         return []

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import argparse
+import re
 import sys
 from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
 from typing import Final
 
-from penncloud.cli._command import FAILED, UNAVAILABLE, USAGE
+from penncloud.cli._command import DONE, FAILED, UNAVAILABLE, USAGE
 from penncloud.deploy.agent_client import AgentUnreachable
 from penncloud.deploy.layout import Layout
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.resources import version
+from penncloud.platform.typed_text import first_lookalike
 from penncloud.rpc.errors import CallFailed
 from penncloud.store.table import Unavailable
 
@@ -41,6 +43,11 @@ _MODULES: Final = (
     "lsm",
     "raft",
 )
+# What a word processor or web page makes of the hyphens of an option, of quotes and of spaces.
+_PASTED: Final = re.compile(
+    r"^-?[\u2010-\u2015\u2212]|^-[\w-]*[\u2010-\u2015]|(^|=)[\u2018-\u201f]|[\xa0\u202f\u200b]"
+)
+_QUOTED_PATH: Final = re.compile(r"(--[\w-]+=)?[\u2018-\u201f](/|~/|\./)")
 
 
 def parser(command: str = "") -> argparse.ArgumentParser:
@@ -68,6 +75,16 @@ def run(arguments: Sequence[str]) -> int:
 
 def run_parser(top: argparse.ArgumentParser, arguments: Sequence[str]) -> int:
     """Parse `arguments`, call the `run` function that they select, and return the exit code."""
+    pasted = [each for each in arguments if _PASTED.search(each)]
+    # Such a path would be created below the current directory.
+    is_misread = any(_QUOTED_PATH.match(each) for each in pasted)
+    code = USAGE if is_misread else _run_parser(top, arguments)
+    if pasted and code != DONE and not sys.stderr.closed:
+        _fail(f"the argument {pasted[0]} contains {first_lookalike(pasted[0])}", code)
+    return code
+
+
+def _run_parser(top: argparse.ArgumentParser, arguments: Sequence[str]) -> int:
     try:
         parsed = top.parse_args(arguments)
     except SystemExit as exit_:

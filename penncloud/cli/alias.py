@@ -5,10 +5,17 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from penncloud.cli._cluster import add_cluster_options, get_cluster, record_action, with_table
+from penncloud.cli._cluster import (
+    add_cluster_options,
+    get_cluster,
+    get_user_names,
+    record_action,
+    with_table,
+)
 from penncloud.cli._command import DONE, add_command, add_group, format_table
 from penncloud.platform.environment import Environment
 from penncloud.services.mail.aliases import Aliases
+from penncloud.services.user_names import bare_address
 from penncloud.store.table import Table
 
 
@@ -23,10 +30,14 @@ def add_to(commands: Any) -> None:
         " The address * gets the mail for all addresses that do not exist.",
         example="penncloud alias set info@example.org ada sales",
     )
-    put.add_argument("address", metavar="ADDRESS", help="NAME@DOMAIN, or NAME for all domains")
-    put.add_argument("targets", metavar="NAME", nargs="+", help="name of a user or group")
+    put.add_argument(
+        "address", metavar="ADDRESS", type=bare_address, help="NAME@DOMAIN, or NAME for all domains"
+    )
+    put.add_argument(
+        "targets", metavar="NAME", nargs="+", help="name or mail address of a user or group"
+    )
     remove = add_command(actions, "remove", "remove an address", _remove)
-    remove.add_argument("address", metavar="ADDRESS")
+    remove.add_argument("address", metavar="ADDRESS", type=bare_address)
     list_ = add_command(actions, "list", "list all addresses with their users and groups", _list)
     for parser in (put, remove, list_):
         add_cluster_options(parser)
@@ -35,10 +46,11 @@ def add_to(commands: Any) -> None:
 def _put(arguments: argparse.Namespace) -> int:
     cluster = get_cluster(arguments)
     # The coordinators do not know the domains.
-    domains = None if arguments.coordinators else [cluster.domain, *cluster.other_domains]
+    domains = None if arguments.coordinators else cluster.domains
+    targets = get_user_names(arguments, arguments.targets)
 
     async def run(table: Table, environment: Environment) -> int:
-        await Aliases(table).put(arguments.address, arguments.targets, domains)
+        await Aliases(table).put(arguments.address, targets, domains)
         await record_action(table, environment, "save alias", arguments.address)
         return DONE
 

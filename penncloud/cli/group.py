@@ -6,10 +6,16 @@ import argparse
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from penncloud.cli._cluster import add_cluster_options, record_action, with_table
+from penncloud.cli._cluster import (
+    add_cluster_options,
+    get_user_name,
+    get_user_names,
+    record_action,
+    with_table,
+)
 from penncloud.cli._command import DONE, add_command, add_group, format_table
 from penncloud.platform.environment import Environment
-from penncloud.services.accounts import Accounts
+from penncloud.services.accounts import Accounts, check_not_foreign
 from penncloud.services.groups import Groups
 from penncloud.store.table import Table
 
@@ -21,13 +27,15 @@ def add_to(commands: Any) -> None:
     delete = add_command(
         actions, "delete", "delete a group; its members keep their accounts", _delete
     )
-    add = add_command(actions, "add", "add a user to a group", _add)
-    remove = add_command(actions, "remove", "remove a user from a group", _remove)
+    add = add_command(actions, "add", "add users to a group", _add)
+    remove = add_command(actions, "remove", "remove users from a group", _remove)
     list_ = add_command(actions, "list", "list groups with their members", _list)
     for parser in (create, delete, add, remove):
         parser.add_argument("group", metavar="GROUP", help="name of the group")
     for parser in (add, remove):
-        parser.add_argument("user", metavar="USER", help="name of the user")
+        parser.add_argument(
+            "users", metavar="USER", nargs="+", help="names or mail addresses of users"
+        )
     for parser in (create, delete, add, remove, list_):
         add_cluster_options(parser)
 
@@ -36,6 +44,8 @@ def _with_groups(
     arguments: argparse.Namespace, command: Callable[[Groups], Awaitable[object]], action: str = ""
 ) -> int:
     """Run a command. `action` is its name in the audit log if it changes a group."""
+    if action:
+        arguments.group = get_user_name(arguments, arguments.group)
 
     async def run(table: Table, environment: Environment) -> int:
         await command(Groups(table, Accounts(table, environment)))
@@ -59,18 +69,22 @@ def _delete(arguments: argparse.Namespace) -> int:
 
 
 def _add(arguments: argparse.Namespace) -> int:
+    users = get_user_names(arguments, arguments.users)
     return _with_groups(
         arguments,
-        lambda groups: groups.add(arguments.group, arguments.user),
-        f"add {arguments.user} to group",
+        lambda groups: groups.add(arguments.group, *users),
+        f"add {', '.join(users)} to group",
     )
 
 
 def _remove(arguments: argparse.Namespace) -> int:
+    users = get_user_names(arguments, arguments.users)
+    for user in users:
+        check_not_foreign(user)
     return _with_groups(
         arguments,
-        lambda groups: groups.remove(arguments.group, arguments.user),
-        f"remove {arguments.user} from group",
+        lambda groups: groups.remove(arguments.group, *users),
+        f"remove {', '.join(users)} from group",
     )
 
 

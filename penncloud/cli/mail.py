@@ -12,7 +12,13 @@ from typing import Any, Final
 import msgspec
 from attrs import frozen
 
-from penncloud.cli._cluster import add_cluster_options, get_cluster, record_action, with_table
+from penncloud.cli._cluster import (
+    add_cluster_options,
+    get_cluster,
+    get_user_name,
+    record_action,
+    with_table,
+)
 from penncloud.cli._command import DONE, FAILED, add_command, add_group, format_table
 from penncloud.deploy.layout import Layout
 from penncloud.platform.config import Http, Smtp, read_file, section
@@ -177,6 +183,8 @@ def _applies(change: str, item: Item) -> bool:
 
 
 def _run_reindex(arguments: argparse.Namespace) -> int:
+    arguments.user = get_user_name(arguments, arguments.user)
+
     async def rebuild(table: Table, environment: Environment) -> int:
         if await find_account(table, arguments.user) is None:
             raise NoSuchAccount(f"There is no account {arguments.user}.")

@@ -13,8 +13,9 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
@@ -38,13 +39,14 @@ from penncloud.platform.dns import DnsClient, LookupFailed, configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
-from penncloud.services.accounts import ADMIN, Accounts, NameTaken, is_valid_name
+from penncloud.services.accounts import ADMIN, Accounts, NameTaken, check_not_foreign, is_valid_name
 from penncloud.services.certificate_orders import OrderFailed
 from penncloud.services.certificate_renewal import CertificateRenewal
 from penncloud.services.mail.addresses import BadAddress, ascii_domain
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.dns_records import RecordChecker
 from penncloud.services.passwords import BadPassword, check_password
+from penncloud.services.user_names import user_name
 from penncloud.store.table import Table
 
 _UNIT: Final = unit_name(SINGLE)
@@ -121,9 +123,10 @@ def run(arguments: argparse.Namespace) -> int:
         )
     if not before.acme_names and email is None:
         email = _ask("Mail address for certificate notices (optional)")
-    name = arguments.admin or (
-        _ask("Username of the administrator", ADMIN, _check_username) if is_new else ""
-    )
+    check_name = partial(_check_username, domains=[domain, *before.other_domains])
+    name = arguments.admin and check_name(arguments.admin)
+    if not name and is_new:
+        name = _ask("Username of the administrator", ADMIN, check_name)
     password = _read_new_password(name) if name else ""
 
     settings = list(arguments.set)
@@ -199,7 +202,7 @@ def _ask(question: str, default: str = "", check: Callable[[str], str] = str) ->
 def _check_dns_name(text: str, example: str) -> str:
     """Return a full name in DNS in lower case. Raises ConfigurationError."""
     try:
-        name = ascii_domain(text).lower()
+        name = ascii_domain(text.strip().removeprefix("@")).lower()
     except BadAddress:
         name = ""
     if not _DNS_NAME.fullmatch(name):
@@ -219,15 +222,16 @@ def _check_domain(layout: Layout, cluster: Cluster, domain: str) -> None:
     )
 
 
-def _check_username(name: str) -> str:
+def _check_username(typed: str, domains: Sequence[str]) -> str:
+    name = user_name(typed, domains)
+    check_not_foreign(name, ConfigurationError)
     if not is_valid_name(name):
-        raise ConfigurationError(f"“{name}” is not a valid username")
+        raise ConfigurationError(f"“{typed}” is not a valid username")
     return name
 
 
 def _read_new_password(name: str) -> str:
     """Read the password of a new account. Raises ConfigurationError, BadPassword."""
-    _check_username(name)
     while True:
         password = read_password(name)
         try:

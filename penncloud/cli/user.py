@@ -7,16 +7,18 @@ import getpass
 import sys
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 
-from penncloud.cli._cluster import add_cluster_options, record_action, with_table
+from penncloud.cli._cluster import add_cluster_options, get_user_name, record_action, with_table
 from penncloud.cli._command import DONE, add_command, add_group
 from penncloud.deploy.configuration import public_url, read_topology
 from penncloud.deploy.layout import Layout
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.sizes import GB, parse_quota, quota_text
+from penncloud.platform.typed_text import read_stdin_line
 from penncloud.services.accounts import Account, Accounts, NoSuchAccount
 from penncloud.services.app_passwords import AppPasswords
 from penncloud.services.invitations import Invitations
@@ -57,7 +59,8 @@ def add_to(commands: Any) -> None:
     quota.add_argument(
         "--set",
         metavar="GB",
-        help='"none": no limit, "default": the value of quota_gb in [cluster]',
+        help='a number of GB, or a size such as "500 MB"; "none": no limit,'
+        ' "default": the value of quota_gb in [cluster]',
     )
     app_password = add_command(
         actions,
@@ -98,18 +101,24 @@ def add_to(commands: Any) -> None:
         )
     with_name = (add, passwd, disable, admin, quota, app_password, reset, reset_two_factor)
     for parser in with_name:
-        parser.add_argument("name", metavar="NAME", type=str.lower, help="name of the account")
+        parser.add_argument("name", metavar="NAME", help="name or mail address of the account")
+        parser.set_defaults(run=partial(_run_with_name, parser.get_default("run")))
     for parser in (*with_name, list_, invite):
         add_cluster_options(parser)
+
+
+def _run_with_name(run: Callable[[argparse.Namespace], int], arguments: argparse.Namespace) -> int:
+    arguments.name = get_user_name(arguments, arguments.name)
+    return run(arguments)
 
 
 def read_password(name: str) -> str:
     """Read a password from the terminal, or the first line of stdin. Raises ConfigurationError."""
     if not sys.stdin.isatty():
-        line = sys.stdin.readline()
-        if not line:
+        line = read_stdin_line()
+        if line is None:
             raise ConfigurationError("no password on stdin")
-        return line.rstrip("\r\n")
+        return line
     while True:
         password = getpass.getpass(f"New password for {name}: ")
         if password == getpass.getpass("Repeat password: "):
@@ -248,7 +257,7 @@ def _invite(arguments: argparse.Namespace) -> int:
 def _cloud_url(arguments: argparse.Namespace) -> str:
     """Return the address of the cloud in browsers, with a slash at the end. Raises ConfigurationError."""
     if arguments.url:
-        return f"{arguments.url.rstrip('/')}/"
+        return f"{arguments.url.strip().rstrip('/')}/"
     layout = Layout.at(arguments.data)
     topology = None if arguments.coordinators or arguments.config else read_topology(layout)
     if topology is None:

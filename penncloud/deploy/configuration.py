@@ -7,6 +7,7 @@ every start. All other keys keep the values that the administrator has set.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -25,12 +26,13 @@ from penncloud.platform.config import (
     Cluster,
     Http,
     cluster_section,
+    plain_value,
     read_file,
-    read_toml,
     section,
 )
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.resources import worker_count
+from penncloud.platform.toml_files import read_toml
 from penncloud.rpc.endpoints import address_text
 
 Document = dict[str, dict[str, Any]]
@@ -71,7 +73,8 @@ def parse_setting(text: str) -> Setting:
         raise ConfigurationError(
             f"--set {text}: expected SECTION.KEY=VALUE, where SECTION is one of {', '.join(SECTIONS)}"
         )
-    return Setting(section_name, key, _parse_value(kind, key, value, f"--set {text}"))
+    key = key.strip()
+    return Setting(section_name, key, _parse_value(kind, key, value.strip(), f"--set {text}"))
 
 
 def _has_password(url: str, context: str) -> bool:
@@ -88,7 +91,7 @@ def _parse_value(kind: type[Any], key: str, text: str, context: str) -> Any:
     try:
         candidates.insert(0, json.loads(text))
     except ValueError:
-        candidates.append([part.strip() for part in text.split(",") if part.strip()])
+        candidates.append(re.findall(r"[^\s,;]+", text))
     errors = []
     for candidate in candidates:
         try:
@@ -96,7 +99,7 @@ def _parse_value(kind: type[Any], key: str, text: str, context: str) -> Any:
         except ConfigurationError as error:
             errors.append(error)
         else:
-            return candidate
+            return plain_value(key, candidate, context)
     raise errors[0]
 
 

@@ -56,6 +56,7 @@ from penncloud.platform.supervisor import Launch, SupervisedProcess
 from penncloud.platform.tls import ADMIN, Credentials, UnverifiedTls
 from penncloud.rpc.endpoints import address_text, client_endpoint
 from penncloud.services.accounts import Accounts
+from penncloud.services.user_names import user_name
 from penncloud.store.client.connect import check_store, connect_table
 from penncloud.store.table import Table, Unavailable
 
@@ -221,6 +222,7 @@ class LocalCluster:
         if not password and not self._is_new:
             return True
         name = current_value(self._layout, (), "http", "admin_name") or Http().admin_name
+        name = user_name(name, read_cluster(self._layout).domains)
         with suppress(Unavailable):
             async with self.open_table() as table:
                 accounts = Accounts(table, self._environment)

@@ -6,15 +6,16 @@
 from __future__ import annotations
 
 import math
-import tomllib
+import re
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Annotated, Any, Final, Literal, TypeVar, get_args, get_origin
 
 import msgspec
 
 from penncloud.platform.addresses import internal_host
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.sizes import GB, BadSize, parse_quota, parse_size
+from penncloud.platform.toml_files import check_text, read_toml
 
 # Address of the servers for mail programs, such as imaps://cloud.example.org:993.
 _MAIL_URL: Final = r"^({}s?://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+)(:[0-9]{{1,5}})?/?)?$"
@@ -56,7 +57,7 @@ class Cluster(Section, frozen=True, kw_only=True):
 
     @property
     def quota_bytes(self) -> int:
-        return int(self.quota_gb * 10**9)
+        return round(self.quota_gb * GB)
 
 
 class Role(Section, frozen=True, kw_only=True):
@@ -240,16 +241,6 @@ REMOVED_KEYS: Mapping[str, Mapping[str, str]] = {
 SECRET_KEYS = frozenset({"admin_password", "smart_host_password"})
 
 
-def read_toml(path: str) -> dict[str, Any]:
-    """Return the content of a TOML file. Raises ConfigurationError."""
-    try:
-        return tomllib.loads(Path(path).read_text("utf-8"))
-    except OSError as error:
-        raise ConfigurationError(f"{path}: cannot read: {error.strerror}") from error
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise ConfigurationError(f"{path}: not valid TOML: {error}") from error
-
-
 def read_file(path: str) -> dict[str, Any]:
     """Return the sections of a file, without defaults. Raises ConfigurationError."""
     document = read_toml(path)
@@ -269,6 +260,11 @@ def section(kind: type[_S], values: Any, where: str) -> _S:
                 raise ConfigurationError(f"{where}: {key} no longer exists: {removed[key]}")
     if kind is Cluster and "store" in values:
         raise ConfigurationError(f"{where}: unknown key `store`: use the section [store]")
+    if isinstance(values, dict):
+        known = kind.__struct_fields__
+        values = values | {
+            key: plain_value(key, values[key], where) for key in values if key in known
+        }
     try:
         return msgspec.convert(values, kind)
     except msgspec.ValidationError as error:
@@ -277,6 +273,35 @@ def section(kind: type[_S], values: Any, where: str) -> _S:
             if get_origin(field.type) is Literal and text.endswith(f"`$.{field.name}`"):
                 text = f"{field.name} must be one of: {', '.join(get_args(field.type))}"
         raise ConfigurationError(f"{where}: {text}") from error
+
+
+def plain_value(key: str, value: Any, where: str) -> Any:
+    """Return the value of a key, with a size such as "2 GB" as a number. Raises as `section`."""
+    for text in value if isinstance(value, list) else [value]:
+        if isinstance(text, str) and not is_size(key) and (problem := check_text(key, text)):
+            raise ConfigurationError(f"{where}: {problem}")
+        if (
+            key in ("domain", "other_domains")
+            and isinstance(text, str)
+            and re.search(r"[\s,;@/]", text)
+        ):
+            raise ConfigurationError(
+                f"{where}: {key}: “{text}” is not one domain such as example.org"
+            )
+    try:
+        if isinstance(value, str) and key == "quota_gb":
+            return 0 if value.strip() == "0" else (parse_quota(value) or 0) / GB
+        if isinstance(value, str) and is_size(key):
+            return round(parse_size(value))
+    except BadSize as error:
+        raise ConfigurationError(f"{where}: {key}: {error}") from error
+    if key == "quota_gb" and isinstance(value, int | float) and not 0 <= value < math.inf:
+        raise ConfigurationError(f"{where}: quota_gb must be a number of GB, or 0 for no limit")
+    return value
+
+
+def is_size(key: str) -> bool:
+    return key == "quota_gb" or key.endswith(("_bytes", "_bytes_per_s"))
 
 
 def cluster_section(document: Mapping[str, Any], where: str) -> Cluster:

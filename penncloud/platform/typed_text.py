@@ -23,7 +23,7 @@ BYTE_ORDER_MARKS: Final = {
 _QUOTES: Final = "\u2018\u2019\u201a\u201b“”„‟«»\u2032″\uff02"
 _DASHES: Final = "\u2010\u2011\u2012\u2013—―\u2212\uff0d"
 # What several letters of another script become in Windows-1252.
-_NOT_WESTERN: Final = re.compile(r"[^\0-\x7f]{3}|\ufffd")
+_NOT_WESTERN: Final = re.compile(r"[¡-ÿ]{3}|ƒ|\ufffd")
 
 
 def decode_typed(data: bytes) -> tuple[str, bool]:

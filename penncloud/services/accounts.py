@@ -125,6 +125,12 @@ def is_valid_name(name: str) -> bool:
     return _NAME.fullmatch(name) is not None
 
 
+def check_not_foreign(name: str, error: type[PennCloudError] = BadName) -> None:
+    """Raise `error` if a result of `user_names.user_name` is still a mail address."""
+    if "@" in name:
+        raise error(f"“{name[:100]}” is not an address in a domain of this cloud.")
+
+
 def user_row(name: str) -> bytes:
     return b"user/" + name.encode()
 
@@ -201,6 +207,7 @@ class Accounts:
         default_password: bool = False,
     ) -> None:
         """Raise the errors of `create` before anything is stored."""
+        check_not_foreign(name)
         if not is_valid_name(name):
             raise BadName(
                 "Usernames have 1 to 32 characters: lowercase letters, digits, '.', '_' and '-'. They start"

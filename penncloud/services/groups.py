@@ -12,7 +12,14 @@ from typing import Final
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.accounts import Accounts, BadName, NameTaken, NoSuchAccount, is_valid_name
+from penncloud.services.accounts import (
+    Accounts,
+    BadName,
+    NameTaken,
+    NoSuchAccount,
+    check_not_foreign,
+    is_valid_name,
+)
 from penncloud.services.concurrency import retry_on_conflict
 from penncloud.services.names import GROUPS, find_name
 from penncloud.store.table import Conflict, DeleteCell, IfVersion, Table, scan_all
@@ -52,6 +59,7 @@ class Groups:
 
         Raises NameTaken if a user, group or alias has this name.
         """
+        check_not_foreign(name)
         if not is_valid_name(name):
             raise BadName("Group names have lowercase letters, digits, “.”, “_” and “-”.")
         if await self._accounts.exists(name):
@@ -79,14 +87,14 @@ class Groups:
             async for cell in scan_all(self._table, _ROW)
         ]
 
-    async def add(self, name: str, user: str) -> Group:
-        """Add a user to a group. Raises NoSuchGroup, NoSuchAccount."""
-        await self._check_accounts([user])
-        return await self._change(name, lambda members: {*members, user})
+    async def add(self, name: str, *users: str) -> Group:
+        """Add users to a group. Raises NoSuchGroup, NoSuchAccount."""
+        await self._check_accounts(users)
+        return await self._change(name, lambda members: {*members, *users})
 
-    async def remove(self, name: str, user: str) -> Group:
-        """Remove a user from a group. Raises NoSuchGroup."""
-        return await self._change(name, lambda members: {*members} - {user})
+    async def remove(self, name: str, *users: str) -> Group:
+        """Remove users from a group. Raises NoSuchGroup."""
+        return await self._change(name, lambda members: {*members} - {*users})
 
     async def set_members(self, name: str, users: Collection[str]) -> Group:
         """Replace the members of a group. Raises NoSuchGroup, NoSuchAccount."""
@@ -118,6 +126,7 @@ class Groups:
 
     async def _check_accounts(self, names: Collection[str]) -> None:
         for name in names:
+            check_not_foreign(name, NoSuchAccount)
             if not await self._accounts.exists(name):
                 raise NoSuchAccount(f"There is no account {name}.")
 

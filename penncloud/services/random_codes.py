@@ -33,4 +33,5 @@ def hash_random_code(code: str) -> str:
 
 
 def _normalized(code: str) -> str:
-    return code.replace(" ", "").replace("-", "").lower()
+    # Word processors and notes turn hyphens into dashes.
+    return re.sub(r"[\s\-\u2010-\u2015\u200b]", "", code).lower()

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.mail.addresses import comparable
+from penncloud.services.mail.addresses import comparable, lower_domain
 
 # Longer texts are not names or addresses (RFC 5321 4.5.3.1.3 allows 256 bytes), so they are not examined.
 _MAX_CHARS: Final = 1000
@@ -28,19 +28,27 @@ def user_name(text: str, domains: Iterable[str]) -> str:
 
     An address in another domain is returned with its domain, so that it is not the name of anybody.
     """
-    if len(text) > _MAX_CHARS:
-        return text
-    if not text.isalnum() or not text.isascii():
-        text = _visible(text)
-        found = _BRACKETED.search(text)
-        if found is not None and not text[found.end() :].strip(" ,;"):
-            text = found[1] or found[2] or ""
-        text = re.sub(r"(?i)^(mailto:|@(?!.*@))", "", text.strip().strip(_QUOTES + ",;").strip())
+    text = bare_address(text)
     local, at, domain = text.rpartition("@")
+    if at and not local:
+        return domain  # @ada, as in chats
     ours = (comparable(f"@{each}") for each in domains)
     if at and "@" not in local and comparable(f"@{domain.removesuffix('.')}") in ours:
-        return local.strip(_QUOTES).lower()
-    return text.lower()
+        return local.strip(_QUOTES)
+    return text
+
+
+def bare_address(text: str) -> str:
+    """Return a name or mail address in lower case, without the spaces, quotes or person's name around it."""
+    if len(text) > _MAX_CHARS:
+        return text
+    if text.isascii() and text.isalnum():
+        return text.lower()
+    text = _visible(text)
+    found = _BRACKETED.search(text)
+    if found is not None and not text[found.end() :].strip(" ,;"):
+        text = found[1] or found[2] or ""
+    return lower_domain(text.strip().strip(_QUOTES + ",;").strip()).removeprefix("mailto:")
 
 
 def user_names(text: str, domains: Sequence[str]) -> list[str]:

@@ -2,13 +2,23 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from typing import Any, cast, get_type_hints
 
 import msgspec
 from twisted.python import usage
 
-from penncloud.platform.config import SECRET_KEYS, SECTIONS, Cluster, Role, read_file, section
+from penncloud.platform.config import (
+    SECRET_KEYS,
+    SECTIONS,
+    Cluster,
+    Role,
+    is_size,
+    plain_value,
+    read_file,
+    section,
+)
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import choose_reactor
 
@@ -77,7 +87,9 @@ class RoleOptions(usage.Options):
             if text is None:
                 continue
             is_list = isinstance(getattr(kind(), key), list)
-            given = [part for part in text.split(",") if part] if is_list else text
+            given: Any = re.findall(r"[^\s,;]+", text) if is_list else text
+            if is_size(key) and not re.fullmatch(r"-?[0-9]+", text):
+                given = plain_value(key, text, f"--{option}")
             try:
                 values[key] = msgspec.convert(given, hints[key], strict=False)
             except msgspec.ValidationError as error:

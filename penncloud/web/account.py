@@ -55,7 +55,7 @@ class _AccountPages:
 
     async def log_in(self, request: WebRequest) -> bytes:
         form = request.form()
-        name = self._context.local_delivery.user_name(form.text("name", "").strip().lower())
+        name = self._context.local_delivery.user_name(form.text("name", ""))
         target = local_path(form.text("next", "/"))
         try:
             account = await verify_password(self._context, request, name, form.text("password", ""))
@@ -83,7 +83,7 @@ class _AccountPages:
     async def sign_up(self, request: WebRequest) -> bytes:
         form = request.form()
         invitation = form.text("invitation", "")
-        name = form.text("name", "").strip().lower()
+        name = self._context.local_delivery.user_name(form.text("name", ""))
         # After a lost response, the invitation is used up, and `_sign_up_again` logs the visitor in.
         was_created = await self._context.accounts.was_created_with(name, request.visitor_token)
         if not was_created and not await self._may_sign_up(invitation):

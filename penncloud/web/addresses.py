@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from typing import Final
 
@@ -12,6 +11,8 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.accounts import BadName, NameTaken, NoSuchAccount
 from penncloud.services.groups import Groups, NoSuchGroup
 from penncloud.services.mail.aliases import CATCH_ALL, Alias, Aliases, BadAlias
+from penncloud.services.natural_order import natural_key
+from penncloud.services.user_names import AmbiguousNames, bare_address, user_name, user_names
 from penncloud.web.application import Application, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence
@@ -22,7 +23,7 @@ _DONE: Final = {
     "save": "Address saved.",
     "delete": "Address deleted.",
 }
-_REFUSALS: Final = (BadName, NameTaken, NoSuchAccount, NoSuchGroup, BadAlias)
+_REFUSALS: Final = (BadName, NameTaken, NoSuchAccount, NoSuchGroup, BadAlias, AmbiguousNames)
 
 
 @define
@@ -33,8 +34,7 @@ class AddressPages:
 
     @property
     def domains(self) -> list[str]:
-        cluster = self.context.cluster
-        return [cluster.domain, *cluster.other_domains]
+        return self.context.cluster.domains
 
     async def show(self, request: WebRequest) -> bytes:
         return await self._page(request)
@@ -43,20 +43,21 @@ class AddressPages:
         """Create, save or delete a group or an alias."""
         form = request.form()
         action = form.text("action")
-        name = form.text("name").strip().lower()
-        members = [each for each in re.split(r"[\s,]+", form.text("members", "").lower()) if each]
+        name, typed_members = form.text("name"), form.text("members", "")
         if kind not in ("group", "alias") or action not in _DONE:
             raise WebError(404, "There is no page at this address.")
+        name = user_name(name, self.domains) if kind == "group" else bare_address(name)
         try:
+            members = [] if action == "delete" else user_names(typed_members, self.domains)
             if kind == "group":
                 await self._change_group(action, name, members)
             else:
                 await self._change_alias(action, name, members)
         except _REFUSALS as error:
+            # A field of one line would join the lines of a pasted list.
+            entered = typed_members.replace("\n", "; ")
             return await self._page(
-                request,
-                error,
-                {"kind": kind, "action": action, "name": name, "members": " ".join(members)},
+                request, error, {"kind": kind, "action": action, "name": name, "members": entered}
             )
         await self.context.audit.record(request.login.name, f"{action} {kind}", name)
         return see_other(request, f"/admin/addresses?done={action}")
@@ -92,8 +93,8 @@ class AddressPages:
             "admin/addresses.html",
             tab="addresses",
             has_tablets=not self.context.cluster.store.url,
-            groups=await self.groups.all(),
-            aliases=await self.aliases.all(),
+            groups=sorted(await self.groups.all(), key=lambda group: natural_key(group.name)),
+            aliases=sorted(await self.aliases.all(), key=lambda alias: natural_key(str(alias))),
             title=self._title,
             entered=entered or {},
             problem="" if problem is None else sentence(problem),

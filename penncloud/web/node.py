@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, Protocol
 
+import msgspec
 from argon2 import PasswordHasher
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import deferLater
@@ -31,6 +32,7 @@ from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.passwords import DEFAULT_PASSWORD, BadPassword
+from penncloud.services.user_names import user_name
 from penncloud.store.client.directory import ServerRegistration
 from penncloud.web.server import Backend
 
@@ -189,6 +191,7 @@ async def ensure_admin(
     Raises ConfigurationError if a password has to be configured: the default password is allowed only if
     other machines cannot reach the cluster.
     """
+    role = msgspec.structs.replace(role, admin_name=user_name(role.admin_name, cluster.domains))
     pause_s = _MIN_RETRY_S
     while True:
         try:

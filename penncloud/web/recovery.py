@@ -42,8 +42,7 @@ class _RecoveryPages:
 
     async def forgot(self, request: WebRequest) -> bytes:
         """Send a link to the recovery address. The response does not tell whether there is one."""
-        login = request.form().text("name", "").strip().lower()
-        name = self._context.local_delivery.user_name(login)
+        name = self._context.local_delivery.user_name(request.form().text("name", ""))
         try:
             await self._context.authenticator.count_recovery(name, request.client_address)
         except TooManyAttempts as error:

@@ -13,6 +13,7 @@ from penncloud.services.accounts import Account, BadName, NameTaken, NoSuchAccou
 from penncloud.services.concurrency import gather
 from penncloud.services.groups import Group, Groups
 from penncloud.services.invitations import Invitations
+from penncloud.services.natural_order import natural_key
 from penncloud.services.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.services.quotas import Usage
 from penncloud.web.application import Application, see_other
@@ -63,10 +64,10 @@ class UserPages:
 
     async def users(self, request: WebRequest) -> bytes:
         """Return the table of users, whose names contain the argument `q`."""
-        search, after = request.query.text("q", "").strip().lower(), request.query.text("after", "")
-        names = [
-            name async for name in self.context.accounts.names() if search in name and name > after
-        ]
+        search = self._name(request.query.text("q", ""))
+        after = natural_key(request.query.text("after", ""))
+        matching = [name async for name in self.context.accounts.names() if search in name]
+        names = [name for key, name in sorted((natural_key(n), n) for n in matching) if key > after]
         shown = names[:PER_PAGE]
         groups = await self.groups.all()
         found = await gather(self._read(name, groups) for name in shown)
@@ -85,7 +86,7 @@ class UserPages:
     async def create(self, request: WebRequest) -> bytes:
         """Create an account with a password that the administrator chooses."""
         form = request.form()
-        name = form.text("name", "").strip().lower()
+        name = self._name(form.text("name", ""))
         try:
             await self.context.accounts.create(
                 name, form.text("password", ""), reserved_names=True, client=request.login.name
@@ -107,11 +108,11 @@ class UserPages:
         return see_other(request, "/admin/add-user?done=revoked")
 
     async def user(self, request: WebRequest, name: str) -> bytes:
-        return await self._user_page(request, name)
+        return await self._user_page(request, self._name(name))
 
     async def change(self, request: WebRequest, name: str, action: str) -> bytes:
         """Execute an action in `_AUDITED`."""
-        accounts = self.context.accounts
+        accounts, name = self.context.accounts, self._name(name)
         if name == request.login.name and action in ("disable", "demote", "reset-two-factor"):
             raise WebError(409, "You cannot do this with your own account.")
         try:
@@ -131,12 +132,14 @@ class UserPages:
         except NoSuchAccount as error:
             raise WebError(404, str(error)) from error
         except BadSize as error:
-            return await self._user_page(request, name, problem=sentence(error))
+            typed = request.form().text("quota")
+            return await self._user_page(request, name, problem=sentence(error), quota=typed)
         await self._record(request, _AUDITED[action], name)
         return see_other(request, f"/admin/users/{name}?done={action}")
 
     async def create_reset_link(self, request: WebRequest, name: str) -> bytes:
         """Show a link with which a user can choose a new password."""
+        name = self._name(name)
         try:
             token = await self.context.accounts.create_reset_token(name)
         except NoSuchAccount as error:
@@ -145,6 +148,9 @@ class UserPages:
         return await self._user_page(
             request, name, link=self._link("reset", name=name, token=token)
         )
+
+    def _name(self, typed: str) -> str:
+        return self.context.local_delivery.user_name(typed)
 
     def _link(self, page: str, **fields: str) -> str:
         return f"{self.context.config.lb_url.rstrip('/')}/{page}?{urlencode(fields)}"
@@ -178,13 +184,12 @@ class UserPages:
         return self._page(
             request,
             "user",
-            **{"link": "", **values},
+            **{"link": "", "quota": quota_text(user.account.quota), **values},
             account=user.account,
             last_login=user.last_login,
             groups=user.groups,
-            all_groups=[group.name for group in all_groups],
+            all_groups=sorted((group.name for group in all_groups), key=natural_key),
             usage=user.usage,
-            quota=quota_text(user.account.quota),
         )
 
     def _page(self, request: WebRequest, template: str, **values: Any) -> bytes:

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.typed_text import read_stdin_line
 from scripts.ec2.cloud import Cloud
 from scripts.ec2.deployment import Deployment
 from scripts.ec2.description import read_description
@@ -108,7 +109,7 @@ def _wheel(options: argparse.Namespace) -> Path:
 
 def _password(options: argparse.Namespace) -> str:
     if options.admin_password_stdin or not sys.stdin.isatty():
-        password = sys.stdin.readline().rstrip("\r\n")
+        password = read_stdin_line() or ""
     else:
         password = getpass.getpass("Password for the account `admin`: ")
     if len(password) < 8:

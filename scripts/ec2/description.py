@@ -20,7 +20,6 @@ type = "t3.small"
 
 from __future__ import annotations
 
-import tomllib
 from collections.abc import Sequence
 from ipaddress import ip_network
 from pathlib import Path
@@ -30,6 +29,7 @@ import msgspec
 
 from penncloud.deploy.topology import COORDINATOR_COUNTS, ROLES
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.toml_files import read_toml
 
 # A machine has at most one server of each role, so the ports are fixed.
 PORTS: Final = {
@@ -120,11 +120,8 @@ class FirewallRule(msgspec.Struct, frozen=True):
 def read_description(path: Path) -> Description:
     """Read and validate a description. Raises ConfigurationError."""
     try:
-        document = tomllib.loads(path.read_text("utf-8"))
-        description = msgspec.convert(document, Description)
-    except OSError as error:
-        raise ConfigurationError(f"{path}: {error.strerror}") from error
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError, msgspec.ValidationError) as error:
+        description = msgspec.convert(read_toml(path), Description)
+    except msgspec.ValidationError as error:
         raise ConfigurationError(f"{path}: {error}") from error
     _validate(path, description)
     return description

@@ -7,6 +7,8 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.services.files import ROOT, Entry, Files, FilesError, Home, list_all
+from penncloud.services.files.sorting import list_sorted
+from penncloud.services.natural_order import natural_key
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence
 from penncloud.web.files import icon
@@ -44,6 +46,8 @@ class FilePicker:
 
 async def _find(home: Home, folder_id: str, text: str) -> list[Entry]:
     """Return the first entries that contain the text, one more than can be shown."""
+    if not text:
+        return list((await list_sorted(home, folder_id, "name", limit=_MAX_SHOWN + 1)).entries)
     found: list[Entry] = []
     searched = 0
     async for entry in list_all(home, folder_id):
@@ -52,4 +56,4 @@ async def _find(home: Home, folder_id: str, text: str) -> list[Entry]:
             found.append(entry)
         if searched == _MAX_SEARCHED or len(found) > _MAX_SHOWN:
             break
-    return found
+    return sorted(found, key=lambda entry: (not entry.is_folder, natural_key(entry.name)))

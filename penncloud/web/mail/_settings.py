@@ -26,6 +26,7 @@ from penncloud.services.mail.settings import (
 from penncloud.web.application import see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence
+from penncloud.web.mail._layout import sorted_folders
 from penncloud.web.request import WebRequest
 
 _PATH: Final = "/mail/settings"
@@ -51,7 +52,7 @@ class SettingsPages:
         return self._context.page(
             request,
             "mail/settings.html",
-            folders=overview.folders,
+            folders=sorted_folders(overview),
             is_pane_on=overview.has_reading_pane,
             settings=settings,
             is_away=vacation is not None and today < vacation.until,

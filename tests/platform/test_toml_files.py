@@ -1,0 +1,131 @@
+"""Configuration files, settings and stdin as editors, shells and word processors write them."""
+
+import io
+import sys
+from pathlib import Path
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.deploy.configuration import parse_setting
+from penncloud.platform.config import cluster_section, read_file
+from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.typed_text import read_stdin_line
+from penncloud.taps._options import role_options
+
+TEXT = '# Büro \u2013 “main”\n[cluster]\ndomain = "münchen.test"\n[http]\nadmin_password = "Grüße “€”"\n'
+CODECS = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1252")
+
+
+class FileTests(SynchronousTestCase):
+    def setUp(self):
+        self.path = Path(self.mktemp())
+
+    def read(self, content):
+        self.path.write_bytes(content if isinstance(content, bytes) else content.encode())
+        return read_file(str(self.path))
+
+    def problem(self, content):
+        return str(self.assertRaises(ConfigurationError, self.read, content))
+
+    def test_encodings_and_line_ends_do_not_matter(self):
+        expected = {"cluster": {"domain": "münchen.test"}, "http": {"admin_password": "Grüße “€”"}}
+        for codec in CODECS:
+            for end in ("\n", "\r\n", "\r"):
+                self.assertEqual(self.read(TEXT.replace("\n", end).encode(codec)), expected, codec)
+
+    def test_a_value_in_another_charset_is_refused_but_a_comment_is_not(self):
+        self.assertEqual(self.read("# пароль\n[http]".encode("cp1251")), {"http": {}})
+        problem = self.problem('[http]\nadmin_password = "пароль"'.encode("cp1251"))
+        self.assertIn("line 2: admin_password is in an unknown encoding", problem)
+
+    def test_pasted_characters_are_named_with_their_line(self):
+        for line, expected in {
+            "domain = “a.test”": "curly quote",
+            'domain = "a.test”': "curly quote",
+            'domain = "“a.test”"': "curly quote",
+            'domain\xa0= "a.test"': "non-breaking space",
+            'domain = "a.test\xa0"': "non-breaking space",
+            "\xa0": "non-breaking space",
+            'domain = "a\u2013b.test"': "long dash",
+            "quota_gb = \u22121": "long dash",
+            'coordinators = ["a:1", "\u200bb:1"]': "zero width space",
+            "\ufeff[http]": "byte order mark",
+            "quota_gb \uff1d 1": "replace it with =",
+        }.items():
+            for end in ("", "\n[lb]\n"):
+                problem = self.problem(f"# “fine”\n[cluster]\n{line}{end}")
+                self.assertIn("line 3", problem)
+                self.assertIn(expected, problem)
+
+    def test_common_mistakes_get_advice(self):
+        for line, expected in {
+            "quota_gb = 1,5": "with a point",
+            "quota_gb = 2 GB": '"2 GB"',
+            "quota_gb = inf": "0 for no limit",
+            "domain = a.test": "straight quotes",
+            'other_domains = ["a.test, b.test"]': "not one domain",
+            'tls_dir = "C:\\Users"': "single quotes",
+            "domain: 1": "write =",
+        }.items():
+            self.assertIn(expected, self.problem(f"[cluster]\n{line}\n"))
+
+    def test_messages_do_not_contain_passwords(self):
+        self.assertNotIn("sesame", self.problem("[http]\nadmin_password = “sesame”\n"))
+
+    def test_sizes_can_have_units(self):
+        document = self.read('[cluster]\nquota_gb = "500 MB"\nmax_message_bytes = "1,5 MB"')
+        cluster = cluster_section(document, "")
+        self.assertEqual((cluster.quota_bytes, cluster.max_message_bytes), (500_000_000, 1_500_000))
+
+    @settings(max_examples=100, derandomize=True, deadline=None, database=None)
+    @given(st.sampled_from(CODECS), st.integers(0, 200), st.binary(max_size=3), st.booleans())
+    def test_a_damaged_file_is_read_or_refused_with_its_name(self, codec, place, damage, is_cut):
+        content = TEXT.encode(codec)
+        try:
+            document = self.read(content[:place] + damage + (b"" if is_cut else content[place:]))
+        except ConfigurationError as error:
+            self.assertIn(str(self.path), str(error))
+        else:
+            self.assertLessEqual(set(document), {"cluster", "http"})
+
+
+class OptionTests(SynchronousTestCase):
+    def test_settings_are_stored_as_plain_numbers_and_lists(self):
+        for text, expected in {
+            "cluster.quota_gb=1,5": 1.5,
+            "cluster.quota_gb = 500 MB": 0.5,
+            "cluster.quota_gb=Unlimited": 0,
+            "http.max_upload_bytes=2GiB": 2 * 1024**3,
+            "cluster.other_domains=a.test; b.test c.test": ["a.test", "b.test", "c.test"],
+        }.items():
+            self.assertEqual(parse_setting(text).value, expected)
+
+    def test_curly_quotes_in_a_setting_are_named(self):
+        error = self.assertRaises(ConfigurationError, parse_setting, "smtp.hostname=“a.test”")
+        self.assertIn("curly quote", str(error))
+
+    def test_options_of_servers_take_units_and_lists_with_spaces(self):
+        options = role_options("http")()
+        options.update(
+            {"id": "a", "cluster-coordinators": "a:1, b:1", "cluster-quota-gb": "500 MB"}
+        )
+        cluster, _ = options.read()
+        self.assertEqual((cluster.coordinators, cluster.quota_gb), (["a:1", "b:1"], 0.5))
+
+
+class StdinTests(SynchronousTestCase):
+    def read(self, content):
+        self.patch(sys, "stdin", io.TextIOWrapper(io.BytesIO(content)))
+        return read_stdin_line()
+
+    def test_encodings_and_line_ends_do_not_matter(self):
+        for codec in CODECS:
+            for end in ("", "\n", "\r\nmore\r\n"):
+                self.assertEqual(self.read(f" Grüße €{end}".encode(codec)), " Grüße €", codec)
+        self.assertEqual(self.read("上海\n".encode("utf-16")), "上海")
+        self.assertIsNone(self.read(b""))
+
+    def test_an_unknown_encoding_is_refused(self):
+        self.assertRaises(ConfigurationError, self.read, "пароль\n".encode("cp1251"))
