@@ -14,7 +14,7 @@ from penncloud.services.mail.addresses import comparable, lower_domain
 _MAX_CHARS: Final = 1000
 _QUOTES: Final = "\"'\u2018\u2019“”„«»"
 # The address in `Name <address>`, `Name (address)` and `Name [mailto:address]`.
-_BRACKETED: Final = re.compile(r"<([^<>]*+)>|[(\[]([^()\[\]@]*+@[^()\[\]]*+)[)\]]")
+_BRACKETED: Final = re.compile(r"<([^<>@]*+@[^<>]*+)>|[(\[]([^()\[\]@]*+@[^()\[\]]*+)[)\]]")
 # A name in quotes before an address, which can contain commas.
 _QUOTED_NAME: Final = re.compile(r'["“„][^"“”„\n]{0,200}+["”“] *+(?=[<(\[])')
 
@@ -47,7 +47,7 @@ def bare_address(text: str) -> str:
     text = _visible(text)
     found = _BRACKETED.search(text)
     if found is not None and not text[found.end() :].strip(" ,;"):
-        text = found[1] or found[2] or ""
+        text = found[1] or found[2]
     return lower_domain(text.strip().strip(_QUOTES + ",;").strip()).removeprefix("mailto:")
 
 
@@ -72,7 +72,7 @@ def _entries(part: str, domains: Sequence[str], has_other_parts: bool) -> Iterat
     """Yield the names and addresses in a text without semicolons and lines. Raises AmbiguousNames."""
     start = 0
     for found in _BRACKETED.finditer(part):
-        address, before = found[1] or found[2] or "", part[start : found.start()]
+        address, before = found[1] or found[2], part[start : found.start()]
         others, _, person = before.strip().rpartition(",")
         previous = others.rpartition(",")[2].strip()
         # Outlook writes `Lovelace, Ada <address>; ...`. Without semicolons, Lovelace may also be a user.
