@@ -47,10 +47,7 @@ class MailRouter:
         """Return the domain's mail servers, names or IP addresses, in order of preference. Raises NoRoute."""
         if domain.startswith("["):
             return [self._parse_literal(domain)]
-        try:
-            name = ascii_domain(domain)
-        except BadAddress as error:
-            raise NoRoute("5.1.2", f"Invalid domain {domain}") from error
+        name = dns_name(domain)
         records = await self._query(name, dns.MX)
         servers = [(each.preference, str(each.name).rstrip(".").lower()) for each in records]
         if not servers:
@@ -121,6 +118,14 @@ class MailRouter:
             raise NoRoute("5.1.2", f"The domain {name} does not exist") from error
         except LookupFailed as error:
             raise NoRoute("4.4.3", str(error)) from error
+
+
+def dns_name(domain: str) -> str:
+    """Return the ASCII form of a domain. Raises NoRoute."""
+    try:
+        return ascii_domain(domain)
+    except BadAddress as error:
+        raise NoRoute("5.1.2", f"Invalid domain {domain}") from error
 
 
 def is_public(address: str) -> bool:

@@ -150,7 +150,6 @@ class SmtpNode:
             outbox,
             Signer(
                 environment,
-                bodies,
                 [
                     DkimKeys(table, environment, self._dns, domain)
                     for domain in (cluster.domain, *cluster.other_domains)

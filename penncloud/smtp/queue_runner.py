@@ -42,8 +42,9 @@ from penncloud.services.mail.queue import (
 )
 from penncloud.smtp.client import Reply, Transaction
 from penncloud.smtp.dsn import StatusNotifier
+from penncloud.smtp.outgoing import OutgoingContent
 from penncloud.smtp.relay import Relay
-from penncloud.smtp.signer import MAX_SIGNATURE_BYTES, Signer
+from penncloud.smtp.signer import Signer
 from penncloud.store.table import Subscription, Unavailable
 
 MAX_ACTIVE_ITEMS: Final = 20
@@ -272,12 +273,14 @@ class QueueRunner:
             reply = Reply(554, "5.7.1", "An administrator deleted the message")
             return dict.fromkeys(recipients, reply)
         try:
-            size_bytes = (await self._bodies.find(item.message_id)).size
+            await self._bodies.find(item.message_id)
+            content = OutgoingContent(
+                self._environment, self._bodies, self._signer, item.message_id, item.sender
+            )
             transaction = Transaction(
                 sender=item.sender,
                 recipients=recipients,
-                size_bytes=size_bytes + MAX_SIGNATURE_BYTES,
-                read=lambda: self._signer.read_signed(item.message_id, item.sender),
+                prepare=content.prepare,
                 may_commit=lambda: self._queue.holds(claimed),
             )
             return await self._relay.send(item.domain, transaction)

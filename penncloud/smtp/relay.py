@@ -20,7 +20,7 @@ from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.tls import UnverifiedTls
 from penncloud.smtp.client import ClientSession, Outcome, Reply, Timeouts, Transaction
-from penncloud.smtp.mx import MailRouter, NoRoute
+from penncloud.smtp.mx import MailRouter, NoRoute, dns_name
 
 # Sessions for one message in one attempt, whatever the domain's DNS records say.
 MAX_SESSIONS = 12
@@ -57,7 +57,7 @@ class Relay:
         if self._config.smart_host:
             smart_host, port = parse_address(self._config.smart_host)
         try:
-            hosts = [smart_host] if smart_host else await self._router.hosts(domain)
+            hosts = [dns_name(smart_host)] if smart_host else await self._router.hosts(domain)
         except NoRoute as error:
             return dict.fromkeys(pending, _routing_reply([error]))
         for host in hosts:
@@ -101,21 +101,26 @@ class Relay:
             return await self._connect_and_send(
                 address, port, transaction, optionsForClientTLS(host)
             )
-        if self._config.relay_tls == "off":
-            return await self._connect_and_send(address, port, transaction, None)
-        tls = UnverifiedTls(host)
+        if port == _SUBMISSIONS_PORT:
+            return await self._connect_and_send(address, port, transaction, UnverifiedTls(host))
+        tls = None if self._config.relay_tls == "off" else UnverifiedTls(host)
         outcome = await self._connect_and_send(address, port, transaction, tls)
+        if outcome.ehlo_failed:
+            return await self._connect_and_send(address, port, transaction, None, uses_ehlo=False)
         if outcome.tls_failed:
             self.log.info(
                 "{host} ({address}): STARTTLS failed, sending without encryption",
                 host=host,
                 address=address,
             )
-            outcome = await self._connect_and_send(address, port, transaction, None)
+            plain = await self._connect_and_send(address, port, transaction, None)
+            # If the server requires TLS (RFC 3207, 4), the next attempt may succeed.
+            if all(reply.code != 530 for reply in plain.replies.values()):
+                return plain
         return outcome
 
     async def _connect_and_send(
-        self, address: str, port: int, transaction: Transaction, tls: Any
+        self, address: str, port: int, transaction: Transaction, tls: Any, *, uses_ehlo: bool = True
     ) -> Outcome:
         config = self._config
         kind = TCP6ClientEndpoint if ":" in address else TCP4ClientEndpoint
@@ -123,7 +128,7 @@ class Relay:
         login = None
         if config.smart_host_user:
             login = config.smart_host_user, config.smart_host_password
-        is_encrypted = login is not None and port == _SUBMISSIONS_PORT
+        is_encrypted = port == _SUBMISSIONS_PORT
         if is_encrypted:
             endpoint = wrapClientTLS(tls, endpoint)
         session = ClientSession(
@@ -133,6 +138,7 @@ class Relay:
             tls,
             login=login,
             is_encrypted=is_encrypted,
+            uses_ehlo=uses_ehlo,
         )
         try:
             await connectProtocol(endpoint, session)

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Sequence
-from contextlib import aclosing
+from collections.abc import Sequence
 from typing import Final
 
 from attrs import define, field
@@ -12,13 +11,9 @@ from twisted.logger import Logger
 
 from penncloud.platform.dns import LookupFailed
 from penncloud.platform.environment import Environment
-from penncloud.services.mail.bodies import Bodies
-from penncloud.services.mail.dkim import BodyHash, SigningKey, sign, split_fields
+from penncloud.services.mail.addresses import comparable
+from penncloud.services.mail.dkim import BodyDigest, SigningKey, sign
 from penncloud.services.mail.dkim_keys import DkimKeys
-from penncloud.smtp.data import NewlineEncoder
-
-# More than the size of a signature, to estimate the size of a signed message.
-MAX_SIGNATURE_BYTES: Final = 1500
 
 _CHECK_INTERVAL_S: Final = 600.0
 _CHECK_TIMEOUT_S: Final = 5.0
@@ -29,42 +24,18 @@ class Signer:
 
     log = Logger()
 
-    def __init__(self, environment: Environment, bodies: Bodies, keys: Sequence[DkimKeys]) -> None:
+    def __init__(self, environment: Environment, keys: Sequence[DkimKeys]) -> None:
         self._environment = environment
-        self._bodies = bodies
         self._domains = {each.domain: _DomainKey(environment, each) for each in keys}
 
-    async def read_signed(self, message_id: str, sender: str) -> AsyncGenerator[bytes, None]:
-        """Yield a signature and the message in pieces. There is no signature while no key is in DNS."""
-        domain = self._domains.get(sender.rpartition("@")[2].lower())
-        domain = domain or next(iter(self._domains.values()))
-        key = await domain.current()
-        if key is not None:
-            yield await self._sign(message_id, key)
-        async with aclosing(self._bodies.read(message_id)) as pieces:
-            async for piece in pieces:
-                yield piece
-
-    async def _sign(self, message_id: str, key: SigningKey) -> bytes:
-        """Return the signature of the message as it is sent. Hashes are computed in a thread."""
-        run_in_thread = self._environment.run_in_thread
-        newlines = NewlineEncoder()
-        head = b""
-        fields: list[bytes] | None = None
-        body = BodyHash("relaxed")
-        async with aclosing(self._bodies.read(message_id)) as pieces:
-            async for piece in pieces:
-                data = newlines.feed(piece)
-                if fields is None:
-                    head += data
-                    header, separator, data = head.partition(b"\r\n\r\n")
-                    if not separator:
-                        continue
-                    fields = split_fields(header + b"\r\n")
-                await run_in_thread(body.feed, data)
-        body.feed(newlines.finish())
+    async def sign(self, sender: str, fields: Sequence[bytes], body: BodyDigest) -> bytes:
+        """Return the field with the signature. It is empty while no key is in DNS."""
+        domain = self._domains.get(comparable(sender).rpartition("@")[2])
+        key = await (domain or next(iter(self._domains.values()))).current()
+        if key is None:
+            return b""
         now = self._environment.now()
-        return await run_in_thread(sign, key, fields or split_fields(head), body.finish(), now)
+        return await self._environment.run_in_thread(sign, key, fields, body, now)
 
 
 @define(eq=False)

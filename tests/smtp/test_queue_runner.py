@@ -15,6 +15,7 @@ from twisted.trial.unittest import TestCase
 from penncloud.platform.config import Smtp
 from penncloud.platform.dns import DnsClient
 from penncloud.services.mail.addresses import parse_address
+from penncloud.services.mail.dkim import BodyHash
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.garbage_collector import GarbageCollector
 from penncloud.services.mail.mailbox_reader import MailboxMessage
@@ -82,7 +83,7 @@ class RunnerCase(TestCase):
             queue,
             world.bodies,
             Outbox(world.environment, world.bodies, world.local_delivery, queue),
-            Signer(world.environment, world.bodies, [self.keys]),
+            Signer(world.environment, [self.keys]),
             used,
             StatusNotifier(world.environment, world.local_delivery, "mx.penncloud"),
             GarbageCollector(
@@ -132,8 +133,9 @@ class SigningTests(RunnerCase):
         await self.send("b@x.org", token=token)
         self.pass_time(1)
         _, transaction = self.relay.attempts.pop()
-        message = b"".join([piece async for piece in transaction.read()])
-        self.assertGreaterEqual(transaction.size_bytes, len(message))
+        prepared = await transaction.prepare({})
+        message = b"".join([piece async for piece in prepared.read()])
+        self.assertEqual(prepared.size_bytes, len(message))
         return message
 
     async def test_messages_are_signed(self) -> None:
@@ -159,10 +161,21 @@ class SigningTests(RunnerCase):
         self.pass_time(1)
         _, transaction = self.relay.attempts.pop()
         encoder = DataEncoder()
-        sent = b"".join([encoder.feed(piece) async for piece in transaction.read()])
+        prepared = await transaction.prepare({})
+        sent = b"".join([encoder.feed(piece) async for piece in prepared.read()])
         sent += encoder.finish().removesuffix(b".\r\n")
         self.assertTrue(sent.endswith(b"one\r\ntwo\r\nthree\r\n"))
         self.assertTrue(dkim.verify(sent, dnsfunc=lambda *_, **__: key.dns_record.encode()))
+
+    async def test_international_domain_signs_with_its_own_key(self) -> None:
+        world = self.world
+        keys = DkimKeys(world.table, world.environment, DnsClient(self.zone), "maße.test")
+        (key,) = await keys.all()
+        self.zone.records[key.dns_name] = [("TXT", key.dns_record)]
+        signer = Signer(world.environment, [self.keys, keys])
+        for sender in ("kim@maße.test", "kim@XN--MAE-6KA.test"):
+            signature = await signer.sign(sender, [], BodyHash("relaxed").finish())
+            self.assertIn(b"d=xn--mae-6ka.test;", signature)
 
     async def test_key_must_be_in_dns(self) -> None:
         """The record is looked up every ten minutes. If that fails, the last result remains valid."""

@@ -7,7 +7,7 @@ from typing import Any
 
 from attrs import evolve
 from msgspec.structs import replace
-from twisted.internet.defer import Deferred
+from twisted.internet.defer import Deferred, succeed
 from twisted.internet.endpoints import TCP4ClientEndpoint, connectProtocol
 from twisted.internet.task import Clock
 from twisted.names.error import AuthoritativeDomainError
@@ -15,7 +15,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Smtp
 from penncloud.platform.dns import DnsClient, configured_resolver
-from penncloud.smtp.client import ClientSession, Reply, Timeouts, Transaction
+from penncloud.smtp.client import ClientSession, Content, Reply, Timeouts, Transaction
 from penncloud.smtp.mx import MailRouter, NoRoute
 from penncloud.smtp.relay import Relay
 from tests.services.mail_world import MailWorld
@@ -32,7 +32,7 @@ def transaction_to(
         for start in range(0, len(content), chunk_size):
             yield content[start : start + chunk_size]
 
-    return Transaction(sender, recipients, len(content), read)
+    return Transaction(sender, recipients, lambda _: succeed(Content(len(content), read)))
 
 
 class RelayCase(TestCase):

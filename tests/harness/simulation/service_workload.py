@@ -14,7 +14,7 @@ from typing import Any, Final
 from urllib.parse import urlencode
 
 from attrs import define, field
-from twisted.internet.defer import CancelledError, Deferred
+from twisted.internet.defer import CancelledError, Deferred, succeed
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.internet.endpoints import HostnameEndpoint, connectProtocol
 from twisted.internet.error import ConnectError, ConnectingCancelledError, ConnectionClosed
@@ -32,7 +32,7 @@ from penncloud.platform.config import Cluster
 from penncloud.services.accounts import Accounts
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.smtp.client import ClientSession, Timeouts, Transaction
+from penncloud.smtp.client import ClientSession, Content, Timeouts, Transaction
 from penncloud.store.table import Unavailable
 from tests.harness.checkers.history import Outcome
 from tests.harness.checkers.workload import SETTLE_S, LivenessError, User, Workload, must_succeed
@@ -302,7 +302,8 @@ class ServiceWorkload(Workload):
         async def body() -> AsyncGenerator[bytes, None]:
             yield text.encode()
 
-        transaction = Transaction("friend@example.org", [recipient], len(text), body)
+        content = Content(len(text), body)
+        transaction = Transaction("friend@example.org", [recipient], lambda _: succeed(content))
         session = ClientSession(environment, "friend.example.org", _PATIENCE)
         operation = self.history.begin(user.name, user.now_s(), "mail", "send", subject)
         endpoint = HostnameEndpoint(environment.reactor, MAIL_SERVER, SMTP_PORT, timeout=5)
