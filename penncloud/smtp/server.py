@@ -33,6 +33,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
 from penncloud.services.mail.addresses import Address
+from penncloud.services.mail.outbox import MAX_RECIPIENTS
 from penncloud.services.throttle import TooManyAttempts
 from penncloud.smtp.commands import MailCommand, Refusal, parse_mail, parse_rcpt
 from penncloud.smtp.data import DataDecoder
@@ -434,7 +435,10 @@ class SmtpSession(LineReceiver, TimeoutMixin):
     async def do_RCPT(self, argument: bytes) -> None:
         if self._mail is None or self._delivery is None:
             raise Refusal(503, "5.5.1", "Send MAIL first")
-        if len(self._recipients) >= self._server.config.max_recipients:
+        limit = self._server.config.max_recipients
+        if self._submission is not None:
+            limit = min(limit, MAX_RECIPIENTS)
+        if len(self._recipients) >= limit:
             raise Refusal(452, "4.5.3", "Too many recipients, send them separately")
         recipient = parse_rcpt(argument)
         users = await self._delivery.find_users(recipient, self._mail.size_bytes)

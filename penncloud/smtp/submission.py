@@ -169,7 +169,8 @@ class UserMessage:
             await self._check_author()
         await self._scan()
         # A client that did not receive our reply sends the same message again. Without a Message-ID,
-        # different messages may have the same content.
+        # different messages may have the same content. With other recipients, it is no repetition.
+        self._digest.update("\n".join(sorted(map(str, self._envelope.recipients))).encode())
         token = self._digest.hexdigest()[:40] if self._header.message_id else self.id
         try:
             await self._message.send(f"smtp-{token}")

@@ -217,6 +217,36 @@ class SubmissionTests(TestCase):
         self.assertIn("You can send mail to at most 1 recipients a day", text)
         self.assertEqual((await self.world.local_delivery.mailbox("bob").page("inbox"))[0], [])
 
+    async def test_same_message_for_further_recipients_is_no_repetition(self) -> None:
+        """Programs divide long lists, and scripts send a message to each recipient in turn."""
+        recipients = [f"u{n}@example.org" for n in range(102)]
+        message = "Message-ID: <1@x>\n" + MESSAGE
+
+        def use(client: smtplib.SMTP) -> None:
+            refused = client.sendmail("alice@penncloud", recipients, message)
+            self.assertEqual([code for code, _ in refused.values()], [452, 452])
+            client.sendmail("alice@penncloud", list(refused), message)
+
+        await self.run_client(use)
+        queued = [each.address async for item in self.world.queue.all() for each in item.recipients]
+        self.assertEqual(sorted(queued), sorted(recipients))
+
+    async def test_from_of_a_script_is_completed(self) -> None:
+        mailbox = self.world.local_delivery.mailbox("bob")
+        for field, sender, shown in (
+            ("", "alice+cron", "alice+cron@penncloud"),
+            ("", "<>", "alice@penncloud"),
+            ("From:\n", "alice", "alice@penncloud"),
+            ("From: alice\n", "alice", "alice@penncloud"),
+            ("From: root (Cron Daemon)\n", "alice", "Cron Daemon <alice@penncloud>"),
+            ("From: Backup Job\n", "alice", "Backup Job <alice@penncloud>"),
+        ):
+            message = f"{field}Subject: s\n\nx\n"
+            await self.run_client(partial(_send, sender=sender, to=["bob"], message=message))
+            ((received,), _) = await mailbox.page("inbox")
+            self.assertEqual(received.entry.sender, shown)
+            await mailbox.delete("inbox", [received.uid])
+
     async def test_repeated_message(self) -> None:
         """A program that did not receive the reply sends the message again. It is sent once."""
         message = "Message-ID: <1@x>\n" + MESSAGE
