@@ -111,7 +111,7 @@ class _Parser:
 
     def all_keys(self) -> Key:
         keys = [self._key()]
-        while self._arguments.skip(b" "):
+        while self._arguments.skip_spaces() and not self._arguments.is_at_end:
             keys.append(self._key())
         self._arguments.end()
         return _all(keys)
@@ -196,6 +196,7 @@ class _Parser:
         missing = 2
         while True:
             if self._arguments.skip(b"OR "):
+                self._arguments.skip_spaces()
                 missing += 1
                 continue
             keys.append(self._key())

@@ -47,6 +47,8 @@ _SAME: Final = {
 }
 # Mail programs break lines anywhere in text without spaces.
 _LINE_BREAK: Final = regex.compile(rf"\n(?={UNSPACED})(?<={UNSPACED}\p{{M}}*\n)", regex.VERSION1)
+# Normalizing a run of marks takes quadratic time. No language has more than 30 (UAX 15, 13).
+_MANY_MARKS: Final = regex.compile(r"\p{M}{31,}")
 _FLAG: Final = re.compile("[\U0001f1e6-\U0001f1ff]{2}")
 
 
@@ -84,9 +86,13 @@ def pieces(text: str) -> Iterator[str]:
 def _fold_piece(text: str) -> str:
     if text.isascii():
         return text.lower()
-    folded = unicodedata.normalize("NFC", unicodedata.normalize("NFC", text).translate(_characters))
+    folded = _compose(_compose(text).translate(_characters))
     # A flag is a pair of letters. Without a mark at its end, two flags could contain a third one.
     return _FLAG.sub("\\g<0>\u2060", folded)
+
+
+def _compose(text: str) -> str:
+    return unicodedata.normalize("NFC", _MANY_MARKS.sub(lambda marks: marks[0][:30], text))
 
 
 def _fold_character(char: str) -> str:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import base64
+import re
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.internet.defer import Deferred
+from twisted.internet.threads import deferToThread
 
 from penncloud.imap import search
 from penncloud.imap.fetch import MessageReader
@@ -17,7 +19,10 @@ from penncloud.services.mail.mailbox import invalidate_uids
 from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.search import terms
 from penncloud.services.mail.search.index import MailIndex
+from tests.imap.conversation import dovecot, penncloud
+from tests.imap.conversation import literal as with_literal
 from tests.imap.world import HELLO, SessionTestCase
+from tests.services.dovecot import MISSING
 from tests.services.search_case import SearchCase, message
 from tests.services.test_search_languages import texts
 
@@ -80,7 +85,7 @@ class SearchTests(SessionTestCase):
         (line, _) = await client.command("SORT (SUBJECT REVERSE ARRIVAL) UTF-8 ALL")
         self.assertEqual(line, "* SORT 3 4 2 1")
         (line, _) = await client.command("THREAD REFERENCES UTF-8 ALL")
-        self.assertEqual(line, "* THREAD (2 (1)(4))(3)")
+        self.assertEqual(line, "* THREAD ((2 (1)(4))(3))")
 
     async def test_threads_with_branches(self) -> None:
         """RFC 5256, 4: branches are separated from their parent by a space."""
@@ -404,3 +409,75 @@ class ContentTests(SearchCase):
                     )
 
         self.successResultOf(Deferred.fromCoroutine(compare()))
+
+
+class DovecotTests(SessionTestCase):
+    skip = MISSING or None
+
+    MESSAGES = (
+        (
+            '(\\Seen \\Answered $Junk) "01-Dec-2026 00:00:00 +0000"',
+            b'From: "Schmidt, Anna" <anna@example.org>\r\nTo: undisclosed-recipients:;\r\n'
+            b"Bcc: b@x.test\r\nSubject: a  b\r\n c\r\nDate: 14 Dec 26 23:59:60 -1100\r\n\r\nfoo\r\nbar",
+        ),
+        (
+            '(\\Flagged \\Deleted) "01-Dec-2026 23:59:59 +0000"',
+            b'From: bob@example.org (Bob)\r\nTo: "Carl" <carl @ example.org>,dora@x.test\r\n'
+            b"Subject:\r\nDate: Tue, 15 Dec 2026 00:00:00 +1300 (NZDT)\r\nX-Tag: one\r\nX-Tag: two\r\n\r\n",
+        ),
+        (
+            '(\\Draft Work) "02-Dec-2026 00:00:00 +0000"',
+            b"Sender: sam@x.test\r\nCc: =?iso-8859-1?q?J=FCrgen?= <j@x.test>\r\n"
+            b"Date: 13 Dec 2026 10:00 GMT\r\n"
+            + multipart(
+                "mixed",
+                "Content-Type: text/html\r\n\r\n<p title=hidden>caf&eacute; Łódź</p>",
+                "Content-Type: message/rfc822\r\n\r\nSubject: okapi\r\n\r\nzebra",
+                "Content-Type: text/csv; name=t.csv\r\nContent-Transfer-Encoding: base64\r\n\r\ndGFwaXI=",
+            ),
+        ),
+        ('() "03-Dec-2026 00:00:00 +0000"', b"X-Tag: without a date\r\n\r\n"),
+    )
+    SAME = """
+        ALL|ANSWERED|DELETED|DRAFT|FLAGGED|SEEN|UNANSWERED|UNDELETED|UNDRAFT|UNFLAGGED|UNSEEN|NEW|OLD|RECENT
+        KEYWORD $junk|UNKEYWORD work|KEYWORD none|2:*|*|9|3:1,4|UID 9:*|UID 2 NOT 3|OR 1 (2 SEEN)
+        NOT (OR 1 2 3)|OR OR 1 2 NOT NOT 4|LARGER 0|LARGER 200|SMALLER 25|SMALLER 26|LARGER 4294967296
+        BEFORE 2-Dec-2026|ON 1-Dec-2026|SINCE "02-dec-2026"|SENTON 14-Dec-2026|SENTSINCE 15-Dec-2026
+        1:3 SENTBEFORE 14-Dec-2026|FROM ""|FROM sam|FROM "<bob@example.org>"|FROM "schmidt, a"|BCC b@
+        TO carl@example.org|TO "Carl <carl"|TO "<dora@x.test>"|TO undisclosed|CC "JÜRGEN"|CC ""|SUBJECT ""
+        SUBJECT "a b c"|SUBJECT okapi|HEADER x-tag two|HEADER X-Tag ""|HEADER "Subject:" a|HEADER "" ""
+        BODY ""|BODY "foo bar"|BODY zebra|BODY apir|BODY "łÓdŹ"|BODY t.csv|BODY anna|TEXT t.csv|TEXT okapi
+        TEXT "x-tag: tw"|TEXT ""|()|OR 1|SINCE 1-1-2026|LARGER -1|NOTHING|HEADER x
+        MODSEQ "/flags/x" any 1
+    """
+    # Keys, our result, and the reason.
+    DIFFERENT = (
+        ("ON 31-Feb-2026", "BAD", "there is no such day"),
+        ("BODY okapi", [3], "the header of an attached message is in the body (RFC 3501, 6.4.4)"),
+        ("BODY hidden", [], "markup is not text"),
+        ('BODY "café"', [3], "character references are text"),
+        ("BODY lodz", [3], "accents are ignored, as on the pages"),
+        ('FROM "(Bob)"', [2], "we also search the field as it is written"),
+        ("SENTBEFORE 1-Jan-2000", [], "a message without a date was not sent in 1970"),
+    )
+
+    def answers(self, server, keys: list[str]) -> list[list[int] | str]:
+        with server as conversation:
+            for options, raw in self.MESSAGES:
+                conversation.send(f"APPEND INBOX {options} ".encode() + with_literal(raw))
+            conversation.send("SELECT INBOX")
+            answers = [conversation.send(f"SEARCH CHARSET UTF-8 {each}") for each in keys]
+        return [
+            list(map(int, each.data[0][1:])) if each.status == "OK" else each.status
+            for each in answers
+        ]
+
+    async def test_each_key_gives_the_result_of_dovecot(self) -> None:
+        same = re.split(r"\||\n\s*", self.SAME.strip())
+        keys = same + [each for each, _, _ in self.DIFFERENT]
+        theirs, ours = [
+            dict(zip(keys, await deferToThread(self.answers, server, keys), strict=True))
+            for server in (dovecot(), penncloud(self.world.port))
+        ]
+        differences = {each: ours[each] for each in keys if ours[each] != theirs[each]}
+        self.assertEqual(differences, {each: found for each, found, _ in self.DIFFERENT})

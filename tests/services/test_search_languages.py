@@ -79,6 +79,7 @@ CASES = (
         ["<kim@x.test>.", "请写信给kim@x.test谢谢"],
         ["jo.kim@x.test", "kim@x.test.uk"],
     ),
+    ("kim@x ", ["kim@x", "kim@x.test"], ["jo.kim@x", "kim@xy"]),
     ('"red wine"', ["Red  wine!", "red\r\n> wine"], ["wine red", "red old wine", "red wines"]),
     ("“red wine”", ["red wine"], ["wine red", "bored wine"]),
     ("„red wine“", ["red wine"], ["wine red"]),
@@ -88,7 +89,7 @@ CASES = (
     ("a" * 64 + " ", ["a" * 64], ["a" * 65]),
 )
 
-ALPHABET = [*"ab1é ,+@.\n上海か\u3099ทีकाम서🎉🇩🇪\u00ad", "a" * 31, "b@a.b"]
+ALPHABET = [*"ab1é ,+@.\n上海か\u3099ทีकाम서🎉🇩🇪\u00ad", "a" * 31, "b@a.b", "b@a", "-"]
 texts = st.lists(st.sampled_from(ALPHABET), max_size=12).map("".join)
 
 
@@ -134,6 +135,10 @@ class LanguageTests(SearchCase):
 
 
 class WordTests(SynchronousTestCase):
+    def test_long_runs_of_marks_are_cut(self) -> None:
+        """Sorting them would stop the server for minutes."""
+        self.assertEqual(len(fold("ท" + "\u0e48\u200d\u0e38" * 10_000)), 31)
+
     @settings(max_examples=400, derandomize=True)
     @given(texts, texts, texts, texts, st.booleans())
     def test_index_agrees_with_the_phrase(self, before, searched, after, other, is_prefix) -> None:

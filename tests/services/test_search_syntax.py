@@ -6,11 +6,15 @@ from __future__ import annotations
 import contextlib
 from datetime import UTC, date, datetime
 
+import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.mail.bulk_changes import BulkChange, BulkChanges, PageSearch, select_found
 from penncloud.services.mail.mailbox_cells import FLAGGED, SEEN
+from penncloud.services.mail.search import searcher
 from penncloud.services.mail.search.dates import parse_period, sent_day
 from penncloud.services.mail.search.query import BadQuery, Circumstances, parse_query
 from tests.services.search_case import SearchCase, message
@@ -268,3 +272,40 @@ class ParserTests(SynchronousTestCase):
     def test_any_text_is_a_search_or_gets_a_message(self, pieces) -> None:
         with contextlib.suppress(BadQuery):
             self.assertIsNotNone(parse_query("".join(pieces), NOW).condition)
+
+
+class SelectionTests(SearchCase):
+    """All results of a search can be selected and changed."""
+
+    async def move_to_trash(self, change: BulkChange) -> list[str]:
+        changes = BulkChanges(self.world.table, self.world.environment, self.box, self.search)
+        change = await changes.start(change)
+        while not change.is_complete:
+            change = await changes.run(change)
+        return await self.find("in:trash")
+
+    def select(self, text: str) -> BulkChange:
+        now = int(self.world.environment.now())
+        selection = select_found(PageSearch(text, Circumstances(now)), (now, "~"))
+        return msgspec.convert({"action": "move", "target": "trash", **selection}, BulkChange)
+
+    async def test_ages_keep_the_meaning_that_they_had_on_the_page(self) -> None:
+        await self.deliver(message("old"))
+        self.world.clock.advance(7200)
+        await self.deliver(message("new"))
+        change = self.select("older_than:1h")
+        self.world.clock.advance(7200)
+        self.assertEqual(await self.move_to_trash(change), ["old"])
+
+    async def test_change_continues_after_a_page_without_results(self) -> None:
+        self.patch(searcher, "_MAX_READ_MESSAGES", 1)
+        await self.deliver(message("oldest", "red wine"))
+        for _ in range(20):
+            await self.deliver(message("other", "wine red"))
+        self.assertEqual(await self.move_to_trash(self.select('"red wine"')), ["oldest"])
+
+    async def test_server_that_knows_only_the_query_refuses_the_change(self) -> None:
+        """Servers of 0.3 would take `-lunch` for `lunch`."""
+        await self.deliver(message("lunch"))
+        change = msgspec.structs.replace(self.select("-lunch"), search=None)
+        await self.assertFailure(Deferred.fromCoroutine(self.move_to_trash(change)), BadQuery)

@@ -19,6 +19,7 @@ FILENAME: Final = ":filename"
 
 # Parts of a long field that are within the limits of `decode_text`.
 _VALUE_PART: Final = re.compile(rb"(?s).{1,8000}\Z|.{1,8000},\s|.{1,8000}\s|.{1,30000}")
+_NOT_PLAIN: Final = re.compile(rb"[^ -~\t\r\n]|=\?")
 # Signatures, keys and the data of spam filters would be most of the index, and contain any short word.
 _ENCODED_FIELD: Final = re.compile(
     r"(?:.*-)?(?:signature|seal)|autocrypt.*|face|x-(?:gm|ymail|microsoft-antispam|ms-exchange-antispam)-.*"
@@ -90,5 +91,7 @@ def header_lines(headers: Headers) -> Iterator[str]:
 
 
 def _decode(value: bytes, charset: str) -> str:
+    if not _NOT_PLAIN.search(value):
+        return b" ".join(value.lower().split()).decode()  # Most fields, and much faster.
     parts = _VALUE_PART.findall(value.replace(b"\r\n", b""))
     return fold(" ".join(decode_text(each, charset) for each in parts))

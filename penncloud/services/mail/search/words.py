@@ -40,7 +40,7 @@ _RUN: Final = regex.compile(rf"{_WORD}|(?:{_SYLLABLE})++|\S", regex.VERSION1)
 _ASCII_RUN: Final = re.compile(r"[a-z0-9]+|\S")
 _SYLLABLES: Final = regex.compile(_SYLLABLE, regex.VERSION1)
 _ADDRESS: Final = regex.compile(
-    rf"(?<!{_IN_LOCAL_PART})[.+\-]*+({_IN_LOCAL_PART}++@{_WORD}(?:(?:\.|-++){_WORD})++)",
+    rf"(?<!{_IN_LOCAL_PART})[.+\-]*+({_IN_LOCAL_PART}++@{_WORD}(?:(?:\.|-++){_WORD})*+)",
     regex.VERSION1,
 )
 # Signs that a phrase has to match. The others are punctuation, which only separates words.
@@ -55,7 +55,8 @@ def indexed_words(text: str) -> Iterator[set[str]]:
     """Yield what the index has of a folded text, in portions."""
     for piece in pieces(text):
         chunks = set(piece.split())
-        found = {each for chunk in chunks if "@" in chunk for each in _ADDRESS.findall(chunk)}
+        with_at = " ".join(each for each in chunks if "@" in each)
+        found = set(_ADDRESS.findall(with_at, overlapped=True))
         for chunk in chunks:
             if not chunk.isascii():
                 for run in _RUN.findall(chunk):
@@ -98,19 +99,12 @@ class Phrase:
     words: Sequence[str]
     is_prefix: bool
     is_exact: bool
-    _pattern: regex.Pattern[str] | None  # None for an address
+    _pattern: regex.Pattern[str]
     _first: str
 
     def is_in(self, text: str) -> bool:
         """Return whether a folded text contains the phrase."""
-        if self._first not in text:
-            return False
-        if self._pattern is not None:
-            return self._pattern.search(text) is not None
-        return any(
-            each.startswith(self._first) if self.is_prefix else each == self._first
-            for each in _ADDRESS.findall(text)
-        )
+        return self._first in text and self._pattern.search(text) is not None
 
 
 def parse_phrase(text: str, *, is_prefix: bool = False) -> Phrase | None:
@@ -121,8 +115,7 @@ def parse_phrase(text: str, *, is_prefix: bool = False) -> Phrase | None:
     text = " ".join(fold(text).split())
     address = text.removeprefix("mailto:").strip("<>,;.'")
     if _ADDRESS.findall(address) == [address]:
-        is_short = len(address) < MAX_WORD_CHARS
-        return Phrase([address[:MAX_WORD_CHARS]], is_prefix, is_short, None, address)
+        return _address(address, is_prefix=is_prefix)
     tokens = list(_TOKEN.finditer(text))
     tokens = [each for each in tokens if each.lastindex or _SIGNIFICANT.match(each[0])] or tokens
     if not tokens:
@@ -141,6 +134,22 @@ def parse_phrase(text: str, *, is_prefix: bool = False) -> Phrase | None:
         words == [kept] and len(kept) < MAX_WORD_CHARS,
         regex.compile(pattern, regex.VERSION1, cache_pattern=False),
         tokens[0][0],
+    )
+
+
+def _address(address: str, *, is_prefix: bool) -> Phrase:
+    """`kim@example` also matches `kim@example.org`, but `kim@example.org` not `kim@example.org.uk`."""
+    has_dot = "." in address.rpartition("@")[2]
+    literal = regex.escape(address)
+    separator = r"(?:\.|-++)" if has_dot else "-++"
+    end = "" if is_prefix else rf"(?!{_IN_WORD}|{separator}{_LETTER})"
+    pattern = rf"{literal}{end}(?<=(?<!{_IN_LOCAL_PART})[.+\-]*{literal})"
+    return Phrase(
+        [address[:MAX_WORD_CHARS]],
+        is_prefix or not has_dot,
+        (is_prefix or has_dot) and len(address) < MAX_WORD_CHARS,
+        regex.compile(pattern, regex.VERSION1, cache_pattern=False),
+        address,
     )
 
 
