@@ -234,7 +234,7 @@ class ClientSession(LineReceiver, TimeoutMixin):
             raise
 
     async def _log_in(self, login: tuple[str, str]) -> None:
-        """Try the mechanisms that the server offers (RFC 4954). Some servers offer one that does not work."""
+        """Log in (RFC 4954). If an offered mechanism fails, the next one is tried."""
         if not self._is_encrypted:
             reply = Reply(
                 0, "4.7.5", "The server does not offer STARTTLS, so the password is not sent"

@@ -1,4 +1,4 @@
-"""What a server offers in its reply to EHLO, and how the client uses that. No I/O."""
+"""Reads a server's reply to EHLO, and writes addresses and logins for its extensions. No I/O."""
 
 from __future__ import annotations
 

@@ -75,7 +75,7 @@ class OutgoingContent:
 
 @define
 class _Survey:
-    """What is known of a message after one pass over it, with CRLF line ends."""
+    """Collects the size, header section and body hash of a message with CRLF line ends."""
 
     size_bytes: int = 0
     is_8bit: bool = False

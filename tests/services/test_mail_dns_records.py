@@ -47,6 +47,10 @@ class RecordCheckerTests(TestCase):
         checks = await self.checker.check()
         return [(each.type, each.name, each.status) for each in checks if each.status != "ok"]
 
+    async def test_international_host_name_is_shown_as_in_dns(self) -> None:
+        mx, *_ = await RecordChecker(self.dns, self.keys, "mail.Maße.test").check()
+        self.assertEqual(mx.value, "10 mail.xn--mae-6ka.test.")
+
     async def test_all_records_exist(self) -> None:
         self.publish()
         checks = await self.checker.check()

@@ -11,6 +11,7 @@ from attrs import frozen
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.dns import DnsClient, LookupFailed
+from penncloud.services.mail.addresses import ascii_domain
 from penncloud.services.mail.dkim import SigningKey
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.dmarc import find_policy
@@ -55,7 +56,7 @@ class RecordChecker:
         self._dns = dns
         self._keys = keys
         self._domain = keys.domain
-        self._hostname = hostname.lower()
+        self._hostname = ascii_domain(hostname).lower()
         if service_urls is None:
             service_urls = [f"imaps://{self._hostname}", f"submissions://{self._hostname}"]
         self._service_urls = service_urls
