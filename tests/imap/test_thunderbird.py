@@ -1,11 +1,19 @@
-"""Commands that Thunderbird 140 sent to the server, recorded and sent again."""
+"""Thunderbird itself, and commands that version 140 sent to the server, recorded and sent again."""
 
 from __future__ import annotations
 
+import email
+import json
+import os
+import shutil
+import subprocess
+import sys
+
 from twisted.internet import reactor
-from twisted.trial.unittest import TestCase
+from twisted.trial.unittest import SkipTest, SynchronousTestCase, TestCase
 
 from tests.imap.world import ImapWorld
+from tests.processes.cluster import program_environment
 
 _OPEN_INBOX = [
     ("namespace", '* NAMESPACE (("" "/")) NIL NIL'),
@@ -79,3 +87,56 @@ class ThunderbirdTests(TestCase):
         self.assertEqual((sizes["Trash"], sizes["Archive/2026"]), (1, 1))
         flags = [each.flags async for each in mailbox.flags("inbox")]
         self.assertEqual(flags[:2], [{"\\Seen"}, {"\\Flagged"}])
+
+
+def _texts(sources):
+    messages = (email.message_from_bytes(each.encode("latin-1")) for each in sources)
+    return [each.get_payload(decode=True).decode().strip() for each in messages]
+
+
+class RealThunderbirdTests(SynchronousTestCase):
+    def test_reading_filing_and_writing(self):
+        """Thunderbird lists folders, reads, files, saves a draft, sends, and finds its copy in Sent."""
+        if not shutil.which("thunderbird") or not shutil.which("ip"):
+            raise SkipTest("thunderbird or iproute2 is not installed")
+        # Only loopback, and all processes end with the first.
+        isolated = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+        isolated += ["--map-root-user"] if os.geteuid() else []
+        if subprocess.run([*isolated, "true"], check=False).returncode:
+            raise SkipTest("cannot create a network namespace")
+        day = [sys.executable, "-m", "tests.imap.thunderbird.day", os.path.abspath(self.mktemp())]
+        done = subprocess.run(
+            [*isolated, *day],
+            capture_output=True,
+            text=True,
+            env=program_environment(),
+            check=False,
+        )
+        self.assertEqual(done.returncode, 0, done.stderr)
+        result = json.loads(done.stdout)
+
+        self.assertLessEqual(
+            {"Inbox", "Sent", "Bills & Taxes", "Büro", "2026"}, set(result["folders"])
+        )
+        shown = {
+            name: [(each["subject"], *_texts([each["source"]])) for each in messages]
+            for name, messages in result["shown"].items()
+        }
+        self.assertEqual(
+            shown,
+            {
+                "Bills & Taxes": [("Gebühr", "12 euros")],
+                "R&D Köln": [("Gebühr", "12 euros")],
+                "Drafts": [("Später", "Noch nicht fertig")],
+                "Sent": [("Grüße", "Bis Montag in Köln")],
+            },
+        )
+        self.assertEqual(
+            {name: _texts(messages) for name, messages in result["ada"].items() if messages},
+            {
+                "R&D Köln": ["12 euros"],
+                "Drafts": ["Noch nicht fertig"],
+                "Sent": ["Bis Montag in Köln"],
+            },
+        )
+        self.assertEqual(_texts(result["grace"]["INBOX"]), ["Bis Montag in Köln"])

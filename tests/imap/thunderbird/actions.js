@@ -1,0 +1,111 @@
+// What a user does in Thunderbird, through its own services. Runs in its main window.
+/* global Cc, Ci, ChromeUtils, Services */
+/* exported logIn, listFolders, createFolder, readFolder, write, moveAll */
+
+const { MailServices } = ChromeUtils.importESModule("resource:///modules/MailServices.sys.mjs");
+const account = MailServices.accounts.defaultAccount;
+const root = account.incomingServer.rootFolder;
+
+function create(contract, type) {
+  return Cc[`@mozilla.org/${contract};1`].createInstance(type);
+}
+
+/** Calls `start` with a listener for a request to the server, and waits for its end. */
+function request(start) {
+  return new Promise((resolve, reject) => {
+    start({
+      OnStartRunningUrl() {},
+      OnStopRunningUrl: (url, status) => (status ? reject(new Error(`${url.spec}: ${status}`)) : resolve()),
+    });
+  });
+}
+
+async function until(condition) {
+  while (!condition()) {
+    await new Promise((resolve) => setTimeout(resolve, 50));
+  }
+}
+
+function findFolder(name) {
+  return root.descendants.find((each) => each.name === name);
+}
+
+function logIn(password) {
+  account.incomingServer.password = password;
+  MailServices.outgoingServer.servers[0].password = password;
+}
+
+async function listFolders() {
+  await request((listener) => MailServices.imap.discoverAllFolders(root, listener, null));
+  return root.descendants.map((each) => each.name).sort();
+}
+
+async function createFolder(name) {
+  root.createSubfolder(name, null);
+  await until(() => findFolder(name));
+}
+
+async function update(name) {
+  const folder = findFolder(name);
+  await request((listener) => MailServices.imap.selectFolder(folder, listener, null));
+  return folder;
+}
+
+function readSource(uri) {
+  const reader = create("scriptableinputstream", Ci.nsIScriptableInputStream);
+  let source = "";
+  return new Promise((resolve) => {
+    const listener = {
+      QueryInterface: ChromeUtils.generateQI(["nsIStreamListener"]),
+      onStartRequest() {},
+      onDataAvailable(request, stream, offset, count) {
+        reader.init(stream);
+        source += reader.readBytes(count);
+      },
+      onStopRequest: () => resolve(source),
+    };
+    MailServices.messageServiceFromURI(uri).streamMessage(uri, listener, null, null, false, "");
+  });
+}
+
+/** Returns subject and source of the messages in a folder. */
+async function readFolder(name) {
+  const folder = await update(name);
+  const found = [];
+  for (const message of [...folder.messages]) {
+    found.push({ subject: message.mime2DecodedSubject, source: await readSource(folder.getUriForMsg(message)) });
+  }
+  return found;
+}
+
+/** Writes a message in a window, saves it as a draft, and sends it if `isSent`. */
+async function write(to, subject, body, isSent) {
+  const parameters = create("messengercompose/composeparams", Ci.nsIMsgComposeParams);
+  parameters.composeFields = create("messengercompose/composefields", Ci.nsIMsgCompFields);
+  Object.assign(parameters.composeFields, { to, subject, body });
+  parameters.identity = account.defaultIdentity;
+  parameters.format = Ci.nsIMsgCompFormat.PlainText;
+  MailServices.compose.OpenComposeWindowWithParams(null, parameters);
+  const find = () => Services.wm.getMostRecentWindow("msgcompose");
+  await until(() => find()?.composeEditorReady);
+  const composer = find();
+  const drafts = findFolder("Drafts");
+  const count = drafts.getTotalMessages(false);
+  const saved = new Promise((resolve) => composer.addEventListener("aftersave", resolve));
+  composer.SaveAsDraft();
+  await saved;
+  await update("Drafts");
+  await until(() => !composer.gWindowLocked && drafts.getTotalMessages(false) > count);
+  if (isSent) {
+    composer.SendMessage();
+  } else {
+    composer.close();
+  }
+  await until(() => !find() && (!isSent || drafts.getTotalMessages(false) === count));
+}
+
+async function moveAll(name, target) {
+  const folder = await update(name);
+  MailServices.copy.copyMessages(folder, [...folder.messages], findFolder(target), true, null, null, false);
+  await until(() => folder.getTotalMessages(false) === 0);
+}

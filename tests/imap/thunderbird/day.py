@@ -1,0 +1,66 @@
+"""A day of a user of Thunderbird with a real cloud. Prints what both have afterwards, as JSON.
+
+Run by test_thunderbird.py in a network of its own, with a directory as the argument.
+"""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+from imapclient import IMAPClient
+
+from tests.imap.thunderbird import thunderbird
+from tests.processes.cluster import RunningCluster
+from tests.waiting import PATIENCE_S
+
+_PASSWORD = "correct horse battery"
+_PORTS = {"imap_port": 1143, "submission_port": 1587}
+
+
+def _log_in(user):
+    client = IMAPClient("127.0.0.1", _PORTS["imap_port"], ssl=False, timeout=PATIENCE_S)
+    client.login(user, _PASSWORD)
+    return client
+
+
+def _stored(user):
+    """Return the messages on the server by folder, except those that are marked as deleted."""
+    found = {}
+    with _log_in(user) as client:
+        for attributes, _, name in client.list_folders():
+            if b"\\Noselect" in attributes:
+                continue
+            client.select_folder(name, readonly=True)
+            messages = client.fetch(client.search("UNDELETED"), "BODY[]").values()
+            found[name] = [each[b"BODY[]"].decode("latin-1") for each in messages]
+    return found
+
+
+def main(directory):
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    ports = [f"--{name.replace('_', '-')}={port}" for name, port in _PORTS.items()]
+    cloud = RunningCluster(str(directory / "cloud"), ["--single", "--domain=lab.test", *ports])
+    cloud.start()
+    for user in ("ada", "grace"):
+        cloud.penncloud("user", "add", user, stdin=_PASSWORD.encode())
+    with _log_in("ada") as client:
+        for name in ("Bills & Taxes", "Büro/2026"):
+            client.create_folder(name)
+            client.subscribe_folder(name)
+        client.append("Bills & Taxes", b"Subject: =?utf-8?q?Geb=C3=BChr?=\r\n\r\n12 euros\r\n")
+    with thunderbird(directory / "home", user="ada", domain="lab.test", **_PORTS) as program:
+        program.call("logIn", _PASSWORD)
+        folders = program.call("listFolders")
+        shown = {"Bills & Taxes": program.call("readFolder", "Bills & Taxes")}
+        program.call("createFolder", "R&D Köln")
+        program.call("moveAll", "Bills & Taxes", "R&D Köln")
+        program.call("write", "grace@lab.test", "Später", "Noch nicht fertig", False)
+        program.call("write", "grace@lab.test", "Grüße", "Bis Montag in Köln", True)
+        shown |= {name: program.call("readFolder", name) for name in ("R&D Köln", "Sent", "Drafts")}
+    stored = {user: _stored(user) for user in ("ada", "grace")}
+    print(json.dumps({"folders": folders, "shown": shown, **stored}))
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]))
