@@ -1,0 +1,27 @@
+import js from "@eslint/js";
+import globals from "globals";
+
+// Scripts that are older than this check are exempt from it. Do not add to this list.
+const exempt = `
+  admin avatar chat compose copy early-events editor event-stream events-worker events file-picker files
+  files/details files/dialogs files/drop files/listing files/notice files/search files/share files/thumbnails
+  files/transfers files/trash files/uploads http mail-changes mail-drag mail-list mail-queue mail-search
+  mail-settings mail-shortcuts mail message-frame message-text notifications page passkeys pdf-pages
+  reading-pane recipients select-all sizes times viewer
+`;
+
+export default [
+  {
+    ignores: [
+      ".venv*/",
+      "_trial_temp*/",
+      "build/",
+      "**/vendor/",
+      ...exempt.match(/\S+/g).map((name) => `static/js/${name}.js`),
+    ],
+  },
+  js.configs.recommended,
+  { languageOptions: { globals: globals.browser } },
+  { files: ["tests/interop/**"], languageOptions: { globals: globals.node } },
+  { files: ["tests/imap/thunderbird/*.js"], languageOptions: { sourceType: "script" } },
+];
