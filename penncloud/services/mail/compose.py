@@ -12,16 +12,22 @@ import quopri
 from collections.abc import AsyncIterator, Iterable
 from email.header import Header
 from email.utils import formatdate
+from urllib.parse import quote
 
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.mail.addresses import NamedAddress
+from penncloud.services.mail.headers import parse_parameters
 from penncloud.services.mail.mime import Part
 
 MAX_SUBJECT_CHARS = 500
 # 57 bytes make a base64 line of 76 columns.
 _BASE64_BYTES = 57
+# Parts of a file name that fit into a line of 78 columns: in an encoded word, and in a section of RFC 2231.
+_ENCODED_WORD_BYTES = 42
+_SECTION_BYTES = 18
+_MAX_SECTION_CHARS = 67
 # Forwarded parts are copied in pieces of this size.
 _COPIED_BYTES = 256 * 1024
 
@@ -72,10 +78,18 @@ class ForwardedPart:
         fields = [each for each in headers.fields if each[0].startswith("content-")]
         if headers.raw("content-type") is None:
             fields.append(("content-type", self.part.content_type.encode()))
+        if self.part.filename:
+            fields = [(name, self._with_name(name, value)) for name, value in fields]
         lines = [b"%s: %s\r\n" % (name.title().encode(), value) for name, value in fields]
         yield b"".join(lines) + b"\r\n"
         for at in range(self.part.start, self.part.end, _COPIED_BYTES):
             yield self.message[at : min(at + _COPIED_BYTES, self.part.end)]
+
+    def _with_name(self, field: str, value: bytes) -> bytes:
+        """Add the file name to a Content-Type that has none."""
+        if field != "content-type" or "name" in parse_parameters(value)[1]:
+            return value
+        return value.rstrip(b"; \t\r\n") + f";\r\n {_name_parameter(self.part.filename)}".encode()
 
 
 @frozen
@@ -205,36 +219,76 @@ def _line(name: str, value: str) -> bytes:
 
 
 def address_field(name: str, addresses: Iterable[NamedAddress]) -> bytes:
-    """Return a folded field with addresses."""
+    """Return a folded field with addresses.
+
+    In drafts, an entry can be a name alone. It is encoded, so that no part of it is taken for an address.
+    """
     written = []
     for each in addresses:
         checked(each.name)
         checked(each.address)
-        if each.name and (not each.name.isascii() or "=?" in each.name):
+        if each.name and (not each.name.isascii() or "=?" in each.name or not each.address):
             encoded = Header(each.name, "utf-8", maxlinelen=60).encode(linesep="\r\n")
-            written.append(f"{encoded} <{each.address}>")
+            written.append(f"{encoded} <{each.address}>" if each.address else encoded)
         else:
             written.append(str(each))
     return f"{name}: ".encode() + ",\r\n ".join(written).encode()
 
 
 def _file_header(file: Attachment) -> bytes:
-    name, disposition, content_id = file.name, "attachment", ""
+    disposition, content_id = "attachment", ""
     if file.content_id:
         disposition, content_id = "inline", f"Content-ID: <{checked(file.content_id)}>\r\n"
-    if checked(name).isascii():
-        filename = 'filename="' + name.replace("\\", "\\\\").replace('"', '\\"') + '"'
-    else:
-        kept = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
-        octets = name.encode("utf-8", "replace")
-        filename = "filename*=utf-8''" + "".join(
-            chr(o) if o in kept else f"%{o:02X}" for o in octets
-        )
     return (
-        f"Content-Type: {checked(file.content_type)}\r\n"
+        f"Content-Type: {checked(file.content_type)};\r\n {_name_parameter(file.name)}\r\n"
         f"{content_id}Content-Transfer-Encoding: base64\r\n"
-        f"Content-Disposition: {disposition};\r\n {filename}\r\n"
+        f"Content-Disposition: {disposition};\r\n {_filename_parameter(file.name)}\r\n"
     ).encode()
+
+
+def _quoted(name: str) -> str | None:
+    """Return a file name in quotes, or None if it has to be encoded."""
+    if not checked(name).isascii() or "=?" in name:
+        return None
+    return '"' + name.replace("\\", "\\\\").replace('"', '\\"') + '"'
+
+
+def _name_parameter(name: str) -> str:
+    """Return a file name for Content-Type.
+
+    Programs that do not know RFC 2231, such as older versions of Outlook, read encoded words there, although
+    RFC 2047 (5) does not allow them in parameters.
+    """
+    if quoted := _quoted(name):
+        return f"name={quoted}"
+    words = (
+        f"=?utf-8?b?{base64.b64encode(piece).decode()}?="
+        for piece in _whole_characters(name, _ENCODED_WORD_BYTES)
+    )
+    return 'name="' + "\r\n ".join(words) + '"'
+
+
+def _filename_parameter(name: str) -> str:
+    """Return a file name for Content-Disposition, in several sections if it is long (RFC 2231, 4.1)."""
+    if quoted := _quoted(name):
+        return f"filename={quoted}"
+    whole = "utf-8''" + quote(name, safe="", errors="replace")
+    if len(whole) <= _MAX_SECTION_CHARS:
+        return f"filename*={whole}"
+    sections = [quote(piece, safe="") for piece in _whole_characters(name, _SECTION_BYTES)]
+    sections[0] = "utf-8''" + sections[0]
+    return ";\r\n ".join(f"filename*{number}*={each}" for number, each in enumerate(sections))
+
+
+def _whole_characters(text: str, at_most: int) -> list[bytes]:
+    """Return the text as UTF-8, in pieces of up to `at_most` bytes that can be decoded on their own."""
+    pieces = [b""]
+    for char in text:
+        encoded = char.encode("utf-8", "replace")
+        if len(pieces[-1]) + len(encoded) > at_most:
+            pieces.append(b"")
+        pieces[-1] += encoded
+    return pieces
 
 
 def _base64_lines(data: bytes) -> bytes:
