@@ -1,10 +1,14 @@
 // Every page: times in the local time zone, notifications, and a banner while the server cannot be reached.
 
 import { onConnection } from "./events.js";
+import { userName } from "./http.js";
 import "./notifications.js";
-import { localizeTimes } from "./times.js";
+import { localizeTimes, reportTimeZone } from "./times.js";
 
 localizeTimes();
+if (userName) {
+  reportTimeZone();
+}
 
 const banner = document.querySelector("[data-connection]");
 onConnection((connected) => {

@@ -1,5 +1,7 @@
 // Times in the local time zone and language.
 
+const YEAR_S = 365 * 24 * 3600;
+
 const short = new Intl.DateTimeFormat(undefined, { hour: "numeric", minute: "2-digit" });
 const day = new Intl.DateTimeFormat(undefined, {
   day: "numeric", month: "short", hour: "numeric", minute: "2-digit",
@@ -45,4 +47,10 @@ export function localizeTimes(root = document) {
       showTime(element, date);
     }
   }
+}
+
+/** Tell the server the time zone, for times in text that it writes for the user. */
+export function reportTimeZone() {
+  const { timeZone } = short.resolvedOptions();
+  document.cookie = `penncloud_zone=${timeZone}; path=/; max-age=${YEAR_S}; samesite=lax`;
 }

@@ -32,7 +32,7 @@ _ASCII_LABEL = re.compile(r"[a-z0-9_\-]{1,63}")
 # A separator in a list of addresses, or the text between two. An obsolete route (RFC 5322 4.4) belongs to its
 # "<", and the colons of an IPv6 address belong to the text.
 _SEPARATOR_OR_TEXT = re.compile(
-    r'(<)[\s,]*+@[^<>:"\[]*+:|([,;:<>])|(?:[^,;:<>"(@]++|@(?:\[[!-Z^-~]*+\])?+)++'
+    r'(<)[\s,]*+@[^<>:"\[]*+:|([,;:<>])|(?:[^,;:<>"(@]+|@(?:\[[!-Z^-~]*\])?)+'
 )
 # Stands for a space in a quoted string while an entry is divided into words. It is not a character.
 _QUOTED_SPACE = "\uffff"

@@ -95,7 +95,7 @@ class Submission:
     """A message to send: its envelope, and a function that returns the content for a message id.
 
     Mail servers send it after `delay_s`. Without a delay, this server sends it at once. `bcc` contains the
-    hidden recipients as the user has written them, for the draft if sending is undone.
+    hidden recipients as in a header field, for the draft if sending is undone.
     """
 
     user: str

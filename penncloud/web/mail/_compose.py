@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
 from typing import Final, Literal
 
 import msgspec
@@ -16,9 +17,9 @@ from penncloud.services.mail.addresses import (
     BadAddress,
     NamedAddress,
     parse_address,
-    parse_address_list,
 )
 from penncloud.services.mail.compose import OutgoingMessage, compose
+from penncloud.services.mail.directions import with_directions
 from penncloud.services.mail.drafts import AlreadySent, Drafts
 from penncloud.services.mail.folders import DRAFTS, INBOX, TRASH
 from penncloud.services.mail.html import embedded_images
@@ -34,6 +35,7 @@ from penncloud.services.mail.outbox import (
 )
 from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.settings import change_settings, read_settings
+from penncloud.services.mail.typed_addresses import one_line
 from penncloud.services.quotas import QuotaExceeded
 from penncloud.web.application import json_response, see_other
 from penncloud.web.context import WebContext
@@ -41,16 +43,18 @@ from penncloud.web.errors import WebError, sentence
 from penncloud.web.mail import _prefill as prefill
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._draft import TOKEN, Draft, DraftForm
-from penncloud.web.mail._messages import Messages, ParsedMessage
+from penncloud.web.mail._messages import MessageNotFound, Messages, ParsedMessage
 from penncloud.web.mail._outgoing import Composer, InvalidMessage
 from penncloud.web.mail._prefill import OriginalText, StoredAttachment, stored_attachments
-from penncloud.web.mail._recipients import Recipients, parse_recipients
+from penncloud.web.mail._recipients import Recipients, draft_recipients, read_recipients
 from penncloud.web.request import WebRequest
 from penncloud.web.security import CONTENT_SECURITY_POLICY, download_type
+from penncloud.web.time_zones import time_zone
 
 # Time in which sending a message can be undone.
 UNDO_S: Final = 10.0
 _FOLDER_ID: Final = re.compile(r"[\w-]+")
+_How = Literal["reply", "reply-all", "forward", "edit", "resume"]
 
 
 # Reasons why nothing was sent or saved, which the form shows.
@@ -82,14 +86,14 @@ class ComposePages:
     async def compose(self, request: WebRequest) -> bytes:
         """Show an empty form, or the saved draft with the token in `draft`."""
         token = request.query.text("draft", "")
-        if not token:
-            draft = Draft(to=request.query.text("to", "")[:1000])
-            prefill.add_signature(draft, await self._signature(request.login.name))
-            return await self._page(request, draft, [])
-        uid = await self._find_draft(request.login.name, token)
-        if uid is None:
+        page = await self._saved_page(request, token or request.query.text("saved", ""))
+        if page is not None:
+            return page
+        if token:
             raise WebError(404, "This draft has been sent or deleted.")
-        return await self.resume(request, uid)
+        draft = Draft(to=one_line(request.query.text("to", "")))
+        prefill.add_signature(draft, await self._signature(request.login.name))
+        return await self._page(request, draft, [])
 
     async def resume(self, request: WebRequest, uid: int) -> bytes:
         """Show the form with a saved draft.
@@ -118,12 +122,33 @@ class ComposePages:
         """Show the form with a copy of a message."""
         return await self._page_from(request, "edit", folder_id, uid)
 
-    async def _page_from(
-        self,
-        request: WebRequest,
-        how: Literal["reply", "reply-all", "forward", "edit", "resume"],
-        folder_id: str,
-        uid: int,
+    async def _saved_page(self, request: WebRequest, token: str) -> bytes | None:
+        """Show the draft with this token, if there is one.
+
+        A page that is reloaded saves its draft at the same time, so the version that was found may be gone.
+        """
+        for _ in range(2):
+            uid = await self._find_draft(request.login.name, token)
+            if uid is None:
+                break
+            with suppress(MessageNotFound):
+                return await self._prefilled_page(request, "resume", DRAFTS, uid)
+        return None
+
+    async def _page_from(self, request: WebRequest, how: _How, folder_id: str, uid: int) -> bytes:
+        """Show the form for a message. `saved` is the token of the draft that this form may have become."""
+        token = request.query.text("saved", "")
+        try:
+            page = await self._saved_page(request, token)
+            return page or await self._prefilled_page(request, how, folder_id, uid)
+        except MessageNotFound:
+            page = await self._saved_page(request, token)
+            if page is None:
+                raise
+            return page
+
+    async def _prefilled_page(
+        self, request: WebRequest, how: _How, folder_id: str, uid: int
     ) -> bytes:
         user = request.login.name
         if folder_id == DRAFTS:
@@ -134,14 +159,17 @@ class ComposePages:
         own = await self._context.local_delivery.sender_addresses(user)
         attachments = await self._attachments(original)
         if how in ("reply", "reply-all"):
-            draft = prefill.reply(original, text, own, to_all=how == "reply-all")
+            draft = prefill.reply(
+                original, text, own, time_zone(request), to_all=how == "reply-all"
+            )
             shown = embedded_images(draft.html)
             attachments = [each for each in attachments if each.content_id in shown]
+        elif how == "forward":
+            draft = prefill.forward(original, text, own, time_zone(request))
+        elif is_cut:
+            raise WebError(413, "This message is too long to be edited here.")
         else:
-            if is_cut and how != "forward":
-                raise WebError(413, "This message is too long to be edited here.")
-            prefilled = {"forward": prefill.forward, "edit": prefill.edit, "resume": prefill.resume}
-            draft = prefilled[how](original, text, own)
+            draft = (prefill.edit if how == "edit" else prefill.resume)(original, text, own)
         if how in ("reply", "reply-all", "forward"):
             prefill.add_signature(draft, await self._signature(user))
         draft.folder, draft.uid = folder_id, str(uid)
@@ -205,7 +233,7 @@ class ComposePages:
         user = request.login.name
         stored: list[StoredAttachment] = []
         try:
-            recipients = parse_recipients(draft, self._context.cluster.domain)
+            recipients = await read_recipients(self._context, draft)
             # If the browser has not received the first response, the draft is already deleted.
             if not await self._outbox.was_sent(user, draft.send_token):
                 stored = await self._stored_attachments(user, draft)
@@ -248,9 +276,9 @@ class ComposePages:
             message = evolve(
                 await self._composer.message(user, draft, form, stored),
                 sender=NamedAddress("", draft.sender or self._address(user)),
-                to=tuple(parse_address_list(draft.to)),
-                cc=tuple(parse_address_list(draft.cc)),
-                bcc=tuple(parse_address_list(draft.bcc)),
+                to=await draft_recipients(self._context, draft.to),
+                cc=await draft_recipients(self._context, draft.cc),
+                bcc=await draft_recipients(self._context, draft.bcc),
                 message_id=self._draft_id(draft.token),
             )
             if await self._is_empty(user, message):
@@ -338,8 +366,10 @@ class ComposePages:
     ) -> None:
         sender = await self._sender(user, draft)
         settings = await read_settings(self._context.table, user)
+        message = await self._composer.message(user, draft, form, stored)
         message = evolve(
-            await self._composer.message(user, draft, form, stored),
+            message,
+            html=await self._context.environment.run_in_thread(with_directions, message.html),
             sender=NamedAddress(settings.sender_name, sender),
             to=recipients.to,
             cc=recipients.cc,
@@ -349,7 +379,8 @@ class ComposePages:
             full_id = f"<{message_id}@{self._context.cluster.domain}>"
             return self._write(evolve(message, message_id=full_id))
 
-        submission = Submission(user, sender, recipients.addresses, write, UNDO_S, draft.bcc)
+        bcc = ", ".join(map(str, recipients.bcc))
+        submission = Submission(user, sender, recipients.addresses, write, UNDO_S, bcc)
         await self._outbox.send(draft.send_token, submission)
 
     def _write(self, message: OutgoingMessage) -> AsyncIterator[bytes]:

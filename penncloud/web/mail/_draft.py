@@ -13,6 +13,7 @@ import msgspec
 from attrs import define, field, frozen
 
 from penncloud.services.mail.mailbox_cells import MAX_UID
+from penncloud.services.mail.typed_addresses import one_line
 from penncloud.web.errors import WebError
 from penncloud.web.forms import MultipartFormParser, PartBegins, PartData, PartEvent, parse_number
 from penncloud.web.request import WebRequest
@@ -24,6 +25,8 @@ _MAX_FIELDS = 700
 _MAX_FILES = 100
 # Images in the text have a random name, which is also their Content-ID.
 _IMAGE = re.compile(r"[0-9a-f]{32}\.(?:png|jpeg|gif|webp)")
+# A header field that somebody has added to the value which a script sends. Browsers send no line breaks.
+_ADDED_BCC = re.compile(r"(?i)[\r\n]bcc:")
 TOKEN = re.compile(r"[0-9a-f]{32}")
 
 
@@ -182,7 +185,14 @@ def _put(draft: Draft, name: str, value: bytes) -> None:
             setattr(draft, name, text.replace("\r\n", "\n").replace("\x00", ""))
         case "csrf" | "kind" | "token" | "folder" | "uid" | "in_reply_to" | "references":
             setattr(draft, name, text)
-        case "sender" | "to" | "cc" | "bcc" | "subject":
+        case "to" | "cc" | "bcc":
+            if _ADDED_BCC.search(text):
+                raise WebError(
+                    400, "A line of the recipients begins with “Bcc:”. Use the field Bcc."
+                )
+            setattr(draft, name, one_line(text))
+        case "sender" | "subject":
+            text = text.replace("\t", " ")  # from a row of a spreadsheet
             if any(ord(char) < 32 or ord(char) == 127 for char in text):
-                raise WebError(400, "The recipients and the subject cannot contain line breaks.")
+                raise WebError(400, "The sender and the subject cannot contain line breaks.")
             setattr(draft, name, text)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Iterable
-from datetime import UTC, datetime
+from collections.abc import Iterable, Sequence
+from datetime import datetime, tzinfo
 from html import escape
 
 from attrs import frozen
@@ -12,6 +12,8 @@ from attrs import frozen
 from penncloud.services.mail import mime, plain_text
 from penncloud.services.mail.addresses import NamedAddress
 from penncloud.services.mail.compose import MAX_SUBJECT_CHARS, ForwardedPart
+from penncloud.services.mail.typed_addresses import as_typed
+from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._draft import TOKEN, Draft
 from penncloud.web.mail._messages import ParsedMessage
 
@@ -19,6 +21,8 @@ from penncloud.web.mail._messages import ParsedMessage
 _MAX_QUOTED_CHARS = 100_000
 _MAX_QUOTED_HTML_CHARS = 500_000
 _MAX_REFERENCES = 20
+# A later time in the field Date is a mistake.
+_LATEST_DATE_S = 2**32
 _EMPTY_LINE = "<div><br></div>"
 
 
@@ -41,8 +45,9 @@ class StoredAttachment:
 
 def stored_attachments(message: ParsedMessage) -> list[StoredAttachment]:
     """Return the attachments of a message."""
-    raw, found = message.raw, []
-    for part in message.structure.attachments:
+    found = []
+    for item in message.contents.attachments:
+        raw, part = item.source, item.part
         digest = hashlib.sha256(part.filename.encode("utf-8", "replace") + b"\0")
         digest.update(memoryview(raw)[part.start : part.end])
         size = mime.decoded_size(raw, part)
@@ -67,44 +72,44 @@ class OriginalText:
 
 
 def reply(
-    original: ParsedMessage, text: OriginalText, own_addresses: Collection[str], *, to_all: bool
+    original: ParsedMessage,
+    text: OriginalText,
+    own_addresses: Sequence[str],
+    zone: tzinfo,
+    *,
+    to_all: bool,
 ) -> Draft:
     """Return the form for a reply to the sender, or to the sender and all recipients."""
-    headers, addresses = original.structure.headers, original.addresses
-    is_own = original.message.entry.reference == "sent"
-    names = ("to",) if is_own else ("reply-to", "from")
-    # Ignore entries without an address: their names would be taken for those of local users.
-    answerable = ([each for each in addresses[name] if each.address] for name in names)
-    to = next((found for found in answerable if found), [])
-    cc: list[NamedAddress] = []
-    if to_all:
-        known = {each.lower() for each in own_addresses}
-        to = _without(known, [*to, *addresses["to"]]) or to
-        cc = _without(known | {each.address.lower() for each in to}, addresses["cc"])
+    headers = original.structure.headers
+    recipients = replies.recipients(original, own_addresses, to_all=to_all)
+    introduction = _introduction(original, zone)
     references = headers.message_ids("references") or headers.message_ids("in-reply-to")
     own_id = headers.message_ids("message-id", 1)
     subject = original.subject[: MAX_SUBJECT_CHARS - 10]
     return Draft(
         kind="reply",
-        sender=_addressed(original, own_addresses),
-        to=_joined(to),
-        cc=_joined(cc),
+        sender=replies.sender(original, own_addresses),
+        to=as_typed(recipients.to),
+        cc=as_typed(recipients.cc),
+        bcc=as_typed(recipients.bcc),
         subject=subject if subject[:3].lower() == "re:" else f"Re: {subject}",
-        text=_quoted(original, text.text[:_MAX_QUOTED_CHARS]),
+        text=_quoted(introduction, text.text[:_MAX_QUOTED_CHARS]),
         html=2 * _EMPTY_LINE
-        + f'<div class="gmail_quote"><div>{escape(_introduction(original))}</div>'
+        + f'<div class="gmail_quote"><div>{escape(introduction)}</div>'
         + f'<blockquote type="cite">{text.quoted_html}</blockquote></div>',
         in_reply_to="".join(own_id),
         references=" ".join([*references, *own_id][-_MAX_REFERENCES:]),
     )
 
 
-def forward(original: ParsedMessage, text: OriginalText, own_addresses: Collection[str]) -> Draft:
+def forward(
+    original: ParsedMessage, text: OriginalText, own_addresses: Sequence[str], zone: tzinfo
+) -> Draft:
     """Return the form to forward a message."""
-    head = _forwarded_head(original)
+    head = _forwarded_head(original, zone)
     return Draft(
         kind="forward",
-        sender=_addressed(original, own_addresses),
+        sender=replies.sender(original, own_addresses),
         subject=f"FWD: {original.subject[: MAX_SUBJECT_CHARS - 10]}",
         text=f"\n\n{head}\n\n{text.text[:_MAX_QUOTED_CHARS]}",
         html=2 * _EMPTY_LINE
@@ -112,15 +117,13 @@ def forward(original: ParsedMessage, text: OriginalText, own_addresses: Collecti
     )
 
 
-def edit(original: ParsedMessage, text: OriginalText, own_addresses: Collection[str]) -> Draft:
+def edit(original: ParsedMessage, text: OriginalText, own_addresses: Sequence[str]) -> Draft:
     """Return the form for a new message with the contents of another one."""
-    addresses = original.addresses
-    senders = [each.address for each in addresses["from"] if each.address in own_addresses]
     return Draft(
-        sender="".join(senders[:1]),
-        to=_joined(addresses["to"]),
-        cc=_joined(addresses["cc"]),
-        bcc=_joined(original.structure.headers.addresses("bcc")),
+        sender=replies.own_author(original, own_addresses),
+        to=as_typed(replies.addresses(original, "to")),
+        cc=as_typed(replies.addresses(original, "cc")),
+        bcc=as_typed(replies.addresses(original, "bcc")),
         subject=original.subject[:MAX_SUBJECT_CHARS],
         text=text.text.removesuffix("\n"),
         html=text.html,
@@ -128,7 +131,7 @@ def edit(original: ParsedMessage, text: OriginalText, own_addresses: Collection[
     )
 
 
-def resume(saved: ParsedMessage, text: OriginalText, own_addresses: Collection[str]) -> Draft:
+def resume(saved: ParsedMessage, text: OriginalText, own_addresses: Sequence[str]) -> Draft:
     """Return the form for a draft that was saved here or by a mail program."""
     draft = edit(saved, text, own_addresses)
     headers, entry = saved.structure.headers, saved.message.entry
@@ -136,6 +139,10 @@ def resume(saved: ParsedMessage, text: OriginalText, own_addresses: Collection[s
     if not TOKEN.fullmatch(token):
         token = hashlib.sha256((entry.message_id or entry.id).encode()).hexdigest()[:32]
     draft.token = token
+    # Entries without an address are usernames, or text that the user has not corrected yet.
+    draft.to, draft.cc, draft.bcc = (
+        as_typed(headers.addresses(name)) for name in ("to", "cc", "bcc")
+    )
     draft.in_reply_to = "".join(headers.message_ids("in-reply-to", 1))
     draft.references = " ".join(headers.message_ids("references", _MAX_REFERENCES))
     draft.kind = "reply" if draft.in_reply_to else "new"
@@ -149,47 +156,42 @@ def add_signature(draft: Draft, signature: str) -> None:
         draft.html = f"{2 * _EMPTY_LINE}{plain_text.to_html(signature)}{draft.html}"
 
 
-def _without(excluded: Collection[str], addresses: Iterable[NamedAddress]) -> list[NamedAddress]:
-    """Return the addresses without duplicates and without the excluded ones, which are in lower case."""
-    found: dict[str, NamedAddress] = {}
-    for each in addresses:
-        if each.address and each.address.lower() not in excluded:
-            found.setdefault(each.address.lower(), each)
-    return list(found.values())
-
-
-def _addressed(original: ParsedMessage, own_addresses: Collection[str]) -> str:
-    """Return the address of the user to which a message was sent, or ""."""
-    received = {each.address.lower() for name in ("to", "cc") for each in original.addresses[name]}
-    return next((each for each in own_addresses if each.lower() in received), "")
-
-
 def _joined(addresses: Iterable[NamedAddress]) -> str:
     return ", ".join(map(str, addresses))
 
 
-def _quoted(original: ParsedMessage, text: str) -> str:
+def _quoted(introduction: str, text: str) -> str:
     lines = text.rstrip().split("\n")
     quoted = "\n".join(f"> {line}" if line[:1] != ">" else f">{line}" for line in lines)
-    return f"\n\n{_introduction(original)}\n{quoted}\n"
+    return f"\n\n{introduction}\n{quoted}\n"
 
 
-def _introduction(original: ParsedMessage) -> str:
-    sender = _joined(original.addresses["from"][:3]) or "somebody"
-    return f"On {_date_text(original)}, {sender} wrote:"
+def _introduction(original: ParsedMessage, zone: tzinfo) -> str:
+    return f"On {_date_text(original, zone)}, {_authors(original)} wrote:"
 
 
-def _forwarded_head(original: ParsedMessage) -> str:
-    head = [
-        "---------- Forwarded message ----------",
-        f"From: {_joined(original.addresses['from'][:3])}",
-        f"Date: {_date_text(original)}",
-        f"Subject: {original.subject}",
-        f"To: {_joined(original.addresses['to'])}",
-    ]
-    return "\n".join(head)
+def _forwarded_head(original: ParsedMessage, zone: tzinfo) -> str:
+    """Return the lines above a forwarded message. They do not reveal Bcc."""
+    fields = {
+        "From": _authors(original),
+        "Date": _date_text(original, zone),
+        "Subject": original.subject,
+        "To": _joined(original.addresses["to"]),
+        "Cc": _joined(original.addresses["cc"]),
+    }
+    lines = (f"{name}: {value}" for name, value in fields.items() if value)
+    return "\n".join(("---------- Forwarded message ----------", *lines))
 
 
-def _date_text(original: ParsedMessage) -> str:
-    date = datetime.fromtimestamp(original.message.entry.date, UTC)
-    return date.strftime("%Y-%m-%d at %H:%M UTC")
+def _authors(original: ParsedMessage) -> str:
+    return _joined(original.addresses["from"][:3]) or "somebody"
+
+
+def _date_text(original: ParsedMessage, zone: tzinfo) -> str:
+    """Return when the message was written, or else when it was received."""
+    entry = original.message.entry
+    seconds = entry.sent if entry.sent and 0 < entry.sent < _LATEST_DATE_S else entry.date
+    date = datetime.fromtimestamp(seconds, zone)
+    # Some zones have no abbreviation.
+    name = date.strftime("%Z" if date.strftime("%Z").isalpha() else "%z")
+    return f"{date:%Y-%m-%d at %H:%M} {name}"

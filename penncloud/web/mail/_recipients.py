@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from attrs import frozen
@@ -13,11 +14,13 @@ from penncloud.services.mail.addresses import (
     BadAddress,
     NamedAddress,
     ascii_domain,
+    comparable,
     parse_address,
-    parse_address_list,
 )
 from penncloud.services.mail.outbox import MAX_RECIPIENTS, UnknownRecipients
 from penncloud.services.mail.recipients import RecipientSuggestions
+from penncloud.services.mail.typed_addresses import MAX_TYPED_BYTES, as_typed, read_typed
+from penncloud.services.names import find_name
 from penncloud.web.application import json_response
 from penncloud.web.context import WebContext
 from penncloud.web.errors import sentence
@@ -27,6 +30,10 @@ from penncloud.web.request import WebRequest
 
 # Domains of one field that are looked up.
 _MAX_LOOKUPS: Final = 10
+# Longer words are not looked up as local names (RFC 5321 4.5.3.1.1).
+_MAX_NAME_CHARS: Final = 64
+# Problems of one field that are shown at a time.
+_MAX_PROBLEMS: Final = 3
 
 
 @frozen
@@ -50,13 +57,20 @@ class RecipientPages:
         """Return suggestions for the beginning of a name or address, as options of a list."""
         text = request.query.text("q", "")[:100].strip()
         found = await self._suggestions.find(request.login.name, text) if text else []
-        return self._context.page(request, "mail/recipients.html", recipients=found)
+        options = [(each, as_typed([each])) for each in found]
+        return self._context.page(request, "mail/recipients.html", options=options)
 
     async def check(self, request: WebRequest) -> bytes:
-        """Return what is wrong with the addresses of a field."""
-        problems: list[str] = []
+        """Return what is wrong with the recipients in a field.
+
+        `text` is their tidy form, if they are clear.
+        """
+        entries, problems = await _read_field(self._context, request.form().text("addresses", ""))
+        if problems:
+            problems = [sentence(InvalidMessage(each)) for each in problems[:_MAX_PROBLEMS]]
+            return json_response(request, {"problems": problems})
         found: list[Address] = []
-        for each in parse_address_list(request.form().text("addresses", ""), MAX_RECIPIENTS):
+        for each in entries:
             try:
                 found.append(_complete(each, self._context.cluster.domain)[1])
             except InvalidMessage as error:
@@ -80,7 +94,7 @@ class RecipientPages:
                 for domain, accepts in zip(domains, accepting, strict=True)
                 if not accepts
             ]
-        return json_response(request, {"problems": problems})
+        return json_response(request, {"problems": problems, "text": as_typed(entries)})
 
 
 async def _accepts_mail(dns: DnsClient, domain: str) -> bool:
@@ -96,17 +110,65 @@ async def _accepts_mail(dns: DnsClient, domain: str) -> bool:
         return True
 
 
-def parse_recipients(draft: Draft, domain: str) -> Recipients:
-    """Return the recipients of a message. Raises InvalidMessage."""
-    fields = [
-        [_complete(each, domain) for each in parse_address_list(text, MAX_RECIPIENTS + 1)]
-        for text in (draft.to, draft.cc, draft.bcc)
-    ]
-    addresses = tuple(address for field in fields for _, address in field)
+async def _read_field(context: WebContext, text: str) -> tuple[Sequence[NamedAddress], list[str]]:
+    """Return the recipients that a user has typed, and what the user has to correct before they count."""
+    if not text:
+        return (), []
+    typed = await context.environment.run_in_thread(read_typed, text)
+    words = list({each.word for each in typed.questions if each.word})
+    if max(len(typed.entries), len(words) // 4) > MAX_RECIPIENTS:
+        return (), [f"a message has 1 to {MAX_RECIPIENTS} recipients"]
+
+    async def is_local(word: str) -> bool:
+        if len(word) > _MAX_NAME_CHARS:
+            return False
+        return bool(await context.accounts.get(word) or await find_name(context.table, word))
+
+    local = dict(zip(words, await gather(map(is_local, words)), strict=True))
+    asked = [each for each in typed.questions if not each.word or local[each.word] == each.is_local]
+    return typed.entries, list(dict.fromkeys(each.text for each in asked))
+
+
+async def read_recipients(context: WebContext, draft: Draft) -> Recipients:
+    """Return the recipients of a message, each in the first field that has it. Raises InvalidMessage."""
+    addresses: dict[str, Address] = {}
+    fields: list[tuple[NamedAddress, ...]] = []
+    for text in (draft.to, draft.cc, draft.bcc):
+        entries, problems = await _read_field(context, text)
+        if problems:
+            raise InvalidMessage(problems[0])
+        field = []
+        for each in entries:
+            shown, address = _complete(each, context.cluster.domain)
+            if (key := comparable(shown.address)) not in addresses:
+                addresses[key] = address
+                field.append(shown)
+        fields.append(tuple(field))
     if not addresses:
         raise InvalidMessage("enter at least one recipient")
-    to, cc, bcc = (tuple(shown for shown, _ in field) for field in fields)
-    return Recipients(to, cc, bcc, addresses)
+    to, cc, bcc = fields
+    return Recipients(to, cc, bcc, tuple(addresses.values()))
+
+
+async def draft_recipients(context: WebContext, text: str) -> tuple[NamedAddress, ...]:
+    """Return the entries of a draft's field. Text that is not clear yet is kept, as one name without address.
+
+    Raises InvalidMessage if the text is too long for that.
+    """
+    entries, problems = await _read_field(context, text)
+    if len(text.encode()) > MAX_TYPED_BYTES:
+        raise InvalidMessage(problems[0])
+    try:
+        for each in entries:
+            _complete(each, context.cluster.domain)
+    except InvalidMessage as error:
+        problems.append(str(error))
+    if problems:
+        return (NamedAddress(text, ""),)
+    # In a header, a username cannot have a name.
+    return tuple(
+        each if "@" in each.address else NamedAddress("", each.address) for each in entries
+    )
 
 
 def _complete(recipient: NamedAddress, domain: str) -> tuple[NamedAddress, Address]:
@@ -114,11 +176,11 @@ def _complete(recipient: NamedAddress, domain: str) -> tuple[NamedAddress, Addre
 
     A name without @ is a local user.
     """
-    text = recipient.address or recipient.name
+    text = recipient.address
     try:
         address = parse_address(text if "@" in text else f"{text}@{domain}")
-        # Checked again, because IDNA can turn one character into "a/c", and make a domain longer.
+        # Checked again, because IDNA makes a domain longer.
         address = parse_address(str(Address(address.local, ascii_domain(address.domain))))
     except BadAddress as error:
         raise InvalidMessage(f"“{text[:100]}” is not a mail address: {error}") from error
-    return NamedAddress(recipient.name if recipient.address else "", str(address)), address
+    return NamedAddress(recipient.name, str(address)), address

@@ -1,0 +1,120 @@
+"""Decides to whom a reply goes, and from which of the user's addresses.
+
+`own` are the addresses from which the user can send, the main one first.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+
+from attrs import frozen
+
+from penncloud.services.mail.addresses import NamedAddress, comparable
+from penncloud.services.mail.folders import SENT
+from penncloud.web.mail._messages import ParsedMessage
+
+
+@frozen
+class ReplyRecipients:
+    to: Sequence[NamedAddress]
+    cc: Sequence[NamedAddress] = ()
+    bcc: Sequence[NamedAddress] = ()
+
+
+def recipients(original: ParsedMessage, own: Sequence[str], *, to_all: bool) -> ReplyRecipients:
+    """Return the recipients of a reply (RFC 5322 3.6.2, 3.6.3)."""
+    if _is_own(original, own):
+        return _of_own_message(original, own, to_all=to_all)
+    to = addresses(original, "reply-to") or addresses(original, "from")
+    if not to_all:
+        return ReplyRecipients(to)
+    # A colleague may have written from the address of the user's group.
+    kept = _without(own[:1], to)
+    to = _unique([*kept, *_without(own, addresses(original, "to"))]) or to
+    return ReplyRecipients(to, _besides(to, _without(own, addresses(original, "cc"))))
+
+
+def sender(original: ParsedMessage, own: Sequence[str]) -> str:
+    """Return the user's address that has sent or received a message, or ""."""
+    author = own_author(original, own) if _is_own(original, own) else ""
+    return author or _own_address(own, [*addresses(original, "to"), *addresses(original, "cc")])
+
+
+def own_author(original: ParsedMessage, own: Sequence[str]) -> str:
+    """Return the user's address in the field From, or ""."""
+    return _own_address(own, addresses(original, "from"))
+
+
+def addresses(original: ParsedMessage, field: str) -> list[NamedAddress]:
+    """Return the addresses in a field.
+
+    Text without an address must not be taken for a local user. Before a name it is a part of that name,
+    because some programs write `Lee, Kim <kim@example.org>` without quotes.
+    """
+    found: list[NamedAddress] = []
+    before = ""
+    for each in original.structure.headers.addresses(field):
+        if each.address:
+            name = f"{before}, {each.name}" if before and each.name else each.name
+            found.append(NamedAddress(name, each.address))
+        before = "" if each.address else each.name
+    return found
+
+
+def _is_own(original: ParsedMessage, own: Sequence[str]) -> bool:
+    """Return whether the user has written the message, here or in a mail program."""
+    entry = original.message.entry
+    if entry.reference == "sent":
+        return True
+    author = own_author(original, own)
+    is_addressed = bool(_own_address(own, addresses(original, "to")))
+    if original.message.folder == SENT:
+        # It may be from an earlier account, or a received message that was moved here.
+        is_received = is_addressed or _own_address(own, addresses(original, "cc"))
+        return bool(author) or not (is_received or entry.return_path)
+    if not is_addressed:
+        return bool(author)
+    # Contact forms write in the recipient's name, with the visitor in Reply-To. Groups share an address.
+    return author == own[0] and not _without(own, addresses(original, "reply-to"))
+
+
+def _of_own_message(
+    original: ParsedMessage, own: Sequence[str], *, to_all: bool
+) -> ReplyRecipients:
+    """Return the recipients of the original. Hidden ones stay hidden."""
+    authors = addresses(original, "from")
+    writer = [own[0], *(each.address for each in authors)]
+    to, cc, bcc = (_without(writer, addresses(original, name)) for name in ("to", "cc", "bcc"))
+    if not to:
+        to, cc = cc, []
+    if not to:
+        return ReplyRecipients(addresses(original, "to") or authors, (), bcc)
+    return ReplyRecipients(to, _besides(to, cc), bcc) if to_all else ReplyRecipients(to)
+
+
+def _mailbox(address: str) -> str:
+    """Return a text that is the same for all spellings of a local address, also with a tag (`name+tag`)."""
+    return re.sub(r"\+[^@]*", "", comparable(address))
+
+
+def _own_address(own: Sequence[str], found: Iterable[NamedAddress]) -> str:
+    mailboxes = {_mailbox(each.address) for each in found}
+    return next((each for each in own if _mailbox(each) in mailboxes), "")
+
+
+def _without(own: Sequence[str], found: Iterable[NamedAddress]) -> list[NamedAddress]:
+    mailboxes = set(map(_mailbox, own))
+    return _unique(each for each in found if _mailbox(each.address) not in mailboxes)
+
+
+def _besides(to: Sequence[NamedAddress], cc: Iterable[NamedAddress]) -> list[NamedAddress]:
+    known = {comparable(each.address) for each in to}
+    return [each for each in cc if comparable(each.address) not in known]
+
+
+def _unique(found: Iterable[NamedAddress]) -> list[NamedAddress]:
+    unique: dict[str, NamedAddress] = {}
+    for each in found:
+        unique.setdefault(comparable(each.address), each)
+    return list(unique.values())

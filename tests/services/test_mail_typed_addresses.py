@@ -1,0 +1,180 @@
+"""What people type and paste into the fields for recipients."""
+
+from __future__ import annotations
+
+import re
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.services.mail.addresses import NamedAddress
+from penncloud.services.mail.typed_addresses import as_typed, one_line, read_typed
+
+USERS = ("grace", "bob", "ada")
+KIM, ANN = "kim@a.test", "ann@b.test"
+
+
+def questions(text):
+    found = read_typed(text).questions
+    return [each.text for each in found if not each.word or (each.word in USERS) == each.is_local]
+
+
+class TypedTests(SynchronousTestCase):
+    def check(self, expected, *texts):
+        for text in texts:
+            self.assertEqual(
+                (as_typed(read_typed(text).entries), questions(text)), (expected, []), text
+            )
+
+    def test_separators(self):
+        separators = (
+            ",",
+            "; ",
+            " ",
+            "\n",
+            "\r\n",
+            "\r",
+            "\t",
+            ",\n\t",
+            "\xa0",
+            " and ",
+            " / ",
+            ";;",
+        )
+        others = ("\uff0c", "\uff1b", "\u3001", "\u060c", "\u2028", "\u3000", "\v")
+        self.check(f"{KIM}, {ANN}", *(f"{KIM}{each}{ANN}{each}" for each in separators + others))
+
+    def test_decorated_addresses(self):
+        self.check(
+            KIM,
+            *(f"{KIM}.", f"<{KIM}>", f"({KIM})", f"[{KIM}]", f"'{KIM}'", f'"{KIM}"', f"“{KIM}”"),
+            *(f"mailto:{KIM}", "MAILTO:kim%40a.test?subject=Hi%20there", f"[{KIM}](mailto:{KIM})"),
+            *(f"{KIM}<mailto:{KIM}>", f"'{KIM}' <{KIM}>", f"To: {KIM}", f"Team: {KIM};"),
+            *(
+                f"\ufeff\u202a{KIM}\u202c\u200b",
+                "k\xadim@a.\u200dtest",
+                "\uff4bim\uff20a\u3002test",
+            ),
+            *(
+                f"- {KIM}",
+                f"1. {KIM}",
+                f"2) {KIM}",
+                f"• {KIM}",
+                f"{KIM}, KIM@A.test",
+                f"E-Mail\n{KIM}",
+            ),
+        )
+
+    def test_names(self):
+        self.check(
+            f"Kim Lee <{KIM}>",
+            *(
+                f"Kim Lee {each}"
+                for each in (KIM, f"({KIM})", f"[mailto:{KIM}]", f"<{KIM}", f"- {KIM}")
+            ),
+            *(
+                f"{each} <{KIM}>"
+                for each in ("'Kim Lee'", "“Kim Lee”", "\"'Kim Lee'\"", "Kim\xa0Lee")
+            ),
+            *(f"{KIM} (Kim Lee)", f"{KIM} Kim Lee", f'"Kim Lee <{KIM}>"', f"Kim Lee, {KIM}"),
+            *(
+                f"Kim Lee <{KIM}<mailto:{KIM}>>",
+                f"Kim Lee ({KIM}) <{KIM}>",
+                f"{KIM}, Kim Lee <{KIM}>",
+            ),
+            f"=?utf-8?q?Kim_Lee?= <{KIM}>",
+        )
+
+    def test_unusual_addresses_stay_as_they_are(self):
+        for text in ("o'neil@a.test", '"kim lee"@a.test', "kim@[IPv6:::1]", "a/b+c@maße.test"):
+            self.check(text, text)
+
+    def test_commas_in_names(self):
+        self.check(
+            f'"Lee, Kim" <{KIM}>', f"Lee, Kim <{KIM}>", f"Lee, Kim ({KIM})", f"Lee, Kim {KIM}"
+        )
+        self.check(f'"Kim Lee, PhD" <{KIM}>', f"Kim Lee, PhD <{KIM}>")
+        self.check(f'bob, "Lee, Kim" <{KIM}>, ada', f"bob, Lee, Kim <{KIM}>, ada")
+
+    def test_lists_from_outlook(self):
+        self.check(
+            f'"Grace, Kim" <{KIM}>, "van der Berg, Ann (Sales, EU)" <{ANN}>',
+            f"Grace, Kim <{KIM}>; van der Berg, Ann (Sales, EU) <{ANN}>",
+            f"'Grace, Kim' <{KIM}>\nvan der Berg, Ann (Sales, EU) [mailto:{ANN}]",
+        )
+
+    def test_rows_of_spreadsheets(self):
+        self.check(
+            f"Kim Grace <{KIM}>, Ann Lee <{ANN}>",
+            f"Kim Grace\t{KIM}\r\nAnn Lee\t{ANN}\r\n",
+            f"First\tLast\tEmail\n1\tKim\tGrace\t{KIM}\t555 0100\n2\tAnn\tLee\t{ANN}\t",
+            f"{KIM}\tKim Grace\towes money\n{ANN}\tAnn Lee",
+            f"Name,E-mail address\nKim,Grace,{KIM}\nAnn,Lee,{ANN}",
+            f'"Kim Grace","{KIM}"\n"Ann Lee","{ANN}"',
+            f"Kim Grace {KIM} Ann Lee {ANN}",
+            f"{KIM} (Kim Grace) {ANN} (Ann Lee)",
+        )
+
+    def test_usernames(self):
+        self.check(
+            "grace, bob", "grace, bob", "Grace, Bob", "grace bob", "grace\nbob", "grace\tBob;"
+        )
+        self.check(f"grace, Kim <{KIM}>", f"grace, Kim <{KIM}>", f"grace; Kim <{KIM}>")
+        self.check(f"bob, {KIM}, ada, {ANN}", f"bob, {KIM}\nada, {ANN}")
+        self.check(f"{KIM}, bob", f"{KIM}, Bob")
+
+    def test_unclear_text_is_asked_about(self):
+        for text, expected in (
+            (f"Grace, Kim <{KIM}>", f'For one, write "Grace, Kim" <{KIM}>'),
+            (f"Grace, Kim ({KIM})", f"For two, write Kim <{KIM}>, grace"),
+            (f"grace, kim <{KIM}>", "one recipient or two?"),
+            (f"Bob, Kim <{KIM}>, {ANN}; ada", "one recipient or two?"),
+            ("grace, Kim <kim.grace@a.test>", "one recipient or two?"),
+            (f"Grace, {KIM}", "“Grace” has no mail address"),
+            (f"Grace\n{KIM}", "“Grace” has no mail address"),
+            ("grace@a.test,Grace", "“Grace” has no mail address"),
+            (f"Kim\t{KIM}\nGrace\t", "“Grace” has no mail address"),
+            (f"Ann Lee, Bob Roe <{KIM}>", "“Ann Lee” has no mail address"),
+            (f"Kim <{KIM}> bob", "“bob” has no mail address"),
+            ("Grace Ada", "“Grace Ada” has no mail address"),
+            ("grace hopper", "“grace hopper” has no mail address"),
+            (f"grace\t{KIM}", "grace can be a user or a name"),
+            (f"bob Kim <{KIM}>", "bob can be a user or a name"),
+            (f"bob {KIM}", f"“bob {KIM}” is not clear"),
+            (f"lee. {KIM}", "no spaces into an address"),
+            ("kim@a. test", "“kim@a. test” is not clear"),
+            (f"{KIM} <{ANN}>", "has two addresses"),
+            (f"{KIM} via List <{ANN}>", "has two addresses"),
+            (f"To: {KIM}\nBcc: {ANN}", "“Bcc:” begins another field"),
+            (f'"Kim <{KIM}>, {ANN}', 'remove the "'),
+            ("undisclosed-recipients:;", "no address follows"),
+            (f"{KIM}, " * 2000, "too long"),
+        ):
+            self.assertIn(expected, " ".join(questions(text)), text)
+
+    def test_both_answers_to_a_question_are_clear(self):
+        for text in (f"Grace, Kim <{KIM}>", f"grace, kim <{KIM}>", "Grace, grace@a.test"):
+            _, one, two = re.split(r"For \w+, write ", questions(text)[0])
+            for answer, count in ((one, 1), (two, 2)):
+                self.assertEqual((len(read_typed(answer).entries), questions(answer)), (count, []))
+
+    @given(
+        st.lists(st.sampled_from([*",; \t\n\"'<>()[]:\\@-", "bob", "Grace", f" {KIM} ", "mailto:"]))
+    )
+    @settings(max_examples=300, deadline=None, derandomize=True)
+    def test_no_address_is_left_out_silently(self, pieces):
+        text = "".join(pieces)
+        typed = read_typed(text)
+        self.assertEqual(read_typed(one_line(text)), typed)
+        if KIM in text and not questions(text):
+            self.assertIn(KIM, " ".join(map(str, typed.entries)))
+
+    @given(st.lists(st.text('Ab ,;:."\\<>()@-\uff0cé山', max_size=8), max_size=3))
+    @settings(max_examples=300, deadline=None, derandomize=True)
+    def test_written_recipients_are_read_again(self, names):
+        entries = [
+            NamedAddress(" ".join(name.split()), f"{n}@a.test") for n, name in enumerate(names)
+        ]
+        self.assertEqual(list(read_typed(as_typed(entries)).entries), entries)
+        self.assertEqual(questions(as_typed(entries)), [])
