@@ -1,9 +1,11 @@
 // Saves a message while it is written, and sends it without leaving the page, so that it can show progress and errors.
 
+// The first import restores the fields, before the editor reads them.
+import { forgetUnsaved, keepUnsaved, restored } from "./unsaved-message.js";
 import { pickFiles } from "./file-picker.js";
 import { RequestFailed, csrf } from "./http.js";
 import { connectText, insertImages, newImages, setStoredImages, textLength } from "./message-text.js";
-import { checkRecipients, suggestRecipients } from "./recipients.js";
+import { acceptPastedLists, checkRecipients, suggestRecipients } from "./recipients.js";
 import { sizeText } from "./sizes.js";
 
 // A draft is saved this time after the last change, but at the latest `MAX_DELAY_MS` after the first one. Attachments are
@@ -33,8 +35,10 @@ let saving = null; // promise of the running request
 let hasFailed = false; // the last attempt to save
 let isStored = false; // Empty messages are not.
 let isFinished = false; // the message is being sent or discarded
+let wasSubmitted = false;
 
-const isLong = () => textLength() > MAX_FINAL_CHARS;
+const fields = ["to", "cc", "bcc", "subject"].map((name) => form.elements[name]);
+const isLong = () => fields.reduce((sum, field) => sum + field.value.length, textLength()) > MAX_FINAL_CHARS;
 const hasNewFiles = () => files.size > 0 || newImages().length > 0;
 
 function show(text) {
@@ -76,6 +80,12 @@ function post(path, data) {
 
 function changed() {
   status.textContent = "";
+  // If the page is closed before it is saved here, this address finds what `saveFinally` has saved.
+  const url = new URL(location.href);
+  if (!url.searchParams.has("draft") && url.searchParams.get("saved") !== form.elements.token.value) {
+    url.searchParams.set("saved", form.elements.token.value);
+    history.replaceState(null, "", url);
+  }
   firstChange ||= Date.now();
   const delay = DELAY_MS + (attachedBytes() / 1e6) * DELAY_MS_PER_MB;
   const latest = firstChange + Math.max(delay, MAX_DELAY_MS);
@@ -152,6 +162,14 @@ async function saveChanges() {
     // A reload continues with the draft.
     history.replaceState(null, "", isStored ? `/mail/compose?draft=${form.elements.token.value}` : "/mail/compose");
   }
+  forgetUnsaved();
+}
+
+/** Keep what is not saved for a reload, which can be faster than `saveFinally`. */
+function keepForReload() {
+  if (!isFinished && (firstChange || saving)) {
+    keepUnsaved();
+  }
 }
 
 /** Save the text once more, because the page may be closed now. If it stays open, `autosave` continues. */
@@ -178,9 +196,11 @@ document.addEventListener("click", async (event) => {
 });
 document.addEventListener("visibilitychange", () => {
   if (document.visibilityState === "hidden") {
+    keepForReload();
     saveFinally();
   }
 });
+window.addEventListener("pagehide", keepForReload);
 window.addEventListener("beforeunload", (event) => {
   if (!isFinished && (firstChange || saving) && (hasNewFiles() || isLong() || hasFailed)) {
     event.preventDefault();
@@ -288,6 +308,8 @@ form.addEventListener("formdata", ({ formData }) => formData.delete("files")); /
 
 const checks = ["to", "cc", "bcc"].map((name) => {
   const input = form.elements[name];
+  // A message that is sent again after an error is recognized by its fields.
+  acceptPastedLists(input, () => !wasSubmitted);
   suggestRecipients(input, document.getElementById(`${name}-suggestions`));
   return checkRecipients(input, document.getElementById(`${name}-problem`));
 });
@@ -333,6 +355,7 @@ form.addEventListener("submit", async (event) => {
   send.disabled = true;
   send.setAttribute("aria-busy", "true");
   isFinished = true;
+  wasSubmitted = true;
   clearTimeout(timer);
   try {
     // A draft that is saved later would stay. Files are stored with the draft, so that repeating this is cheap.
@@ -344,6 +367,7 @@ form.addEventListener("submit", async (event) => {
       await save();
     }
     const { location: next } = await post(isDiscarded ? "/mail/discard" : "/mail/send", new FormData(form));
+    forgetUnsaved();
     location.replace(next);
   } catch (error) {
     isFinished = false;
@@ -353,8 +377,8 @@ form.addEventListener("submit", async (event) => {
     if (error.status === 422) {
       await Promise.all(checks.map((check) => check())); // Show which address is wrong.
     }
-    const fields = [...form.querySelectorAll(".field")];
-    const wrong = fields.find((field) => field.querySelector(".field-problem")?.textContent.includes(error.message));
+    const rows = [...form.querySelectorAll(".field")];
+    const wrong = rows.find((field) => field.querySelector(".field-problem")?.textContent.includes(error.message));
     if (wrong) {
       wrong.querySelector("input").focus();
     } else {
@@ -365,3 +389,12 @@ form.addEventListener("submit", async (event) => {
     }
   }
 });
+
+// -- changes from before this script --------------------------------------------------------------
+
+for (const file of restored?.cloud ?? []) {
+  setValue(addItem(file), "cloud", file.path);
+}
+if (restored || [...fields, form.elements.text].some((field) => field.value !== field.defaultValue)) {
+  changed();
+}

@@ -47,7 +47,7 @@ export class Editor extends Squire {
   constructor(root, images) {
     super(root, {
       sanitizeToDOMFragment: (html, editor) => editor.parse(html),
-      tagAttributes: { blockquote: { type: "cite" } },
+      tagAttributes: { blockquote: { type: "cite", dir: "auto" }, ul: { dir: "auto" }, ol: { dir: "auto" } },
     });
     this.images = images;
     this._imageResizer.destroy(); // Its handles need styles that our content security policy forbids.
@@ -70,6 +70,11 @@ export class Editor extends Squire {
       FORBID_ATTR: ["id", "name", "srcset", "background"],
     });
     applyStyles(fragment);
+    for (const block of fragment.querySelectorAll("blockquote, ul, ol")) {
+      if (!block.closest('[dir="ltr"], [dir="rtl"]')) {
+        block.dir = "auto"; // decides the side of the bar or the bullets
+      }
+    }
     for (const image of fragment.querySelectorAll("img")) {
       this.showImage(image);
     }

@@ -1,4 +1,4 @@
-// Suggests recipients while a name or address is typed, and checks them afterwards.
+// Suggests recipients while a name or address is typed, takes pasted lists, and checks the recipients afterwards.
 
 import { postForm, request } from "./http.js";
 
@@ -106,6 +106,52 @@ export function suggestRecipients(input, list) {
   });
 }
 
+const checkOnServer = (text) => postForm("/mail/recipients/check", new URLSearchParams({ addresses: text }));
+
+/**
+ * Keep the lines of a pasted list apart, which an input would join. The server reads a semicolon like a line break, and returns
+ * the list in a tidy form. `mayChange` tells whether the field can still be changed then.
+ */
+export function acceptPastedLists(input, mayChange) {
+  async function insert(event, pasted) {
+    const lines = pasted.split(/[\n\r\v\f\x85\u2028\u2029]+/).filter((line) => line.trim());
+    const isList = lines.length > 1 || pasted.trim().includes("\t");
+    if (input.readOnly || !(isList || pasted.includes("@"))) {
+      return;
+    }
+    event.preventDefault();
+    const before = input.value.slice(0, input.selectionStart);
+    const after = input.value.slice(input.selectionEnd);
+    // Addresses that are already there stay apart, too.
+    const start = /@[^\s,;]+\s*$/.test(before) ? ", " : "";
+    const end = /^[^,;]+@/.test(after) ? ", " : "";
+    // Unlike setting the value, this can be undone.
+    document.execCommand("insertText", false, start + lines.join("; ") + end);
+    if (!isList) {
+      return;
+    }
+    const typed = input.value;
+    const { text } = await checkOnServer(typed).catch(() => ({}));
+    if (text && input.value === typed && mayChange()) {
+      if (document.activeElement === input) {
+        input.select();
+        document.execCommand("insertText", false, `${text}, `);
+      } else {
+        input.value = text;
+      }
+    }
+  }
+  input.addEventListener("paste", (event) => insert(event, event.clipboardData.getData("text/plain")));
+  input.addEventListener("drop", (event) => {
+    const dropped = event.dataTransfer.getData("text/plain");
+    if (/[\n\r]/.test(dropped.trim())) {
+      input.focus();
+      input.setSelectionRange(input.value.length, input.value.length);
+      insert(event, dropped);
+    }
+  });
+}
+
 /**
  * Show in `problem` what is wrong with the addresses when the user leaves the field. Return a function that checks them now,
  * and returns a promise.
@@ -123,7 +169,7 @@ export function checkRecipients(input, problem) {
   }
   async function checkText(text) {
     try {
-      const { problems } = await postForm("/mail/recipients/check", new URLSearchParams({ addresses: text }));
+      const { problems } = await checkOnServer(text);
       if (text === checked) {
         show(problems);
       }

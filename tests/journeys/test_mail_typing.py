@@ -1,0 +1,93 @@
+"""What is typed and pasted into a message in browsers: lists of recipients, reloads, directions and times."""
+
+from __future__ import annotations
+
+import re
+
+from playwright.sync_api import expect
+
+from tests.journeys.browser import wait_for
+from tests.journeys.mail_case import MailCase
+
+_PASTE = """(input, text) => {
+  const clipboardData = new DataTransfer();
+  clipboardData.setData("text/plain", text);
+  input.focus();
+  input.dispatchEvent(new ClipboardEvent("paste", { clipboardData, bubbles: true, cancelable: true }));
+}"""
+# Whether the text of a paragraph is nearer to its right edge.
+_IS_AT_THE_RIGHT = """(block) => {
+  const range = document.createRange();
+  range.selectNodeContents(block.firstChild);
+  const [text, box] = [range.getBoundingClientRect(), block.getBoundingClientRect()];
+  return box.right - text.right < text.left - box.left;
+}"""
+
+
+class TypingJourney(MailCase):
+    def test_pasted_rows_become_recipients(self):
+        rosalind = self.new_user("rosalind")
+        page = rosalind.page
+        page.goto(self.origin(rosalind) + "/mail/compose")
+        to = page.get_by_label("To", exact=True)
+        to.evaluate(_PASTE, "a@example.org\r\n")
+        to.evaluate(_PASTE, "b@example.org\r\n")
+        expect(to).to_have_value("a@example.org, b@example.org")
+        to.fill("")
+        to.evaluate(_PASTE, "Rosalind\tKim\tkim@example.org\r\nLee, Ann\tann@example.org\r\n")
+        expect(to).to_have_value('Rosalind Kim <kim@example.org>, "Lee, Ann" <ann@example.org>, ')
+        to.fill("Rosalind, Kim <kim@example.org>")
+        to.blur()
+        expect(page.get_by_text("one recipient or two?")).to_be_visible()
+        self.check_page(rosalind)
+
+    def test_last_words_survive_a_reload_and_closing_the_tab(self):
+        severin = self.new_user("severin")
+        page, origin = severin.page, self.origin(severin)
+        editor = page.get_by_role("textbox", name="Message")
+        page.goto(origin + "/mail/compose")
+        with severin.ignoring("ERR_", "/mail/save"):
+            # The page is reloaded before the server has the words.
+            severin.context.route("**/mail/save", lambda route: route.abort())
+            page.get_by_label("Subject").fill("Unsaved")
+            editor.press_sequentially("one")
+            page.reload()
+            expect(editor).to_have_text("one")
+            expect(page.get_by_label("Subject")).to_have_value("Unsaved")
+            severin.context.unroute("**/mail/save")
+            expect(page.get_by_text("Draft saved")).to_be_visible()
+            page.goto(origin + "/mail/drafts")
+            self.line(page, "Unsaved").click()
+            for text in ("one two", "one two three"):
+                editor.fill(text)
+                page.reload()
+                expect(editor).to_have_text(text)
+        tab = severin.context.new_page()
+        tab.goto(page.url)
+        page.goto(origin + "/mail")
+        tab.get_by_label("Subject").fill("Closed")
+        tab.close(run_before_unload=True)
+        page.goto(origin + "/mail/drafts")
+        expect(self.line(page, "Closed")).to_be_visible()
+        expect(page.locator(".message-list .subject")).to_have_count(1)
+
+    def test_reply_in_hebrew_from_another_time_zone(self):
+        tamar = self.new_user("tamar")
+        page = tamar.page
+        devtools = tamar.context.new_cdp_session(page)
+        devtools.send("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Tokyo"})
+        self.deliver("tamar@penncloud", ["Question"])
+        self.open(tamar, "Question")
+        page.get_by_role("link", name="Reply", exact=True).click()
+        editor = page.get_by_role("textbox", name="Message")
+        expect(editor).to_contain_text(re.compile("at ..:.. JST, nils@example.org wrote:"))
+        page.keyboard.insert_text("שלום עולם!")
+        page.keyboard.press("Enter")
+        page.keyboard.insert_text("Hello")
+        wait_for(
+            page,
+            lambda: editor.get_by_text("עולם").evaluate(_IS_AT_THE_RIGHT),
+            "Hebrew at the right",
+        )
+        self.assertFalse(editor.get_by_text("Hello").evaluate(_IS_AT_THE_RIGHT))
+        self.check_page(tamar)
