@@ -77,7 +77,7 @@ class OperatorTests(SearchCase):
         for subject, fields in {
             "to": "To: kim@x.test\r\nList-Id: <dev.lists.test>",
             "cc": f"Cc: {many}, kim@x.test\r\nMessage-ID: <a1@x.test>",
-            "bcc": "Bcc: kim@x.test\r\nFrom: Bob <bob@penncloud>\r\nDelivered-To: b@x.test",
+            "bcc": 'Bcc: kim@x.test\r\nFrom: "Ross, Bob N" <bob@penncloud>\r\nDelivered-To: b@x.test',
         }.items():
             await self.deliver(f"Subject: {subject}\r\n{fields}\r\n\r\nme".encode())
         await self.check(
@@ -90,6 +90,8 @@ class OperatorTests(SearchCase):
                 "ｂｃｃ：kim": "bcc",
                 "to:@x.test -cc:kim": "bcc to",
                 "from:me": "bcc",
+                'from:"bob n ross"': "bcc",
+                'from:"ross n"': "",
                 "list:dev.lists.test": "to",
                 "rfc822msgid:<a1@x.test>": "cc",
                 "deliveredto:b@x.test": "bcc",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from datetime import UTC, datetime
 
 from twisted.internet import reactor
 from twisted.trial.unittest import TestCase
@@ -21,13 +22,15 @@ class MailSearchPageTests(TestCase):
     async def tearDown(self) -> None:  # type: ignore[override]
         await self.frontend.stop()
 
-    async def deliver(self, subject: str) -> None:
+    async def deliver(self, subject: str, date: float | None = None) -> None:
         raw = f"From: anna@example.org\r\nSubject: {subject}\r\n\r\nhello\r\n".encode()
         local_delivery = self.frontend.context.local_delivery
         writer = await local_delivery.bodies.open()
         await writer.write(raw)
         await writer.finish(["inbox/bob"])
-        new_entry = NewEntry(writer.message_id, writer.message_id, summarize(raw, len(raw)), "x@y")
+        new_entry = NewEntry(
+            writer.message_id, writer.message_id, summarize(raw, len(raw)), "x@y", date=date
+        )
         await local_delivery.mailbox("bob").add("inbox", new_entry)
 
     async def search(self, query: str) -> str:
@@ -54,6 +57,21 @@ class MailSearchPageTests(TestCase):
         assert older is not None
         page = await self.search(older[1].replace("&amp;", "&"))
         self.assertEqual(page.count('class="message-row'), 1)
+
+    async def test_unknown_operator_is_named(self) -> None:
+        self.assertIn("“form:” is not an operator", await self.search("q=form:anna"))
+
+    async def test_me_is_the_user(self) -> None:
+        await self.deliver("one\r\nCc: bob@penncloud")
+        await self.deliver("two\r\nCc: Me <jim.bob@penncloud>")
+        page = await self.search("q=cc:me")
+        self.assertEqual(re.findall(r'href="(/mail/inbox/\d+)"', page), ["/mail/inbox/1"])
+
+    async def test_days_are_those_of_the_browser(self) -> None:
+        await self.deliver("one", date=datetime(2020, 12, 24, 23, 30, tzinfo=UTC).timestamp())
+        self.assertIn("/mail/inbox/1", await self.search("q=before:25.12.2020"))
+        self.bob.cookies["penncloud_zone"] = "Europe/Berlin"
+        self.assertIn("No messages found", await self.search("q=before:25.12.2020"))
 
     async def test_invalid_searches(self) -> None:
         self.assertIn("from:anna", await self.search("q=+"))

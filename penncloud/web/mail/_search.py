@@ -14,6 +14,7 @@ from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError
 from penncloud.web.mail._layout import mail_page
 from penncloud.web.request import WebRequest
+from penncloud.web.time_zones import time_zone
 
 _POSITION = re.compile(r"(\d{1,12})-([0-9a-f]{1,40})")
 _ME = re.compile(r"\bme\b", re.IGNORECASE)
@@ -37,7 +38,9 @@ class SearchPages:
         addresses: Sequence[str] = ()
         if _ME.search(text):
             addresses = await self._local_delivery.sender_addresses(request.login.name)
-        circumstances = Circumstances(now, "UTC", tuple(addresses[:MAX_ADDRESSES]))
+        circumstances = Circumstances(
+            now, str(time_zone(request)), tuple(addresses[:MAX_ADDRESSES])
+        )
         if text.strip():
             search = MailSearch(
                 self._context.table,

@@ -192,7 +192,7 @@ def combine(condition: Condition, hits: Mapping[Indexed, Hits], everything: Set[
 
 @define
 class Facts:
-    """What is known about a message. `number` is its number in the segment of `hits`.
+    """The data of a message that has been read so far. `number` is its number in the segment of `hits`.
 
     `folders` has the names of the conditions `InFolder` that it meets.
     """

@@ -52,6 +52,7 @@ _FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
     "deliveredto": ("delivered-to", "x-original-to"),
     "rfc822msgid": ("message-id",),
 }
+_PEOPLE: Final = ("from", "to", "cc", "bcc")
 _FOLDERS: Final = ("in", "label", "folder")
 _DATES: Final = ("before", "older", "after", "newer", "since", "until", "on", "date")
 _AGES: Final = ("older_than", "newer_than")
@@ -70,7 +71,7 @@ _IS: Final[Mapping[str, Condition]] = {
     "sent": InFolder("sent"),
 }
 
-# Quotation marks that begin a phrase, and those that can end it.
+# Opening quotation mark -> closing quotation marks.
 _DOUBLE: Final = '"\u201c\u201d\u201e\u201f\uff02'
 _QUOTES: Final[Mapping[str, str]] = {
     **dict.fromkeys(_DOUBLE, _DOUBLE),
@@ -133,7 +134,7 @@ def parse_query(text: str, circumstances: Circumstances | None = None) -> Query:
 
 @frozen
 class _Scope:
-    """What encloses a part of the search: an operator, the bracket that will end it, and negations."""
+    """The operator, closing bracket and negation that apply to a part of the search."""
 
     operator: str = ""
     closing: str = ""
@@ -227,13 +228,11 @@ class _Parser:
             elif value[-1] == "*" and value[-2:-1].isalnum():
                 value, is_prefix = value[:-1], True
         values: Sequence[str] = [value]
-        if (
-            scope.operator in ("from", "to", "cc", "bcc")
-            and value.lower() == "me"
-            and not is_quoted
-        ):
+        if scope.operator in _PEOPLE and not is_quoted and value.lower() == "me":
             values, is_prefix = self._circumstances.addresses or values, False
-            self._count += len(values) - 1
+        elif scope.operator in _PEOPLE:
+            values = _name_orders(value)
+        self._count += len(values) - 1
         phrases = [parse_phrase(each, is_prefix=is_prefix) for each in values]
         found = tuple(Contains(_FIELDS[scope.operator], each) for each in phrases if each)
         return AnyOf(found) if len(found) > 1 else found[0] if found else None
@@ -281,6 +280,13 @@ class _Parser:
             return ZoneInfo(self._circumstances.zone)
         except (ZoneInfoNotFoundError, ValueError, OSError):
             return UTC
+
+
+def _name_orders(name: str) -> list[str]:
+    """Return a name, and the name with its last or first word at the other end, as in "Schmidt, Anna"."""
+    *first, last = words = name.split()
+    orders = (words, [last, *first], [*words[1:], words[0]])
+    return list(dict.fromkeys(map(" ".join, orders)))
 
 
 def _date_limit(operator: str, start_s: float, end_s: float) -> Condition:

@@ -267,7 +267,7 @@ class _Selection:
     flags: Mapping[str, FolderFlags]
 
     def copies(self, candidate: _Candidate, places: Sequence[_Place]) -> dict[_Place, Facts]:
-        """Return what is known about the copies of a message. The first one that matches is shown."""
+        """Return the facts of each copy of a message. The first copy that matches is shown."""
         places = [each for each in places if each[0] in self.searched]
         names = [name for name, ids in self.named.items() if any(id_ in ids for id_, _ in places)]
         found = {}

@@ -1,4 +1,4 @@
-"""What searches find in a message, as folded text. The index and searches without it use the same. No I/O."""
+"""The folded texts of a message, for the index and for searches that read the message. No I/O."""
 
 from __future__ import annotations
 
