@@ -1,6 +1,6 @@
 // PDF files in the viewer, decoded by pdf.js. Only the pages near the visible ones are drawn.
 
-import { AnnotationType, getDocument, GlobalWorkerOptions, TextLayer } from "../vendor/pdfjs/pdf.min.mjs";
+import { AnnotationType, getDocument, GlobalWorkerOptions, PasswordResponses, TextLayer } from "../vendor/pdfjs/pdf.min.mjs";
 
 const VENDOR = new URL("../vendor/pdfjs/", import.meta.url).href;
 GlobalWorkerOptions.workerSrc = `${VENDOR}pdf.worker.min.mjs`;
@@ -8,10 +8,25 @@ GlobalWorkerOptions.workerSrc = `${VENDOR}pdf.worker.min.mjs`;
 const MAX_PIXELS = 16_000_000;
 const REDRAW_MS = 150;
 
-/** Show the file at `url` in `stage`. Throws if it is damaged or has a password. */
+/** Show the file at `url` in `stage`. Throws if it is damaged. */
 export async function showPdf(stage, url) {
   const task = getDocument({ url, wasmUrl: `${VENDOR}wasm/`, isEvalSupported: false, disableAutoFetch: true });
-  const file = await task.promise;
+  const form = stage.querySelector("[data-pdf-password]");
+  task.onPassword = (answer, reason) => askForPassword(form, answer, reason === PasswordResponses.INCORRECT_PASSWORD);
+  // The size changes when another file is shown, also while this one waits for its password.
+  const leaving = new ResizeObserver(() => {
+    if (!stage.isConnected) {
+      leaving.disconnect();
+      task.destroy();
+    }
+  });
+  leaving.observe(stage);
+  const file = await task.promise.finally(() => {
+    if (form.contains(document.activeElement)) {
+      stage.focus();
+    }
+    form.remove();
+  });
   const { width, height } = (await file.getPage(1)).getViewport({ scale: 1 });
   const pages = document.createElement("div");
   pages.className = "pdf-pages";
@@ -54,12 +69,26 @@ export async function showPdf(stage, url) {
       // Another file is shown.
       resizing.disconnect();
       scrolling.disconnect();
-      task.destroy();
       return;
     }
     redrawing = setTimeout(() => visible.forEach((page) => update(page).catch(() => {})), REDRAW_MS);
   });
   resizing.observe(pages);
+}
+
+/** Show the form, and call `answer` with the password. It stays in the browser. */
+function askForPassword(form, answer, wasWrong) {
+  const field = form.querySelector("input");
+  form.hidden = false;
+  form.querySelector("[role=alert]").textContent = wasWrong ? "Incorrect password." : "";
+  field.ariaInvalid = String(wasWrong);
+  field.focus();
+  field.select();
+  form.onsubmit = (event) => {
+    event.preventDefault();
+    form.onsubmit = (again) => again.preventDefault();
+    answer(field.value);
+  };
 }
 
 /** Return the picture of a page, its text, which can be selected, and its links. */

@@ -171,6 +171,10 @@ document.addEventListener("keydown", (event) => {
   if (!isOpen() || event.ctrlKey || event.metaKey || event.altKey || event.target.matches("video, audio")) {
     return;
   }
+  // A password that is being typed needs these keys. Arrows still lead past an empty field.
+  if (event.target.matches("input") && event.key !== "Escape" && (event.target.value || event.key === "z")) {
+    return;
+  }
   const action = {
     ArrowLeft: () => step("previous"),
     ArrowRight: () => step("next"),
@@ -242,10 +246,30 @@ container.addEventListener("touchend", ({ changedTouches: [end] }) => {
 // Media that the browser cannot decode
 container.addEventListener("error", ({ target }) => {
   if (target.matches(".stage > :is(img, video, audio)")) {
-    target.remove();
-    find("problem").hidden = false;
+    replaceBroken(target);
   }
 }, { capture: true });
+
+/** Show the server's smaller picture of an image that is too large for the browser, or else tell why there is none. */
+async function replaceBroken(media) {
+  const { smaller } = media.dataset;
+  if (smaller) {
+    delete media.dataset.smaller;
+    media.src = smaller;
+    return;
+  }
+  const problem = find("problem");
+  media.remove();
+  problem.hidden = false;
+  if (media.matches("img")) {
+    const reason = await fetch(media.src, { headers: { accept: "application/json" } })
+      .then((response) => response.json())
+      .catch(() => ({}));
+    if (reason.error) {
+      problem.textContent = `${reason.error} Download it to open it with another program.`;
+    }
+  }
+}
 
 if (dialog) {
   dialog.className = "viewing";
@@ -257,4 +281,9 @@ if (dialog) {
   document.body.append(dialog);
 } else {
   showContent();
+  // It may have failed before this script was loaded.
+  const image = pageViewer.querySelector(".stage > img");
+  if (image?.complete && !image.naturalWidth) {
+    replaceBroken(image);
+  }
 }

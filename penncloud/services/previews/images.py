@@ -26,42 +26,107 @@ _MODULES: Final = (copy, AvifImagePlugin, MpoImagePlugin, TiffImagePlugin, WebPI
 # In pixels. Tiles on the files page are half as large, for screens with high density.
 _THUMBNAIL: Final = (480, 360)
 _PICTURE: Final = (2048, 2048)
-# JPEG files can be decoded with a half, quarter or eighth of their size, which saves time.
-_MIN_DECODED: Final = (640, 640)
+_MIN_THUMBNAIL_SIDE: Final = 640
+_STRIP_PIXELS: Final = 1_000_000
+_LARGE_PIXELS: Final = 40_000_000
+# Phones take photos with 200 megapixels. These limits replace Pillow's, which is lower.
+_MAX_PIXELS: Final = {
+    **dict.fromkeys(("JPEG", "MPO"), 1_000_000_000),
+    **dict.fromkeys(("AVIF", "HEIF", "PNG", "TIFF"), 260_000_000),
+}
+_MAX_OTHER_PIXELS: Final = 100_000_000
+Image.MAX_IMAGE_PIXELS = None
 # The quality is reduced until a picture fits into a cell of the store.
 _MAX_PICTURE_BYTES: Final = 1_000_000
 _QUALITIES: Final = (80, 60, 40, 20)
 
 
-def load_renderer(head: bytes, *, is_thumbnail: bool) -> Callable[[bytes], bytes]:
-    """Import what is needed for a file that begins with `head`, and return the function that renders it."""
+class TooLarge(Exception):
+    """The image has too many pixels."""
+
+
+class HasPassword(Exception):
+    """The PDF file cannot be opened without its password."""
+
+
+def load_renderer(
+    head: bytes, *, is_thumbnail: bool, allow_more_time: Callable[[], None]
+) -> Callable[[bytes], bytes]:
+    """Import what is needed for a file that begins with `head`, and return the function that renders it.
+
+    That function calls `allow_more_time` for a large photo. It raises TooLarge, HasPassword and whatever the
+    libraries raise.
+    """
     if b"%PDF-" in head:
         import pypdfium2
 
-        return lambda content: _render_page(pypdfium2.PdfDocument(content), is_thumbnail)
+        return lambda content: _render_page(_open_pdf(pypdfium2, content), is_thumbnail)
     if head[4:8] == b"ftyp":
         import pi_heif
 
         pi_heif.register_heif_opener()
-        pi_heif.options.DECODE_THREADS = 1
-    return lambda content: _render_image(content, is_thumbnail)
+        pi_heif.options.DECODE_THREADS = 0  # no threads, also not for the tiles of a large photo
+    return lambda content: _render_image(content, is_thumbnail, allow_more_time)
 
 
-def _render_image(content: bytes, is_thumbnail: bool) -> bytes:
+def _render_image(content: bytes, is_thumbnail: bool, allow_more_time: Callable[[], None]) -> bytes:
     image: Image.Image = Image.open(BytesIO(content), formats=tuple(Image.OPEN))
-    image.draft("RGB", _MIN_DECODED if is_thumbnail else _PICTURE)
+    pixels = image.width * image.height
+    is_large = pixels > _LARGE_PIXELS
+    if pixels > _MAX_PIXELS.get(image.format or "", _MAX_OTHER_PIXELS):
+        raise TooLarge
+    if is_large:
+        allow_more_time()
+    # JPEG files can be decoded with a half, quarter or eighth of their size, which saves time and memory.
+    factor = _reduction(image.size, is_thumbnail)
+    image.draft("RGB", (max(1, image.width // factor), max(1, image.height // factor)))
     # The colours of other modes are converted, so their profile no longer applies.
     profile = image.info.get("icc_profile", b"") if image.mode in ("RGB", "RGBA") else b""
-    if image.mode.startswith("I"):
-        # Scientific images with 16 bits for each pixel. Without this, most of them would be white.
-        image = image.convert("I").point(lambda value: value * (1 / 256)).convert("L")
-    image = image.convert("RGBA" if image.has_transparency_data else "RGB")
+    try:
+        image = _reduce(image, _reduction(image.size, is_thumbnail))
+    except Exception as error:
+        # Decoders report a lack of memory like a damaged file.
+        if is_large:
+            raise TooLarge from error
+        raise
     image = ImageOps.exif_transpose(image)
     if is_thumbnail:
         image = _crop(image, centre_y=0.5)
     else:
         image.thumbnail(_PICTURE)
     return _encode(image, profile)
+
+
+def _reduction(size: tuple[int, int], is_thumbnail: bool) -> int:
+    """Return by how much an image can be reduced quickly, so that the result is still sharp."""
+    return max(1, min(size) // _MIN_THUMBNAIL_SIDE if is_thumbnail else max(size) // _PICTURE[0])
+
+
+def _reduce(image: Image.Image, factor: int) -> Image.Image:
+    """Return an image as RGB or RGBA, `factor` times smaller. It works in strips, to avoid a large copy."""
+    image.load()
+    width, height = image.size
+    mode = "RGBA" if image.has_transparency_data else "RGB"
+    reduced = Image.new(mode, (-(-width // factor), -(-height // factor)))
+    rows = factor * max(1, _STRIP_PIXELS // (width * factor))
+    for top in range(0, height, rows):
+        strip = image.crop((0, top, width, min(height, top + rows)))
+        if strip.mode.startswith("I"):
+            # Scientific images with 16 bits for each pixel. Without this, most of them would be white.
+            strip = strip.convert("I").point(lambda value: value * (1 / 256)).convert("L")
+        reduced.paste(strip.convert(mode).reduce(factor), (0, top // factor))
+    # It has the orientation.
+    reduced.info = {name: value for name, value in image.info.items() if name != "transparency"}
+    return reduced
+
+
+def _open_pdf(pdfium: Any, content: bytes) -> Any:
+    try:
+        return pdfium.PdfDocument(content)
+    except pdfium.PdfiumError as error:
+        if error.err_code == pdfium.raw.FPDF_ERR_PASSWORD:
+            raise HasPassword from error
+        raise
 
 
 def _render_page(document: Any, is_thumbnail: bool) -> bytes:

@@ -3,8 +3,9 @@
 Row `preview/BLOB`, deleted with the content (see `services.blobs`)
     thumbnail    fills a tile of 240 by 180 pixels on a screen with high density; WebP
     picture      has at most 2048 by 2048 pixels; WebP
+    KIND-problem why the content cannot be rendered, as text. The cell KIND is then empty
 
-The value is empty if the content cannot be rendered.
+Version 0.3 wrote no reason, and had lower limits. So its failures are tried again.
 """
 
 from __future__ import annotations
@@ -15,9 +16,10 @@ from typing import Final, Literal
 from penncloud.services.blobs import PREVIEW_ROWS
 from penncloud.services.files import Entry, FileTree, Home
 from penncloud.services.previews.renderer import CannotRender, Renderer
-from penncloud.store.table import Table, Unavailable
+from penncloud.store.table import PutCell, Table, Unavailable
 
-_MAX_SOURCE_BYTES: Final = 100 * 1024 * 1024
+_MAX_SOURCE_BYTES: Final = 200 * 1024 * 1024
+_PROBLEM: Final = b"-problem"
 
 
 class Pictures:
@@ -37,19 +39,25 @@ class Pictures:
         Raises CannotRender, RenderingFailed, QueueFull and the errors of the store.
         """
         if entry.size > _MAX_SOURCE_BYTES:
-            raise CannotRender("the file is too large for a preview")
+            raise CannotRender("files above 200 MB have no preview")
         row, column = PREVIEW_ROWS + entry.blob.id.encode(), kind.encode()
         cell = await self._table.get(row, column)
         if cell is not None:
-            picture = cell.value
-        else:
-            try:
-                picture = await self._renderer.render(client, kind, "", home.read(entry))
-            except CannotRender:
-                picture = b""
-            # If the disks are full, it is made again next time.
-            with contextlib.suppress(Unavailable):
-                await self._table.put(row, column, picture)
-        if not picture:
-            raise CannotRender("this file has no preview")
+            if cell.value:
+                return cell.value
+            if problem := await self._table.get(row, column + _PROBLEM):
+                raise CannotRender(problem.value.decode())
+        try:
+            picture = await self._renderer.render(client, kind, "", home.read(entry))
+        except CannotRender as error:
+            await self._store(
+                row, PutCell(column, b""), PutCell(column + _PROBLEM, str(error).encode())
+            )
+            raise
+        await self._store(row, PutCell(column, picture))
         return picture
+
+    async def _store(self, row: bytes, *cells: PutCell) -> None:
+        # If the disks are full, the picture is made again next time.
+        with contextlib.suppress(Unavailable):
+            await self._table.mutate(row, cells)

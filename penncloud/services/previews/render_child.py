@@ -1,7 +1,7 @@
 """Child process that renders one file: `render_child thumbnail|picture|text PATH`.
 
 It reads the content from stdin and writes the result to stdout. If the file cannot be rendered, it exits with
-`CANNOT_RENDER` or is ended by a signal other than SIGKILL.
+one of the codes below, or is ended by a signal other than SIGKILL.
 
 Files can exploit errors in the libraries that decode them. So the process has little memory and processor
 time, and before it decodes an image or a PDF file, it gives up opening files and connections.
@@ -20,9 +20,19 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-CANNOT_RENDER: Final = 3  # exit code
-_MAX_MEMORY_BYTES: Final = 768 * 1024 * 1024
+# Exit codes
+CANNOT_RENDER: Final = 3
+TOO_LARGE: Final = 4
+HAS_PASSWORD: Final = 5
+
+# Longer texts are cut.
+MAX_TEXT_BYTES: Final = 1_000_000
+# A quarter of the machine's memory, within these limits. A progressive JPEG file with 200 megapixels needs
+# 600 to 1,200 MB, and other JPEG files need less than 100 MB.
+_LEAST_MEMORY_BYTES: Final = 768 * 1024 * 1024
+_MOST_MEMORY_BYTES: Final = 1536 * 1024 * 1024
 _MAX_CPU_S: Final = 5
+_MAX_PHOTO_CPU_S: Final = 20
 # prctl(2): set the signal that this process receives when its parent ends.
 _PR_SET_PDEATHSIG: Final = 1
 
@@ -32,19 +42,25 @@ def main() -> None:
     _limit_resources()
     content = sys.stdin.buffer.read()
     render: Callable[[bytes], bytes]
+    codes: dict[type[Exception], int] = {MemoryError: TOO_LARGE}
     if kind == "text":
         from penncloud.services.previews import texts
 
-        render = partial(texts.render, path)
+        render = partial(texts.render, path, is_cut=len(content) >= MAX_TEXT_BYTES)
     else:
         from penncloud.services.previews import images
 
-        render = images.load_renderer(content[:1024], is_thumbnail=kind == "thumbnail")
+        render = images.load_renderer(
+            content[:1024],
+            is_thumbnail=kind == "thumbnail",
+            allow_more_time=partial(_limit_time, _MAX_PHOTO_CPU_S),
+        )
+        codes |= {images.TooLarge: TOO_LARGE, images.HasPassword: HAS_PASSWORD}
         _forbid_new_descriptors()
     try:
         result = render(content)
-    except Exception:  # noqa: BLE001 - libraries raise anything for damaged files, also MemoryError
-        os._exit(CANNOT_RENDER)
+    except Exception as error:  # noqa: BLE001 - libraries raise anything for damaged files
+        os._exit(codes.get(type(error), CANNOT_RENDER))
     with contextlib.suppress(BrokenPipeError):
         sys.stdout.buffer.write(result)
         sys.stdout.buffer.flush()
@@ -57,13 +73,18 @@ def _limit_resources() -> None:
     os.nice(10)
     # If memory is low, the kernel ends this process first.
     Path("/proc/self/oom_score_adj").write_text("1000")
+    quarter_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 4
     for limit, value in (
-        (resource.RLIMIT_AS, _MAX_MEMORY_BYTES),
+        (resource.RLIMIT_AS, min(max(quarter_bytes, _LEAST_MEMORY_BYTES), _MOST_MEMORY_BYTES)),
         (resource.RLIMIT_CORE, 0),
     ):
         resource.setrlimit(limit, (value, value))
+    _limit_time(_MAX_CPU_S)
+
+
+def _limit_time(cpu_s: int) -> None:
     # SIGXCPU at the soft limit tells that the file is the reason. SIGKILL can have others.
-    resource.setrlimit(resource.RLIMIT_CPU, (_MAX_CPU_S, _MAX_CPU_S + 1))
+    resource.setrlimit(resource.RLIMIT_CPU, (cpu_s, _MAX_PHOTO_CPU_S + 1))
 
 
 def _forbid_new_descriptors() -> None:

@@ -18,7 +18,7 @@ from twisted.python.failure import Failure
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
 from penncloud.services.fair_queue import FairQueue
-from penncloud.services.previews.render_child import CANNOT_RENDER
+from penncloud.services.previews.render_child import CANNOT_RENDER, HAS_PASSWORD, TOO_LARGE
 
 _CHILD: Final = "penncloud.services.previews.render_child"
 # Of each frontend process. A page with pictures can request many at a time.
@@ -26,15 +26,23 @@ _PROCESSES: Final = 2
 _MAX_WAITING: Final = 500
 _MAX_WAITING_PER_CLIENT: Final = 200
 # The child's limit is processor time, which can take much longer on a busy machine.
-_TIMEOUT_S: Final = 30.0
+_TIMEOUT_S: Final = 60.0
 _MAX_RESULT_BYTES: Final = 16 * 1024 * 1024
 _MAX_ERROR_BYTES: Final = 2000
+_PROBLEMS: Final = {
+    CANNOT_RENDER: "this file is damaged, or its format is not supported",
+    TOO_LARGE: "this file is too large for a preview, or damaged",
+    HAS_PASSWORD: "this file has a password",
+}
 
 Kind = Literal["thumbnail", "picture", "text"]
 
 
 class CannotRender(PennCloudError):
-    """The file is damaged, has another format, needs too much memory or time, or has a huge result."""
+    """The file is damaged, has another format, needs too much memory or time, or has a huge result.
+
+    The message tells which.
+    """
 
 
 class RenderingFailed(PennCloudError):
@@ -123,13 +131,11 @@ class _ChildProtocol(ProcessProtocol):
         is_too_large = len(self._output) > _MAX_RESULT_BYTES
         if status.exitCode == 0 and not is_too_large:
             self.result.callback(bytes(self._output))
-        elif (
-            is_too_large
-            or status.exitCode == CANNOT_RENDER
-            # SIGKILL: by `kill`, or by the kernel because the machine has not enough memory.
-            or (status.signal and status.signal != signal.SIGKILL)
-        ):
-            self.result.errback(CannotRender("this file cannot be shown"))
+        elif is_too_large or status.signal == signal.SIGXCPU:
+            self.result.errback(CannotRender(_PROBLEMS[TOO_LARGE]))
+        # SIGKILL: by `kill`, or by the kernel because the machine has not enough memory.
+        elif status.exitCode in _PROBLEMS or (status.signal and status.signal != signal.SIGKILL):
+            self.result.errback(CannotRender(_PROBLEMS[status.exitCode or CANNOT_RENDER]))
         else:
             errors = self._errors.decode("utf-8", "replace")
             self.result.errback(RenderingFailed(f"{reason.getErrorMessage()} {errors}".strip()))

@@ -14,45 +14,28 @@ from pygments.formatters import HtmlFormatter
 from pygments.lexers import get_lexer_for_filename
 from pygments.util import ClassNotFound
 
+from penncloud.services.charsets import decode_unlabelled
+
 # Longer texts are shown without colours, which would slow down the browser.
 _MAX_COLOURED_CHARS: Final = 200_000
 # Addresses of a user's files, and of those that a link shares.
 _ROOT: Final = re.compile(r"/files/|/s/[^/]+/")
-_BYTE_ORDER_MARKS: Final = {
-    b"\xef\xbb\xbf": "utf-8-sig",
-    b"\xff\xfe": "utf-16",
-    b"\xfe\xff": "utf-16",
-}
 
 
-def render(path: str, content: bytes) -> bytes:
+def render(path: str, content: bytes, *, is_cut: bool = False) -> bytes:
     """Return a text as HTML without scripts. `path` is the address of the file.
 
     Raises ValueError if it is not a text.
     """
-    text = _decode(content)
+    text = decode_unlabelled(content, is_cut=is_cut)
+    if "\0" in text:
+        raise ValueError("binary data")
     name = unquote(path.rpartition("/")[2]).lower()
     if name.endswith((".md", ".markdown")):
         html = f'<div class="markdown">{_render_markdown(path, text)}</div>'
     else:
         html = f'<pre class="source">{_render_source(name, text)}</pre>'
     return html.encode("utf-8", "replace")
-
-
-def _decode(content: bytes) -> str:
-    """Return the text in a file: UTF-8, UTF-16 with a byte order mark, or else Windows-1252."""
-    for mark, encoding in _BYTE_ORDER_MARKS.items():
-        if content.startswith(mark):
-            return content.decode(encoding, "replace")
-    if b"\0" in content:
-        raise ValueError("binary data")
-    try:
-        return content.decode("utf-8")
-    except UnicodeDecodeError as error:
-        # The text may be cut within its last character.
-        if error.reason == "unexpected end of data":
-            return content[: error.start].decode("utf-8")
-    return content.decode("cp1252", "replace")
 
 
 def _render_source(name: str, text: str) -> str:

@@ -13,6 +13,7 @@ from typing import Any, Final, Literal
 from markupsafe import Markup
 
 from penncloud.services.files import Entry, FileTree, Home
+from penncloud.services.previews import render_child
 from penncloud.services.previews.pictures import Pictures
 from penncloud.services.previews.renderer import CannotRender
 from penncloud.web.context import WebContext
@@ -21,7 +22,7 @@ from penncloud.web.files._entries import viewer_kind
 from penncloud.web.request import WebRequest
 
 # Longer texts are cut.
-MAX_TEXT_BYTES: Final = 1_000_000
+MAX_TEXT_BYTES: Final = render_child.MAX_TEXT_BYTES
 
 
 class Previews:
@@ -66,7 +67,7 @@ class Previews:
         try:
             picture = await self._pictures.get(_client(request), home, entry, kind)
         except CannotRender as error:
-            raise WebError(404, "There is no preview of this file.", caching) from error
+            raise WebError(404, f"There is no preview: {error}.", caching) from error
         request.setHeader("cache-control", caching["cache-control"])
         request.setHeader("content-type", "image/webp")
         return picture
