@@ -1,7 +1,7 @@
 """What a message contains for its reader: texts, files and attached messages.
 
 `mime` finds the parts as they are declared. This module corrects their types, chooses the texts, and opens
-parts that contain others: attached messages, winmail.dat, signed S/MIME and multiparts with a wrong boundary.
+parts that contain others: attached messages, winmail.dat, signed S/MIME and broken multiparts.
 
 The parts of the message itself keep their numbers. Those found inside them get the following numbers. One
 `Budget` covers a message with all that is nested in it; a part that exceeds it stays a file.
@@ -15,9 +15,17 @@ from typing import Final
 
 from attrs import define, evolve, field, frozen
 
-from penncloud.services.mail import html, mime, part_types, smime, tnef
-from penncloud.services.mail.headers import Headers, decode_text, parse_headers, parse_parameters
-from penncloud.services.mail.part_types import MESSAGE, SMIME, TNEF, UNSPLIT
+from penncloud.services.mail import broken_multiparts, html, mime, part_types, smime, tnef
+from penncloud.services.mail.headers import Headers, decode_text, parse_headers
+from penncloud.services.mail.layout import Layout
+from penncloud.services.mail.part_types import (
+    BODY_TYPES,
+    MESSAGE,
+    SIGNATURE_TYPES,
+    SMIME,
+    TNEF,
+    UNSPLIT,
+)
 from penncloud.services.mail.transfer_encodings import method_of
 from penncloud.services.media_types import UNKNOWN
 
@@ -25,16 +33,16 @@ from penncloud.services.media_types import UNKNOWN
 MAX_NESTING: Final = 20
 # Characters of two texts that are compared to find out whether one repeats the other.
 _COMPARED_CHARS: Final = 200_000
-_BODY_TYPES: Final = ("text/plain", "text/html")
+# Bytes of a text that is examined to find out whether it is empty.
+_MAX_BLANK_BYTES: Final = 1000
 # Parts of reports (RFC 6522) that people can read.
 _REPORTS: Final = re.compile(
     r"message/(?:global-)?(?:delivery-status|disposition-notification|feedback-report)"
 )
 _HEADER_SECTIONS: Final = ("text/rfc822-headers", "message/global-headers")
-_SIGNATURES: Final = re.compile(r"application/(?:x-)?(?:pkcs7|pgp)-signature")
 _SEARCHED_FIELDS: Final = ("from", "to", "cc", "subject", "date")
-# A line that is followed by a MIME field is the delimiter of a multipart.
-_DELIMITER: Final = re.compile(rb"(?mi)^--([ !#-\[\]-~]{1,200}+)\r?\n(?=content-[a-z-]++:)")
+# Exchange turns text that follows an attachment into a file with such a name.
+_DETACHED_TEXT: Final = re.compile(r"ATT[0-9]{5,}\.(?:txt|html?)")
 
 
 @define
@@ -139,7 +147,7 @@ def all_texts(message: bytes) -> Iterator[str]:
 
 
 def _is_cryptographic(part: mime.Part, contents: Contents) -> bool:
-    if _SIGNATURES.fullmatch(part.content_type):
+    if part.content_type in SIGNATURE_TYPES:
         return True
     return contents.is_encrypted and not part.content_type.startswith("text/")
 
@@ -150,9 +158,14 @@ class _Reader:
     _next_number: int = 0
 
     def read(self, source: bytes, structure: mime.Structure, depth: int) -> Contents:
-        contents = Contents(structure.headers, is_cut=structure.is_cut)
-        layout = _Layout(contents, [part_types.corrected(source, each) for each in structure.parts])
+        layout = Layout([part_types.corrected(source, each) for each in structure.parts])
         layout.arrange(structure.root)
+        contents = Contents(
+            structure.headers,
+            is_signed=layout.is_signed,
+            is_encrypted=layout.is_encrypted,
+            is_cut=structure.is_cut,
+        )
         first = self._next_number
         self._next_number += len(layout.parts)
         self._budget.parts -= len(layout.parts)
@@ -161,6 +174,12 @@ class _Reader:
         arranged = evolve(structure, parts=tuple(layout.parts))
         contents.plain = [items[each.number] for each in arranged.texts("text/plain")]
         contents.formatted = [items[each.number] for each in arranged.texts("text/html")]
+        # Some programs fill only one of the alternatives.
+        if contents.plain != contents.formatted:
+            if all(map(_is_blank, contents.plain)):
+                contents.plain = list(contents.formatted)
+            elif all(map(_is_blank, contents.formatted)):
+                contents.formatted = list(contents.plain)
         for number, item in enumerate(items):
             if number in layout.named_texts:
                 named = evolve(item.part, filename=structure.parts[number].filename)
@@ -205,7 +224,9 @@ class _Reader:
                 _merge(contents, item, self._nested(signed, depth))
                 return
         elif part.content_type == UNSPLIT:
-            _merge(contents, item, self._nested(_with_true_boundary(item), depth))
+            _merge(
+                contents, item, self._nested(broken_multiparts.to_mime(item.source, part), depth)
+            )
             return
         else:
             if _is_read_in_place(part):
@@ -220,6 +241,15 @@ class _Reader:
         self, source: bytes, depth: int, start: int = 0, end: int | None = None
     ) -> Contents:
         return self.read(source, mime.parse(source, start, end, self._budget.parts), depth)
+
+
+def _is_blank(item: Item) -> bool:
+    if item.part.end - item.part.start > _MAX_BLANK_BYTES:
+        return False
+    content = item.content().decode("latin-1")
+    return not (
+        html.as_text(content) or "<img" in content.lower() if item.is_html else content.strip()
+    )
 
 
 def _is_read_in_place(part: mime.Part) -> bool:
@@ -244,21 +274,11 @@ def _is_shown_file(item: Item, contents: Contents) -> bool:
         return True
     if part.content_type == UNKNOWN and not part.filename and part.disposition != "attachment":
         return not contents.plain and part_types.is_text(item.source, part)
+    if _DETACHED_TEXT.fullmatch(part.filename) and part.content_type in BODY_TYPES:
+        return not _is_blank(item)
     # RFC 2183, 2.1
-    is_text = part.content_type in (*_BODY_TYPES, "text/x-diff", "text/x-patch", "text/markdown")
+    is_text = part.content_type in (*BODY_TYPES, "text/x-diff", "text/x-patch", "text/markdown")
     return is_text and part.disposition == "inline" and not part.content_id
-
-
-def _with_true_boundary(item: Item) -> bytes:
-    """Return a multipart without parts as an entity with the boundary that it uses, or else as text."""
-    content = item.content()
-    if delimiter := _DELIMITER.search(content):
-        subtype = re.search(rb"/([\w.+-]+)", item.part.headers.raw("content-type") or b"")
-        kind = subtype[1] if subtype else b"mixed"
-        content_type = b'multipart/%b; boundary="%b"' % (kind, delimiter[1].rstrip())
-        return b"Content-Type: %b\r\n\r\n%b" % (content_type, content)
-    charset = re.sub(r"[^\w.:-]", "", item.part.charset).encode()
-    return b'Content-Type: text/plain; charset="%b"\r\n\r\n%b' % (charset, content)
 
 
 def _merge(outer: Contents, container: Item, inner: Contents) -> None:
@@ -297,92 +317,6 @@ def _words(texts: list[Item]) -> set[str]:
             found.update(re.findall(r"\w+", each.plain_text(remaining)))
             remaining -= each.part.end - each.part.start
     return found
-
-
-@define
-class _Layout:
-    """Decides by their places in the tree which parts are the text, and which are of no use to readers."""
-
-    _contents: Contents
-    parts: list[mime.Part]
-    hidden: set[int] = field(factory=set)
-    named_texts: set[int] = field(factory=set)  # They are the text, although they have a file name.
-    also_listed: set[int] = field(factory=set)  # those of them that may also be meant as a file
-
-    def arrange(self, root: mime.Part | mime.Multipart) -> None:
-        self._visit(root, "", is_first=True)
-        if all(each.is_attachment for each in self.parts):
-            for part in self.parts:
-                if self._use_as_text(part):
-                    break
-
-    def _visit(self, node: mime.Part | mime.Multipart, parent: str, *, is_first: bool) -> None:
-        if isinstance(node, mime.Part):
-            part = self.parts[node.number]
-            # As in RFC 8621, 4.1.4, a name does not make the first part a file.
-            if parent == "multipart/alternative" and part.content_type in _BODY_TYPES:
-                self._use_as_text(part, may_be_file=False)
-            elif is_first and (part.disposition == "inline" or parent == "multipart/related"):
-                self._use_as_text(part)
-            return
-        leaves = [self.parts[each.number] for each in node.children if isinstance(each, mime.Part)]
-        first = self._apply_rules(node, leaves)
-        for child in node.children:
-            self._visit(child, node.content_type, is_first=child is first)
-
-    def _apply_rules(
-        self, node: mime.Multipart, leaves: list[mime.Part]
-    ) -> mime.Part | mime.Multipart | None:
-        """Apply the rules of a kind of multipart to the parts in it. Return its main child."""
-        first = node.children[0] if node.children else None
-        others: list[mime.Part] = []
-        match node.content_type:
-            case "multipart/signed":
-                self._contents.is_signed = True
-                others = [each for each in leaves if _SIGNATURES.fullmatch(each.content_type)]
-            case "multipart/encrypted":
-                self._contents.is_encrypted = True
-                others = [each for each in leaves if each.content_type.endswith("/pgp-encrypted")]
-            case "multipart/appledouble":
-                # The first part has the file's icon and other data for the Finder (RFC 1740, 4).
-                others = [each for each in leaves if each.content_type == "application/applefile"]
-            case "multipart/alternative":
-                others = [each for each in leaves if _is_other_format(each)]
-            case "multipart/related":
-                first = _root_of(node) or first
-                for part in leaves:
-                    is_root = isinstance(first, mime.Part) and part.number == first.number
-                    if part.content_id and not is_root and not part.is_attachment:
-                        self.parts[part.number] = evolve(part, disposition="attachment")
-        if len(others) < len(node.children):
-            self.hidden.update(each.number for each in others)
-        return first
-
-    def _use_as_text(self, part: mime.Part, *, may_be_file: bool = True) -> bool:
-        if part.content_type not in _BODY_TYPES or part.disposition == "attachment":
-            return False
-        if part.filename:
-            self.parts[part.number] = evolve(part, filename="")
-            self.named_texts.add(part.number)
-            if may_be_file and (part.content_type == "text/plain" or not part.disposition):
-                self.also_listed.add(part.number)
-        return True
-
-
-def _root_of(related: mime.Multipart) -> mime.Part | mime.Multipart | None:
-    """Return the child that the parameter `start` names (RFC 2387, 3.2)."""
-    start = parse_parameters(related.headers.raw("content-type") or b"")[1].get("start", "")
-    named = (
-        each
-        for each in related.children
-        if start and each.headers.text("content-id").strip("<>") == start.strip("<>")
-    )
-    return next(named, None)
-
-
-def _is_other_format(part: mime.Part) -> bool:
-    """Return whether an alternative is the text for other programs, such as a watch."""
-    return not part.filename and part.content_type in ("text/watch-html", "text/x-amp-html")
 
 
 def _is_enriched(part: mime.Part) -> bool:

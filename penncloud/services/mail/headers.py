@@ -54,10 +54,11 @@ _CUT_BASE64 = re.compile(rb"(?:[^=]{4})*(?:[^=]|[^=][^=AQgw]|[^=]{2}[^=AEIMQUYcg
 # Some programs leave out the semicolon before these parameters.
 _KNOWN_PARAMETER = r"\s(?i:charset|boundary|format|delsp|(?:file)?name)[*0-9]{0,5}="
 _PARAMETER = re.compile(
-    rf"""\s*+([^\s=;"]++)\s*+=\s*+(?:"((?:[^"\\]|\\.)*)"?|((?:(?!{_KNOWN_PARAMETER})[^;])*))"""
+    rf"""\s*+(?:\([^()]*+\)\s*+)?([^\s=;"]++)\s*+=\s*+(?:"((?:[^"\\]|\\.)*)"?|((?:(?!{_KNOWN_PARAMETER})[^;])*))"""
     rf"(?:(?!{_KNOWN_PARAMETER})[^;])*;?|[^;]*+;?",
     re.S,
 )
+_COMMENT = re.compile(r"\([^()]*+\)")
 _END_OF_VALUE = re.compile(rf";|(?={_KNOWN_PARAMETER})|\Z")
 _MESSAGE_ID = re.compile(r"<[^<>\s\x00-\x1f\x7f-\x9f]{1,900}>")
 
@@ -250,8 +251,7 @@ def parse_parameters(value: bytes, charset: str = "") -> tuple[str, Mapping[str,
     `charset` is for 8-bit text that is not UTF-8.
     """
     main, rest = _END_OF_VALUE.split(_field_text(value, charset), 1)
-    if "(" in main:
-        main = re.sub(r"\([^()]*+\)", "", main)
+    main = _COMMENT.sub("", main)
     plain: dict[str, str] = {}
     parts: dict[str, dict[int, tuple[str, bool]]] = {}
     for name, given in _pairs(rest):
@@ -283,9 +283,13 @@ def _pairs(text: str) -> list[tuple[str, str]]:
             break
         at = match.end()
         if match.group(1):
-            quoted = match.group(2)
-            value = re.sub(r"\\(.)", r"\1", quoted) if quoted is not None else match.group(3)
-            found.append((match.group(1).lower(), value.strip()))
+            name, quoted, value = match[1].lower(), match[2], match[3]
+            if quoted is not None:
+                value = re.sub(r"\\(.)", r"\1", quoted)
+            elif not name.startswith(("name", "filename", "boundary")):
+                # These are comments (RFC 2045, 5.1), but names often contain parentheses without quotes.
+                value = _COMMENT.sub("", value)
+            found.append((name, value.strip()))
     return found
 
 

@@ -38,6 +38,7 @@ _SAMPLE_BYTES = 8 * 1024
 
 _OPAQUE = "application/octet-stream"
 _TEXT_TYPES = ("text/plain", "text/html")
+_FOOTER = re.compile(rb"\n(?:--|__)")
 _META_CHARSET = re.compile(
     rb"""(?i)<(?:meta\s[^<>]*?charset|\?xml\s[^<>]*?encoding)\s*+=[\s"']*+([\w.:-]++)"""
 )
@@ -338,9 +339,13 @@ def text(message: bytes, part: Part, at_most: int) -> tuple[str, bool]:
 
     Lines end in LF, and flowed lines are joined.
     """
+    # Mailing lists append their footer without encoding it.
+    is_base64 = transfer_encodings.method_of(part.encoding) == "base64"
+    footer = _FOOTER.search(message, part.start, part.end) if is_base64 else None
+    end = footer.start() if footer else part.end
     data = bytearray()
     is_cut = False
-    for piece in transfer_encodings.decoded(message, part.start, part.end, part.encoding):
+    for piece in transfer_encodings.decoded(message, part.start, end, part.encoding):
         data += piece
         if len(data) > at_most * 4:
             del data[at_most * 4 :]

@@ -8,14 +8,20 @@ from typing import Final
 
 from attrs import evolve
 
-from penncloud.services.mail import mime
+from penncloud.services.mail import broken_multiparts, mime
 from penncloud.services.mail.headers import parse_headers
 from penncloud.services.media_types import UNKNOWN, media_type
 
+BODY_TYPES: Final = ("text/plain", "text/html")
+SIGNATURE_TYPES: Final = (
+    "application/pgp-signature",
+    "application/pkcs7-signature",
+    "application/x-pkcs7-signature",
+)
 MESSAGE: Final = "message/rfc822"
 TNEF: Final = "application/ms-tnef"
 SMIME: Final = "application/pkcs7-mime"
-# A multipart in which the parser has found no parts.
+# A text with parts that the parser has not found, see `broken_multiparts`.
 UNSPLIT: Final = "multipart/unsplit"
 
 # Encoded bytes at the beginning of a part that are examined.
@@ -58,7 +64,11 @@ _TEXT_FILES: Final = re.compile(
 def corrected(message: bytes, part: mime.Part) -> mime.Part:
     """Return the part with the type that its content, its name and its declared type suggest."""
     declared = (part.headers.raw("content-type") or b"").lower().lstrip(b"\"' ")
-    if declared.startswith(b"multipart") and part.content_type == "text/plain":
+    if part.content_type == "text/plain" and (
+        declared.startswith(b"multipart")
+        if declared or part.filename or part.number
+        else broken_multiparts.contains_parts(message, part)
+    ):
         return evolve(part, content_type=UNSPLIT)
     head = _head(message, part)
     for signature, content_type, ending in _SIGNATURES:

@@ -6,7 +6,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.services.mail import contents, mime
+from penncloud.services.mail import contents, html, mime
 from penncloud.services.mail.headers import Headers, parse_date, select_fields
 
 # Part of a message that is read: normal headers and the beginning of the text fit.
@@ -96,16 +96,22 @@ def summarize(head: bytes, size: int) -> Summary:
         references=tuple(headers.message_ids("references", 20)),
         # Further parts may follow after the head.
         has_attachments=(size > len(head[:HEAD_BYTES]) and b"multipart/mixed" in mixed.lower())
-        or any(
-            not (each.part.content_id and each.part.disposition == "inline")
-            for each in found.attachments
-        ),
+        or _has_files(found),
         is_automatic=_is_automatic(headers),
         # Our SMTP server adds Received above all other fields; messages written here begin with Date.
         is_external=any(name == "received" for name, _ in headers.fields[:1]),
         sent=parse_date(headers.text("date")),
         fields=_listed_fields(head, structure.root.start, size),
     )
+
+
+def _has_files(found: contents.Contents) -> bool:
+    """Return whether there are attachments besides the images in the HTML."""
+    ids = {each.part.content_id for each in found.attachments}
+    if ids and "" not in ids:
+        for item in found.formatted:
+            ids -= html.embedded_images(item.text(HEAD_BYTES)[0])
+    return bool(ids)
 
 
 def _listed_fields(head: bytes, header_bytes: int, size: int) -> str:

@@ -6,16 +6,15 @@ The reader takes linear time and accepts any bytes. Checksums are ignored, becau
 from __future__ import annotations
 
 import base64
-import re
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
-from urllib.parse import quote
 
 from attrs import define, field, frozen
 from compressed_rtf import decompress
 
 from penncloud.services.mail.charset_labels import decode_bytes
+from penncloud.services.mail.converted_parts import file_part, multipart, part, text_part
 from penncloud.services.mail.mime import MAX_PARTS
 from penncloud.services.mail.rtf import read_rtf
 
@@ -189,8 +188,7 @@ class _Reader:
         if not text.strip():
             text, is_html = self.text(self.message, _BODY), False
         if text.strip():
-            subtype = "html" if is_html else "plain"
-            yield _part(f"Content-Type: text/{subtype}; charset=utf-8\r\n", text.encode())
+            yield text_part(text.encode(), "html" if is_html else "plain", "utf-8")
 
     def _rich_text(self, compressed: bytes, max_bytes: int) -> tuple[str, bool]:
         data = None
@@ -209,21 +207,15 @@ class _Reader:
         for properties in self.attachments:
             kind, data = properties.get(_DATA, (_BINARY, b""))
             name = self.text(properties, _LONG_NAME, _SHORT_NAME, _DISPLAY_NAME)
-            content_type = self.text(properties, _MEDIA_TYPE)
-            if not re.fullmatch(r"(?a)(?!multipart)[\w.+-]{1,80}/[\w.+-]{1,120}", content_type):
-                content_type = "application/octet-stream"
-            if kind == _OBJECT:
-                is_message, data = data.startswith(_MESSAGE_INTERFACE), data[16:]
-                if is_message:
-                    yield _attached_message(data)
-                    continue
-            if not data and not name:
-                continue
-            fields = f"Content-Type: {content_type}\r\nContent-Disposition: attachment"
-            fields += f";\r\n filename*=utf-8''{_percent_encoded(name)}\r\n" if name else "\r\n"
-            if id_ := re.sub(r"[^!-;=?-~]", "", self.text(properties, _CONTENT_ID)[:500]):
-                fields += f"Content-ID: <{id_}>\r\n"
-            yield _part(fields, data)
+            if kind == _OBJECT and data.startswith(_MESSAGE_INTERFACE):
+                yield _attached_message(data[len(_MESSAGE_INTERFACE) :])
+            elif data or name:
+                yield file_part(
+                    data[len(_MESSAGE_INTERFACE) :] if kind == _OBJECT else data,
+                    name,
+                    self.text(properties, _MEDIA_TYPE),
+                    self.text(properties, _CONTENT_ID),
+                )
 
 
 def to_mime(data: bytes, max_rtf_bytes: int) -> Converted | None:
@@ -235,10 +227,7 @@ def to_mime(data: bytes, max_rtf_bytes: int) -> Converted | None:
         return None
     reader = _Reader()
     reader.read(data)
-    # No line of a part begins with the delimiter, because all contents are in base64.
-    parts = [b"--=\r\n%b\r\n" % each for each in (*reader.body(max_rtf_bytes), *reader.files())]
-    header = b'Content-Type: multipart/mixed; boundary="="\r\n\r\n'
-    message = b"".join((header, *parts, b"--=--\r\n")) if parts else b""
+    message = multipart((*reader.body(max_rtf_bytes), *reader.files()))
     return Converted(message, reader.is_complete, reader.rtf_bytes)
 
 
@@ -251,17 +240,7 @@ def _attached_message(data: bytes) -> bytes:
         if text := reader.text(reader.message, id_)[:150]:
             fields += f"{name}: =?utf-8?B?{base64.b64encode(text.encode()).decode()}?=\r\n"
     fields += 'MIME-Version: 1.0\r\nContent-Type: application/ms-tnef; name="winmail.dat"\r\n'
-    return b"Content-Type: message/rfc822\r\n\r\n" + _part(fields, data)
-
-
-def _part(fields: str, content: bytes) -> bytes:
-    encoded = base64.encodebytes(content).replace(b"\n", b"\r\n")
-    return f"{fields}Content-Transfer-Encoding: base64\r\n\r\n".encode() + encoded
-
-
-def _percent_encoded(name: str) -> str:
-    """Keep the end of a long name, so that the line has at most 998 bytes (RFC 5322, 2.1.1)."""
-    return quote(name.encode()[-300:].decode("utf-8", "ignore"), safe="")
+    return b"Content-Type: message/rfc822\r\n\r\n" + part(fields, data)
 
 
 def _code_page(value: bytes) -> str:
