@@ -24,7 +24,7 @@ from penncloud.services.audit import AuditLog
 from penncloud.services.authentication import Authenticator
 from penncloud.services.cell_browser import RawCells
 from penncloud.services.files import Files
-from penncloud.services.mail.addresses import NamedAddress, parse_address_list
+from penncloud.services.mail.addresses import NamedAddress, comparable, parse_address_list
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import Folder
 from penncloud.services.mail.local_delivery import LocalDelivery
@@ -35,6 +35,7 @@ from penncloud.services.mail.queue import Queue
 from penncloud.services.previews.renderer import Renderer
 from penncloud.services.quotas import Quotas
 from penncloud.services.sessions import Sessions
+from penncloud.services.sizes import size_text
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 from penncloud.web.events import Events
@@ -67,18 +68,6 @@ class Navigation:
         return [entry for entry in self.entries if is_admin or not entry.admin_only]
 
 
-def size_text(size_bytes: int) -> str:
-    """Return a size in decimal units, for example "1.5 MB"."""
-    if size_bytes < 1000:
-        return f"{size_bytes} B"
-    size = float(size_bytes)
-    for unit in ("kB", "MB", "GB", "TB"):
-        size /= 1000
-        if size < 999.5:
-            return f"{size:.1f} {unit}" if size < 9.95 else f"{size:.0f} {unit}"
-    return f"{size / 1000:.1f} PB"
-
-
 def person(sender: str, is_external: bool = False, *, domain: str) -> str:
     """Return the name in "Name <address>". Without a name, return the username or the address.
 
@@ -101,7 +90,9 @@ def people(addresses: str, *, domain: str) -> str:
     return ", ".join(person(str(each), domain=domain) for each in parse_address_list(addresses))
 
 
-def claimed_local_sender(entry: Entry, senders: Sequence[NamedAddress] = (), *, domain: str) -> str:
+def claimed_local_sender(
+    entry: Entry, senders: Sequence[NamedAddress] = (), *, domains: Sequence[str]
+) -> str:
     """Return the address of a local user that another mail server claims as the sender, or "".
 
     `senders` are those of the message, if they are known; the entry has only the first one.
@@ -109,8 +100,8 @@ def claimed_local_sender(entry: Entry, senders: Sequence[NamedAddress] = (), *, 
     if not entry.is_external:
         return ""
     claimed = (each.address or each.name for each in senders or parse_address_list(entry.sender, 1))
-    domain = f"@{domain.lower()}"
-    return next((text for text in claimed if text.lower().rstrip(".").endswith(domain)), "")
+    endings = tuple(comparable(f"@{each}") for each in domains)
+    return next((text for text in claimed if comparable(text.rstrip(".")).endswith(endings)), "")
 
 
 def initials(name: str) -> str:
@@ -203,7 +194,7 @@ class WebContext:
             day=day_text,
             person=partial(person, domain=self.cluster.domain),
             people=partial(people, domain=self.cluster.domain),
-            claimed_local_sender=partial(claimed_local_sender, domain=self.cluster.domain),
+            claimed_local_sender=partial(claimed_local_sender, domains=self.cluster.domains),
             folder_name=folder_name,
             json=lambda value: msgspec.json.encode(value).decode(),
             initials=initials,

@@ -17,7 +17,7 @@ from penncloud.services.mail.charset_labels import codec_of, decode_bytes
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 from tests.services.mail_forms import message, multi, part
 
-RUSSIAN = "Добрый день! Высылаю вам отчёт о работе за прошлый месяц."
+RUSSIAN = "Добрый день! Высылаю вам отчёт за прошлый месяц."
 
 
 def text_of(raw):
@@ -174,6 +174,7 @@ class FieldTests(SynchronousTestCase):
             ("text/plain; charset=a format=flowed", {"charset": "a", "format": "flowed"}),
             ("text/plain (text); (x) charset=a (Plain)", {"charset": "a"}),
             ("text/plain; name=a (1).pdf", {"name": "a (1).pdf"}),
+            ('text/plain; name*0="a long "; name*1="name"', {"name": "a long name"}),
             ('text/plain; name="a name=b"', {"name": "a name=b"}),
             ("text/plain; name*1*=%FC; name*0*=latin1'de'Gr; name=x", {"name": "Grü"}),
             ("text/plain; name*=\"x-sjis''%93%FA\"", {"name": "日"}),
@@ -237,6 +238,22 @@ class TransferEncodingTests(SynchronousTestCase):
         text = base64.b64encode(data)
         body = b"\n".join(text[at : at + 75] for at in range(0, len(text), 75))
         self.assertEqual(mime.decode(body, "base64"), data)
+
+
+class OffsetTests(SynchronousTestCase):
+    def test_a_multipart_includes_its_last_delimiter_and_the_text_after_it(self):
+        inner = b"--c\r\n\r\nText\r\n--c--\r\n"
+        for written, content in (
+            (inner, inner),
+            (inner + b"\r\n", inner),
+            (inner + b"After\r\n", inner + b"After"),
+            (b"--c\r\n\r\nText\r\n", b"--c\r\n\r\nText"),
+        ):
+            nested = part("multipart/mixed; boundary=c", written)
+            raw = part("multipart/mixed; boundary=b", b"--b\r\n" + nested + b"--b--\r\nEnd")
+            root = mime.parse(raw).root
+            self.assertEqual(raw[root.children[0].start : root.children[0].end], content)
+            self.assertEqual(root.end, len(raw))
 
 
 class FlowedTests(SynchronousTestCase):

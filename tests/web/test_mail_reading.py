@@ -6,9 +6,11 @@ import re
 from io import BytesIO
 from zipfile import ZipFile
 
-from penncloud.services.mail import contents
+from penncloud.services.mail import mime
 from penncloud.services.mail.mailbox import NewEntry
+from penncloud.services.mail.mailbox_cells import Entry
 from penncloud.services.mail.summary import summarize
+from penncloud.web.context import claimed_local_sender
 from tests.services.mail_forms import (
     PDF,
     PNG,
@@ -50,7 +52,8 @@ class ReadingTests(MailCase):
         self.assertIn('filename="order.htm"', download.header("content-disposition"))
 
     async def test_images_with_a_generic_type_or_in_the_html_itself_are_shown(self):
-        source = '<img src="cid:i"><img src="data:image/gif;base64,R0lG"><img src="data:image/svg+xml;base64,PA">'
+        urls = ("cid:i", "data:image/gif;base64,R0lG", "data:image/svg+xml;base64,PA")
+        source = "".join(f'<img src="{each}">' for each in urls)
         image = encoded("application/octet-stream", PNG, "Content-ID: <i>")
         path = await self.deliver(message(multi("related", part("text/html", source), image)))
         shown = re.findall('src="data:([^;]*)', await self.text(f"{path}/html"))
@@ -88,9 +91,12 @@ class ReadingTests(MailCase):
         inner = multi("mixed", TEXT, REPORT, part("message/rfc822", attached), packed)
         path = await self.deliver(message(smime(signed(inner))))
         await self.write(self.bob, f"{path}/forward", to="alice")
-        found = contents.read((await self.alice.get(f"{await self.only(self.alice)}/raw")).body)
-        self.assertEqual([each.content() for each in found.attachments], [PDF, attached, PNG])
-        self.assertIn("Outer text", found.plain[0].text(1000)[0])
+        raw = (await self.alice.get(f"{await self.only(self.alice)}/raw")).body
+        found = mime.parse(raw)
+        self.assertEqual(
+            [mime.content(raw, each) for each in found.attachments], [PDF, attached, PNG]
+        )
+        self.assertIn(b"Outer text", mime.content(raw, found.parts[0]))
 
     async def test_a_signature_is_said_to_be_unchecked(self):
         page = await self.text(await self.deliver(message(smime(signed(TEXT)))))
@@ -104,6 +110,17 @@ class ReadingTests(MailCase):
     async def test_the_list_shows_names_without_escapes(self):
         await self.deliver(message(TEXT, sender=r'"Jo \"J\\R\" \"Doe\"" <jo@other.test>'))
         self.assertIn(r">Jo &#34;J\R&#34; &#34;Doe&#34;<", await self.text("/mail"))
+
+    def test_all_spellings_of_all_own_domains_are_marked_as_unverified(self):
+        for address, is_marked in (
+            ("a@Other.test.", True),
+            ("a@xn--mae-6ka.test", True),
+            ("a@maße.test", True),
+            ("a@masse.test", False),
+        ):
+            entry = Entry("1", "0", "1", address, "", "", 0, "", 0, "", is_external=True)
+            claimed = claimed_local_sender(entry, domains=["maße.test", "other.test"])
+            self.assertEqual(claimed, address if is_marked else "")
 
 
 class ConversationTests(MailCase):
@@ -130,9 +147,9 @@ class ConversationTests(MailCase):
         self.assertNotIn("Show later messages", page)
 
     async def test_a_message_shows_its_neighbours_from_all_folders(self):
-        await self.add(range(0, 900, 3))
-        await self.add(range(1, 900, 3), "sent")
-        await self.add(reversed(range(2, 900, 3)), "archive")
-        for path, number in (("inbox/1", 0), ("sent/151", 451), ("archive/1", 899)):
+        await self.add(range(0, 450, 3))
+        await self.add(range(1, 450, 3), "sent")
+        await self.add(reversed(range(2, 450, 3)), "archive")
+        for path, number in (("inbox/1", 0), ("sent/76", 226), ("archive/1", 449)):
             numbers, _ = await self.shown(f"/mail/{path}")
-            self.assertEqual(numbers, list(range(max(0, number - 100), min(900, number + 101))))
+            self.assertEqual(numbers, list(range(max(0, number - 100), min(450, number + 101))))

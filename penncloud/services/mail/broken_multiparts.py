@@ -33,11 +33,11 @@ def contains_parts(message: bytes, part: mime.Part) -> bool:
 def to_mime(message: bytes, part: mime.Part) -> bytes:
     """Return an entity with the parts in `part`. If there are none, it contains the text."""
     content = mime.content(message, part)
-    declared = re.search(rb"/([\w.+-]+)", part.headers.raw("content-type") or b"")
-    if (part.headers.raw("content-type") or _FIRST_DELIMITER.match(content)) and (
-        delimiter := _DELIMITER.search(content)
-    ):
-        subtype = declared[1] if declared else b"mixed"
+    declared = part.headers.raw("content-type") or b""
+    is_multipart = declared or _FIRST_DELIMITER.match(content)
+    if is_multipart and (delimiter := _DELIMITER.search(content)):
+        named = re.search(rb"/([\w.+-]+)", declared)
+        subtype = named[1] if named else b"mixed"
         content_type = b'multipart/%b; boundary="%b"' % (subtype, delimiter[1].rstrip())
         return b"Content-Type: %b\r\n\r\n%b" % (content_type, content)
     texts, files = [], []

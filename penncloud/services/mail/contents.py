@@ -126,13 +126,13 @@ def read(
     return _Reader(budget or Budget()).read(message, structure or mime.parse(message), 0)
 
 
-def all_texts(message: bytes) -> Iterator[str]:
+def all_texts(message: bytes, contents: Contents | None = None) -> Iterator[str]:
     """Yield all readable text of a message without cutting it, except for its own header fields.
 
     These are all alternatives of the text, attached text files, and attached messages with their main
-    header fields. HTML is converted to text.
+    header fields. HTML is converted to text. `contents` saves reading the message again.
     """
-    contents = read(message)
+    contents = contents or read(message)
     for each in contents.walk():
         if each is not contents:
             fields = each.headers.fields

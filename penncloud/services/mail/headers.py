@@ -289,7 +289,7 @@ def _pairs(text: str) -> list[tuple[str, str]]:
             elif not name.startswith(("name", "filename", "boundary")):
                 # These are comments (RFC 2045, 5.1), but names often contain parentheses without quotes.
                 value = _COMMENT.sub("", value)
-            found.append((name, value.strip()))
+            found.append((name, value.strip() if quoted is None else value))
     return found
 
 

@@ -199,10 +199,10 @@ class _Parser:
             if level is None:
                 continue
             self._end(start, level)
+            self._close(level + 1, self._before_delimiter(start))
             if is_last:
-                self._close(level, start)
+                self._close(level, at)
                 continue
-            self._close(level + 1, start)
             if len(self._parts) >= self._max_parts - 1:
                 self._is_cut = True
                 self._entity = _Entity(Headers(()), _OPAQUE, {}, start, start)
@@ -252,13 +252,21 @@ class _Parser:
     def _end(self, at: int, level: int = -1) -> None:
         """End the current entity at `at`: before a delimiter of multipart `level`, or with the message."""
         entity, self._entity = self._entity, None
-        if entity is None or (entity.is_multipart and level == len(self._open) - 1):
-            return  # Ignore the text before the first part and after the last one (RFC 2046, 5.1.1).
         if level >= 0:
-            # The line break before a delimiter belongs to the delimiter.
-            at -= 2 if self._message[at - 2 : at] == b"\r\n" else 1
+            at = self._before_delimiter(at)
+        if entity is None:
+            # The text after a multipart's last delimiter is no part, but belongs to the multipart.
+            closed = self._siblings()[-1]
+            self._siblings()[-1] = evolve(closed, end=max(closed.end, at))
+            return
+        if entity.is_multipart and level == len(self._open) - 1:
+            return  # Ignore the text before the first part (RFC 2046, 5.1.1).
         self._parts.append(_leaf(len(self._parts), entity, max(entity.start, at), self._charset))
         self._siblings().append(self._parts[-1])
+
+    def _before_delimiter(self, at: int) -> int:
+        """The line break before a delimiter belongs to the delimiter."""
+        return at - (2 if self._message[at - 2 : at] == b"\r\n" else 1)
 
     def _siblings(self) -> list[Part | Multipart]:
         return self._open[-1].children if self._open else self._roots
@@ -276,7 +284,7 @@ class _Parser:
                     tuple(closed.children),
                     closed.header_start,
                     closed.start,
-                    at,
+                    max([at, closed.start, *(each.end for each in closed.children[-1:])]),
                 )
             )
         # If nested multiparts have the same boundary, the innermost gets the delimiters.
@@ -311,7 +319,7 @@ def _leaf(number: int, entity: _Entity, end: int, charset: str) -> Part:
         encoding=encoding,
         disposition=disposition if disposition in ("attachment", "inline") else "",
         filename=clean_name(decode_text(name.encode("utf-8", "replace"))) if name else "",
-        content_id=headers.text("content-id").strip("<>"),
+        content_id=headers.text("content-id").strip("<> "),
         header_start=entity.header_start,
         start=entity.start,
         end=end,

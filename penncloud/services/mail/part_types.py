@@ -27,7 +27,7 @@ UNSPLIT: Final = "multipart/unsplit"
 # Encoded bytes at the beginning of a part that are examined.
 _HEAD_BYTES: Final = 2048
 _GENERIC: Final = re.compile(
-    r"(?:\w+/(?:x-)?(?:octet-?stream|unknown|binary|(?:force-|ms)?download|file|base64|uuencode))"
+    r"(?!text/)\w+/(?:x-)?(?:octet-?stream|unknown|binary|(?:force-|ms)?download|file|base64)"
 )
 _ALIASES: Final = {
     "application/vnd.ms-tnef": TNEF,

@@ -128,6 +128,8 @@ class _Reader:
                 stream.at += 2
         except _Unreadable:
             self.is_complete = False
+            if self.attachments and _DATA not in self.attachments[-1]:
+                self.attachments.pop()  # It would look like an empty file.
 
     def _attribute(self, attribute: int, value: bytes, is_of_attachment: bool) -> None:
         if is_of_attachment and (attribute == _ATT_NEW_ATTACHMENT or not self.attachments):

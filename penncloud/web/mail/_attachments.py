@@ -11,8 +11,9 @@ from penncloud.services.files import ROOT, FilesError
 from penncloud.services.mail import mime
 from penncloud.services.mail.contents import Item
 from penncloud.services.previews.renderer import CannotRender
+from penncloud.services.sizes import size_text
 from penncloud.web.application import see_other
-from penncloud.web.context import WebContext, size_text
+from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence
 from penncloud.web.files import MAX_TEXT_BYTES, Previews, icon
 from penncloud.web.mail._messages import Messages, ParsedMessage, preview_type

@@ -232,8 +232,8 @@ class MailboxPages:
 
     def _image_sender(self, message: MailboxMessage) -> str:
         """Return the address whose images the user can always allow, or "" if it is probably forged."""
-        domain = self._context.cluster.domain
-        if message.folder == JUNK or claimed_local_sender(message.entry, domain=domain):
+        domains = self._context.cluster.domains
+        if message.folder == JUNK or claimed_local_sender(message.entry, domains=domains):
             return ""
         return next(
             (each.address.lower() for each in parse_address_list(message.entry.sender, 1)), ""
