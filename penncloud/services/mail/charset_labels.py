@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import re
 from encodings.aliases import aliases
+from functools import lru_cache
 from typing import Final
 
 import webencodings
@@ -86,8 +87,13 @@ _HALF_WIDTH_KANA: Final = bytes(n | 0x80 if 0x21 <= n <= 0x5F else n for n in ra
 
 def codec_of(label: str) -> str:
     """Return Python's codec for a label, or "" if the label is unknown or only says ASCII."""
+    return _codec_of(label[:100])
+
+
+@lru_cache(256)
+def _codec_of(label: str) -> str:
     # "3D" remains of "=3D" where a header was encoded as quoted-printable.
-    match = re.match(r"""[\s"']*+(?:3d"?)?+([\w.:-]*+)""", label[:100].lower(), re.ASCII)
+    match = re.match(r"""[\s"']*+(?:3d"?)?+([\w.:-]*+)""", label.lower(), re.ASCII)
     assert match is not None, "all of the pattern is optional"
     short = re.sub(r"^x-|[_.:-]", "", match[1])
     if short in _UNSPECIFIC:

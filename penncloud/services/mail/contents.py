@@ -169,7 +169,10 @@ class _Reader:
         first = self._next_number
         self._next_number += len(layout.parts)
         self._budget.parts -= len(layout.parts)
-        items = [Item(source, evolve(each, number=first + each.number)) for each in layout.parts]
+        items = [
+            Item(source, evolve(each, number=first + each.number) if first else each)
+            for each in layout.parts
+        ]
         contents.items = list(items)
         arranged = evolve(structure, parts=tuple(layout.parts))
         contents.plain = [items[each.number] for each in arranged.texts("text/plain")]

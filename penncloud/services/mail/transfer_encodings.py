@@ -20,6 +20,8 @@ Method = Literal["base64", "quoted-printable", "uuencode", "none"]
 
 def method_of(encoding: str) -> Method:
     """Return what the value of a Content-Transfer-Encoding field means, in any of its spellings."""
+    if encoding in ("7bit", "8bit"):
+        return "none"
     short = re.sub(r"[^a-z0-9]", "", encoding[:40].lower()).removeprefix("x")
     if short.startswith("base64"):
         return "base64"
