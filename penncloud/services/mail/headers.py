@@ -58,6 +58,7 @@ _PARAMETER = re.compile(
     rf"(?:(?!{_KNOWN_PARAMETER})[^;])*;?|[^;]*+;?",
     re.S,
 )
+_SINGLE_WORD = re.compile(rb"[\w/.+-]{0,100}")
 _COMMENT = re.compile(r"\([^()]*+\)")
 _END_OF_VALUE = re.compile(rf";|(?={_KNOWN_PARAMETER})|\Z")
 _MESSAGE_ID = re.compile(r"<[^<>\s\x00-\x1f\x7f-\x9f]{1,900}>")
@@ -250,6 +251,8 @@ def parse_parameters(value: bytes, charset: str = "") -> tuple[str, Mapping[str,
 
     `charset` is for 8-bit text that is not UTF-8.
     """
+    if _SINGLE_WORD.fullmatch(value):
+        return value.decode().lower(), {}
     main, rest = _END_OF_VALUE.split(_field_text(value, charset), 1)
     main = _COMMENT.sub("", main)
     plain: dict[str, str] = {}
