@@ -199,6 +199,13 @@ class NestedTests(SynchronousTestCase):
             self.assertEqual([each.part.number for each in found.attachments], [1, 2])
             self.assertEqual(found.find(4), enclosed.attachments[0])
 
+    def test_an_attached_file_with_the_line_ends_of_old_macs(self):
+        file = encoded("application/octet-stream; name=a.eml", message(TEXT).replace(b"\n", b""))
+        ((_, enclosed),) = contents.read(multi("mixed", TEXT, file)).enclosed
+        self.assertEqual(
+            (enclosed.headers.text("subject"), texts(enclosed.plain)), ("Subject", ["Text"])
+        )
+
     def test_a_report_shows_its_status_and_the_returned_header(self):
         status = part("message/delivery-status", "Status: 5.1.1")
         returned = part("text/rfc822-headers", "Subject: Lost\r\n")

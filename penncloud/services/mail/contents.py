@@ -1,4 +1,4 @@
-"""What a message contains for its reader: texts, files and attached messages.
+"""Finds the texts, files and attached messages that a reader gets from a message.
 
 `mime` finds the parts as they are declared. This module corrects their types, chooses the texts, and opens
 parts that contain others: attached messages, winmail.dat, signed S/MIME and broken multiparts.
@@ -41,13 +41,13 @@ _REPORTS: Final = re.compile(
 )
 _HEADER_SECTIONS: Final = ("text/rfc822-headers", "message/global-headers")
 _SEARCHED_FIELDS: Final = ("from", "to", "cc", "subject", "date")
-# Exchange turns text that follows an attachment into a file with such a name.
+# Exchange turns text that follows an attachment into a file, such as ATT00001.txt.
 _DETACHED_TEXT: Final = re.compile(r"ATT[0-9]{5,}\.(?:txt|html?)")
 
 
 @define
 class Budget:
-    """What may still be spent on a message."""
+    """Remaining limits for reading one message."""
 
     parts: int = mime.MAX_PARTS
     copied_bytes: int = 256 * 1024 * 1024  # of containers that have to be decoded
@@ -235,7 +235,7 @@ class _Reader:
             if _is_read_in_place(part):
                 inner = self._nested(item.source, depth, part.start, part.end)
             else:
-                inner = self._nested(item.content(), depth)
+                inner = self._nested(part_types.with_line_feeds(item.content()), depth)
             contents.enclosed.append((item, inner))
             contents.opened.add(part.number)
         contents.attachments.append(item)

@@ -135,7 +135,7 @@ def parse_headers(data: bytes, start: int = 0, end: int | None = None) -> tuple[
     """
     stop = min(len(data) if end is None else end, start + MAX_HEADER_BYTES)
     found: list[tuple[str, list[bytes]]] = []
-    # Other programs see no field after a byte order mark, so it must not hide one that they have verified.
+    # Fields after a byte order mark come last, so that they cannot hide a From field that was verified.
     marked: list[tuple[str, list[bytes]]] = []
     lines: list[bytes] | None = None  # of the last field
     seen: set[str] = set()

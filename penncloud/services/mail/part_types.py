@@ -111,9 +111,14 @@ def is_text(message: bytes, part: mime.Part) -> bool:
     return head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) or not _BINARY.search(head)
 
 
+def with_line_feeds(message: bytes) -> bytes:
+    """Convert a message file whose lines end in CR, as old Macs wrote them."""
+    return message if b"\n" in message[:_HEAD_BYTES] else message.replace(b"\r", b"\r\n")
+
+
 def _head(message: bytes, part: mime.Part) -> bytes:
     return mime.decode(message[part.start : min(part.end, part.start + _HEAD_BYTES)], part.encoding)
 
 
 def _is_message(head: bytes) -> bool:
-    return len(parse_headers(head)[0].fields) > 1
+    return len(parse_headers(with_line_feeds(head))[0].fields) > 1

@@ -53,7 +53,7 @@ def _content_type(data: bytes) -> bytes:
 
 
 def _elements(data: bytes) -> Iterator[tuple[int, int, int]]:
-    """Yield tag, start and end of the values in BER (X.690, 8.1), each before those that it contains."""
+    """Yield tag, start and end of the values in BER (X.690, 8.1). Outer values come first."""
     at = 0
     while at + 2 <= len(data):
         tag, size = data[at], data[at + 1]
