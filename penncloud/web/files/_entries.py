@@ -23,8 +23,9 @@ from penncloud.services.files import (
     TooDeep,
 )
 from penncloud.services.media_types import media_type as media_type  # noqa: PLC0414
+from penncloud.services.sizes import size_text
 from penncloud.web.application import json_response
-from penncloud.web.context import iso_time, size_text, time_text
+from penncloud.web.context import iso_time, time_text
 from penncloud.web.errors import WebError, sentence
 from penncloud.web.request import WebRequest
 
