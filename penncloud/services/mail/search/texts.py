@@ -60,7 +60,7 @@ def read_texts(message: bytes) -> MessageTexts:
         found.headers,
         [each for each in sections if each.fields != found.headers.fields],
         [fold(each.filename) for each in parts if each.filename],
-        [fold(each) for each in contents.all_texts(message)],
+        [fold(each) for each in contents.all_texts(message, found)],
         # Images within the text do not count.
         has_attachments=any(
             not (part.content_id and part.content_type.startswith("image/"))
