@@ -33,8 +33,6 @@ from penncloud.store.table import (
 )
 from penncloud.store.wire.limits import MAX_COUNTER
 
-GB: Final = 10**9
-_MAX_GB: Final = 10**9
 _USED: Final = b"used"
 _COUNTED: Final = b"counted"
 # The sizes are added up again if they change meanwhile, at most so many times. Then the next cleanup tries.
@@ -43,10 +41,6 @@ _ATTEMPTS: Final = 5
 
 class QuotaExceeded(PennCloudError):
     """The user has not enough space. The message tells what to do."""
-
-
-class BadQuota(PennCloudError):
-    """The text is not a quota."""
 
 
 @frozen
@@ -130,30 +124,6 @@ class Quotas:
         cell = await self._table.get(area + name.encode(), _USED)
         # Files that were not counted may have been deleted.
         return 0 if cell is None else max(0, int(cell.value))
-
-
-def parse_quota(text: str) -> int | None:
-    """Return the bytes for a number of GB, "none" (0) or "default" (None). Raises BadQuota."""
-    if text == "default":
-        return None
-    if text == "none":
-        return 0
-    try:
-        gigabytes = float(text)
-    except ValueError:
-        gigabytes = 0.0
-    if not 0 < gigabytes <= _MAX_GB:
-        raise BadQuota(
-            f"“{text[:50]}” is not a number of GB above 0 (such as 2.5), “none” or “default”"
-        )
-    return max(1, round(gigabytes * GB))
-
-
-def quota_text(quota: int | None) -> str:
-    """Return the text for which `parse_quota` returns this quota."""
-    if not quota:
-        return "default" if quota is None else "none"
-    return f"{quota / GB:.15g}"
 
 
 def add_to_used(size_bytes: int, maximum: int = MAX_COUNTER) -> list[SubOperation]:

@@ -81,7 +81,14 @@ class FilesModel:
         self.entries[folder][name] = ModelEntry(data, "", self._next_version())
 
     def move_one(
-        self, folder: str, name: str, target: str, new_name: str, version: int | None = None
+        self,
+        folder: str,
+        name: str,
+        target: str,
+        new_name: str,
+        version: int | None = None,
+        *,
+        overwrite: bool = False,
     ) -> None:
         new_name = clean_name(new_name)
         self._check(target)
@@ -90,8 +97,13 @@ class FilesModel:
             return
         if entry.data is None and folder != target and self._is_within(target, entry.id):
             raise IntoItself.__new__(IntoItself)
-        if new_name in self.entries[target]:
-            raise NameTaken.__new__(NameTaken)
+        existing = self.entries[target].get(new_name)
+        if existing is not None:
+            if not overwrite:
+                raise NameTaken.__new__(NameTaken)
+            if existing.data is None and self._is_within(folder, existing.id):
+                raise IntoItself.__new__(IntoItself)
+            self.delete_one(target, new_name)
         del self.entries[folder][clean_name(name)]
         entry.version = self._next_version()
         self.entries[target][new_name] = entry

@@ -745,13 +745,11 @@ class OverwriteAndCopyTests(FilesCase):
         self.run_now(self.world.upload(self.a.id, "f", b"1"))
         self.run_now(self.world.upload(ROOT, "f", b"22"))
 
-    def test_move_overwrites(self) -> None:
-        """The overwritten file is in the trash."""
-        moved = self.run_now(self.home.move([Item(ROOT, "f")], self.a.id, overwrite=True))
-        self.assertEqual(self.run_now(self.world.snapshot()), {"a": {"f": b"22"}})
-        self.assertEqual(self.run_now(self.home.lookup(["a"])).size, 2)
+    def test_overwritten_folder_is_in_the_trash(self) -> None:
+        moved = self.run_now(self.home.move([Item(ROOT, "f")], ROOT, "a", overwrite=True))
+        self.assertEqual(self.run_now(self.world.snapshot()), {"a": b"22"})
         restored = self.run_now(self.home.trash.restore(moved.trash_ids[0]))
-        self.assertEqual(restored.name, "f (2)")
+        self.assertEqual(restored.name, "a (2)")
         self.assertEqual(self.run_now(self.home.root()).size, 3)
 
     def test_folder_cannot_replace_the_folder_in_which_it_is(self) -> None:

@@ -24,7 +24,7 @@ from penncloud.services.quotas import Quotas
 from tests.services.files_case import ROW, FilesWorld
 from tests.services.files_model import FilesModel
 
-NAMES = st.sampled_from(["a", "A", "b.x", "é", "z z", ".."])
+NAMES = st.sampled_from(["a", "A", "b.x", "é", "z z", "..", "a~"])
 Change = dict[str, Any]
 
 
@@ -33,7 +33,9 @@ def changes(draw: st.DrawFn) -> Change:
     """Generate a change. Folders and entries are numbers, modulo the number of existing ones."""
     number = st.integers(0, 20)
     return {
-        "do": draw(st.sampled_from(["folder", "upload", "move", "move", "rename", "delete"])),
+        "do": draw(
+            st.sampled_from(["folder", "upload", "move", "move", "rename", "onto", "delete"])
+        ),
         "folder": draw(number),
         "target": draw(number),
         "name": draw(NAMES),
@@ -74,7 +76,7 @@ class ServiceAndModel:
         resolved["folder"] = folders[change["folder"] % len(folders)]
         resolved["target"] = folders[change["target"] % len(folders)]
         existing = [(folder, name) for folder in folders for name in self.model.entries[folder]]
-        if change["pick"] is not None and existing and change["do"] in {"move", "rename", "delete"}:
+        if change["pick"] is not None and existing and change["do"] not in {"folder", "upload"}:
             # Mostly choose an existing entry.
             resolved["folder"], resolved["name"] = existing[change["pick"] % len(existing)]
         resolved["version"] = resolved["model_version"] = None
@@ -106,8 +108,13 @@ class ServiceAndModel:
                 return home.rename(item, name, change["target"])
             case "rename":
                 return home.rename(item, change["new_name"])
+            case "onto":
+                return self._move_onto(item, change["target"], change["new_name"])
             case _:
                 return self._delete(item)
+
+    async def _move_onto(self, item: Item, target: str, name: str) -> None:
+        (await self.world.home.move([item], target, name, overwrite=True)).single()
 
     async def _delete(self, item: Item) -> None:
         (await self.world.home.delete([item])).single()
@@ -125,6 +132,9 @@ class ServiceAndModel:
                     model.move_one(folder, name, change["target"], name, model_version)
                 case "rename":
                     model.move_one(folder, name, folder, change["new_name"], model_version)
+                case "onto":
+                    target, new_name = change["target"], change["new_name"]
+                    model.move_one(folder, name, target, new_name, model_version, overwrite=True)
                 case _:
                     model.delete_one(folder, name, model_version)
         except FilesError as error:

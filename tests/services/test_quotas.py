@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 
 from twisted.trial.unittest import TestCase
 
+from penncloud.platform.sizes import parse_quota, quota_text
 from penncloud.services.accounts import Accounts
 from penncloud.services.files import ROOT, Files, Item
 from penncloud.services.mail.mailbox_reader import mailbox_row
@@ -15,8 +16,6 @@ from penncloud.services.quotas import (
     Quotas,
     Usage,
     compute_used,
-    parse_quota,
-    quota_text,
 )
 from tests.services.files_case import ROW, FilesCase
 from tests.services.mail_world import MailWorld

@@ -8,10 +8,13 @@
 - `uploads`: creating files and replacing their contents
 - `space`: whether a file fits into the quota, and making room for it
 - `partial_uploads`: uploads in several requests
+- `temporary_names`, `aside`, `saving`: how a file keeps its identity when a program saves it in several steps
 - `file_tree`: all other changes of the files that belong to a user
+- `copying`: copies of files and folders
 - `shares`: sharing with other users and by links
 - `locks`: locks of WebDAV clients
 - `favourites`: the files and folders that a user has marked
+- `places`, `transfers`: finding the owner of what a user sees; moving and copying between owners
 - `home`: the files that a user sees, including those that others share
 """
 

@@ -25,6 +25,13 @@ _DIRECTION_OVERRIDES: Final = re.compile("[\u202a-\u202e\u2066-\u2069]")
 Kind = Literal["folder", "file"]
 
 
+class Backup(msgspec.Struct, frozen=True):
+    """Says that a file has the previous content of the file `file_id`, see `aside`."""
+
+    file_id: str
+    replaced: float  # Unix seconds
+
+
 class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     """A file or folder as it was read.
 
@@ -48,11 +55,17 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     is_read_only: bool = False  # shared with the user who sees it, who may not change it
     created: float | None = None  # Unix seconds; None if it was stored by version 0.3 or earlier
     uploaded: float | None = None  # when the content of a file was stored; None likewise
+    backup: Backup | None = None
     awaits_folder: bool = False  # restored while its folder was deleted, or created for that
 
     @property
     def is_folder(self) -> bool:
         return self.kind == "folder"
+
+    @property
+    def is_own_file(self) -> bool:
+        """Whether this is a file whose content is stored in the same tree."""
+        return self.kind == "file" and not self.owner
 
     @property
     def etag(self) -> str:
@@ -112,17 +125,17 @@ class TooManyProperties(FilesError):
 
 
 class SharedEntry(FilesError):
-    """A shared file or folder cannot be moved out of the root of the user with whom it is shared."""
+    """A shared file or folder has to stay in the root of the user with whom it is shared."""
 
-    def __init__(self, entry: Entry) -> None:
-        super().__init__(f"“{entry.name}” is shared with you and cannot be put into a folder")
+    def __init__(self, entry: Entry, change: str = "put into a folder") -> None:
+        super().__init__(f"“{entry.name}” is shared with you and cannot be {change}")
 
 
 class ReadOnly(FilesError):
-    """The user may read the shared folder, but not change it."""
+    """The user may read the shared file or folder, but not change it."""
 
     def __init__(self) -> None:
-        super().__init__("you can view this folder, but not change it")
+        super().__init__("this is shared with you to view, but not to change")
 
 
 class NotOwner(ReadOnly):

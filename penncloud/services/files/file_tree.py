@@ -1,4 +1,4 @@
-"""Changing the files that belong to one user: creating folders, moving, copying, renaming and deleting.
+"""Changing the files that belong to one user: creating folders, moving, renaming and deleting.
 
 Each change reads the affected entries and then executes one mutation on the condition that they are
 unchanged. If that condition fails, the change starts again from the beginning.
@@ -14,7 +14,9 @@ from typing import Final
 import msgspec
 from attrs import field, frozen
 
+from penncloud.services.blobs import BlobRef, BlobWriter
 from penncloud.services.concurrency import retry_on_conflict
+from penncloud.services.files.aside import delete_old_marks, mark_aside
 from penncloud.services.files.entries import (
     MAX_PROPERTIES_BYTES,
     ROOT,
@@ -37,6 +39,8 @@ from penncloud.services.files.folder_sizes import (
     size_column,
 )
 from penncloud.services.files.partial_uploads import part_sizes
+from penncloud.services.files.saving import SavingTree
+from penncloud.services.files.temporary_names import is_temporary
 from penncloud.services.files.trash import move_to_trash
 from penncloud.services.files.tree import (
     MAX_DEPTH,
@@ -44,12 +48,10 @@ from penncloud.services.files.tree import (
     delete_entry,
     if_name_unchanged,
     if_unchanged,
-    list_all,
     new_id,
     put_entry,
     put_new_folder,
 )
-from penncloud.services.files.uploads import UploadTree
 from penncloud.services.files.versions import (
     FileVersion,
     append_version,
@@ -91,6 +93,11 @@ class BatchResult:
     failed: list[tuple[Item, FilesError]] = field(factory=list)
     trash_ids: list[str] = field(factory=list)
 
+    def extend(self, other: BatchResult) -> None:
+        self.done.extend(other.done)
+        self.failed.extend(other.failed)
+        self.trash_ids.extend(other.trash_ids)
+
     def single(self) -> Entry:
         """Return the entry of a batch with one item, or raise its error."""
         if self.failed:
@@ -98,7 +105,7 @@ class BatchResult:
         return self.done[0]
 
 
-class FileTree(UploadTree):
+class FileTree(SavingTree):
     """The files that belong to one user. Folders are given by id.
 
     Every method raises Unavailable when the store does not answer in time, and subclasses of FilesError.
@@ -125,7 +132,7 @@ class FileTree(UploadTree):
         existing = await self.find(folder_id, name)
         if existing is not None:
             raise NameTaken(existing)
-        now = self._environment.now()
+        now = self.now()
         entry = Entry(
             new_id(self._environment),
             name,
@@ -146,10 +153,12 @@ class FileTree(UploadTree):
         *,
         overwrite: bool = False,
     ) -> BatchResult:
-        """Move entries into the folder `target_id`. `new_name` is allowed with a single item only.
+        """Move entries into the folder `target_id`. `new_name` and `overwrite` need a single item.
 
-        With `overwrite`, entries of the target that have the same name are moved to the trash. Raises
-        NoSuchEntry if the target does not exist. Errors of single items are in the result.
+        With `overwrite`, a file becomes the new content of a file with that name, see `saving`. Other entries
+        with that name are moved to the trash.
+
+        Raises NoSuchEntry if the target does not exist. Errors of single items are in the result.
         """
         if new_name is not None:
             new_name = clean_name(new_name)
@@ -170,40 +179,6 @@ class FileTree(UploadTree):
     async def find_item(self, item: Item) -> tuple[Folder, Entry]:
         """Return an entry and the folder that contains it. Raises NoSuchEntry, Changed."""
         return await self.folder(item.folder), await self._find(item)
-
-    async def copy(
-        self,
-        item: Item,
-        target_id: str,
-        new_name: str | None = None,
-        *,
-        overwrite: bool = False,
-        source: FileTree | None = None,
-    ) -> Entry:
-        """Copy a file, or a folder with its contents, into the folder `target_id`.
-
-        `source` is the tree of the item (None: this one).
-
-        With `overwrite`, an entry with the same name is moved to the trash. If an error interrupts the copy
-        of a folder, the part that was copied remains.
-
-        Raises BadName, NameTaken, NoSuchEntry, Changed, IntoItself, TooDeep, QuotaExceeded.
-        """
-        source = source or self
-        folder, entry = await source.find_item(item)
-        name = entry.name if new_name is None else clean_name(new_name)
-        if entry.is_folder and (await self.folder(target_id)).is_within(entry.id):
-            raise IntoItself(entry)
-        existing = await self.find(target_id, name)
-        if entry.is_folder and entry.size:
-            await self.space.check(entry.size)
-        if existing is not None:
-            if not overwrite:
-                raise NameTaken(existing)
-            if existing.id == entry.id or folder.is_within(existing.id):
-                raise IntoItself(entry)
-            (await self.delete([Item(target_id, name)])).single()
-        return await self._copy_entry(source, entry, target_id, name)
 
     async def delete(self, items: Sequence[Item]) -> BatchResult:
         """Move files and folders to the trash. Errors of single items are in the result."""
@@ -266,8 +241,8 @@ class FileTree(UploadTree):
                 break
         else:
             raise NoSuchEntry("this version has been deleted")
-        now = self._environment.now()
-        new = msgspec.structs.replace(version.of(entry), modified=now, uploaded=now)
+        now = self.now()
+        new = msgspec.structs.replace(version.of(entry), modified=now, uploaded=now, backup=None)
         operations = [
             IfVersion(TREE, tree_version),
             *take_version(entry.id, version),
@@ -288,12 +263,43 @@ class FileTree(UploadTree):
         chosen = [(entry.id, each) for each in versions if number in (None, each.number)]
         await delete_versions(self.table, self.row, chosen, self._blobs)
 
+    async def add_version(self, file_id: str, version: FileVersion) -> None:
+        """Give a file a copy of another file's version. Raises NoSuchEntry, QuotaExceeded."""
+        (await self.space.usage()).check(version.size)
+        writer = await self._blobs.create(self.row)
+        try:
+            async with aclosing(self._blobs.read(version.blob)) as pieces:
+                async for piece in pieces:
+                    await writer.write(piece)
+            await self._publish_version(file_id, version, await writer.finish(), writer)
+        except BaseException:
+            await writer.abort()
+            raise
+
+    @retry_on_conflict
+    async def _publish_version(
+        self, file_id: str, version: FileVersion, content: BlobRef, writer: BlobWriter
+    ) -> None:
+        tree_version = await self.version()
+        _, file = await self.find_id(file_id)
+        old = msgspec.structs.replace(version.of(file), blob=content)
+        operations = [
+            IfVersion(TREE, tree_version),
+            *writer.publish_operations(),
+            append_version(old, version.replaced),
+            if_unchanged(file),
+            *put_entry(msgspec.structs.replace(file, has_versions=True)),
+            *add_to_used(version.size),
+        ]
+        await self.table.mutate(self.row, operations)
+
     async def clean_up(self) -> None:
         """Delete expired trash, the contents of deleted folders, expired upload marks, and unused blobs."""
         await self.trash.delete_expired()
         await self.trash.delete_detached()
         await self._uploads.delete_expired()
         await self._delete_old_recent()
+        await delete_old_marks(self, self.now())
         await self._blobs.collect(self.row)
         await compute_used(self.table, self.row, self.sizes)
         await count_folder_sizes(self.table, self.row)
@@ -308,33 +314,6 @@ class FileTree(UploadTree):
             yield size
         async for size in part_sizes(self.table, self.row):
             yield size
-
-    async def _copy_entry(
-        self, source: FileTree, original: Entry, target_id: str, name: str
-    ) -> Entry:
-        if original.is_folder:
-            copy = await self.create_folder(target_id, name)
-            async for entry in list_all(source, original.id):
-                await self._copy_entry(source, entry, copy.id, entry.name)
-        else:
-            upload = await self.upload(
-                target_id,
-                name,
-                modified=original.modified,
-                checksum=original.checksum,
-                size_bytes=original.size,
-            )
-            try:
-                async with aclosing(self.read(original)) as pieces:
-                    async for piece in pieces:
-                        await upload.write(piece)
-                copy = await upload.finish()
-            except BaseException:
-                await upload.abort()
-                raise
-        if original.properties:
-            return await self.change(Item(target_id, name), properties=original.properties)
-        return copy
 
     @retry_on_conflict
     async def _move_batch(
@@ -358,11 +337,21 @@ class FileTree(UploadTree):
             except FilesError as error:
                 result.failed.append((item, error))
                 continue
+            if len(items) == 1:
+                folders = source, target
+                saved = await self._move_content(folders, entry, new.name, existing, tree_version)
+                if saved is not None:
+                    return BatchResult([saved])
+                if existing is not None and await self._absorb(target, existing, tree_version):
+                    existing = None
             if existing is not None:
-                trashed, steps = move_to_trash(existing, target, self._environment.now())
+                trashed, steps = move_to_trash(existing, target, self.now(), self.actor)
                 operations += steps
                 overwritten.append(existing)
                 result.trash_ids.append(trashed.id)
+            if not entry.is_folder and _is_set_aside(source, entry, target, new.name):
+                operations.append(mark_aside(entry, new, self.actor, self.now()))
+            new = msgspec.structs.replace(new, backup=None)
             moved.append(new)
             operations += [
                 if_unchanged(entry),
@@ -382,7 +371,7 @@ class FileTree(UploadTree):
         operations += add_to_sizes(
             (source, -moved_bytes),
             (target, moved_bytes - overwritten_bytes),
-            now=self._environment.now(),
+            now=self.now(),
         )
         operations += add_to_used(0)
         if any(entry.is_folder for entry in [*moved, *overwritten]):
@@ -416,13 +405,17 @@ class FileTree(UploadTree):
         folder, found, result = await self._find_items(items)
         if not found:
             return result
+        if len(items) == 1 and await self._absorb_backups(folder, found[0][1], tree_version):
+            if not found[0][1].is_folder:
+                return BatchResult([found[0][1]])
+            return await self._delete_batch(items)  # The folder has another size now.
         operations: list[SubOperation] = [IfVersion(TREE, tree_version)]
         for _, entry in found:
-            trashed, steps = move_to_trash(entry, folder, self._environment.now())
+            trashed, steps = move_to_trash(entry, folder, self.now(), self.actor)
             operations += steps
             result.trash_ids.append(trashed.id)
         deleted_bytes = sum(entry.size for _, entry in found)
-        operations += add_to_sizes((folder, -deleted_bytes), now=self._environment.now())
+        operations += add_to_sizes((folder, -deleted_bytes), now=self.now())
         operations += add_to_used(0)
         if any(entry.is_folder for _, entry in found):
             operations.append(PutCell(TREE, b""))
@@ -449,10 +442,7 @@ class FileTree(UploadTree):
             other_operations = _OTHER_OPERATIONS + 2 * (folder.depth + target_depth)
             size = max(1, (MAX_MUTATIONS - other_operations) // _OPERATIONS_PER_ITEM)
             for start in range(0, len(same_folder), size):
-                batch = await change(same_folder[start : start + size])
-                result.done.extend(batch.done)
-                result.failed.extend(batch.failed)
-                result.trash_ids.extend(batch.trash_ids)
+                result.extend(await change(same_folder[start : start + size]))
         return result
 
     async def _find_items(
@@ -481,3 +471,9 @@ class FileTree(UploadTree):
     async def _find_with_size(self, folder_id: str, name: str) -> Entry | None:
         entry = await self.find(folder_id, name)
         return None if entry is None else await self.with_size(entry)
+
+
+def _is_set_aside(source: Folder, file: Entry, target: Folder, name: str) -> bool:
+    """Return whether a file moves from its usual place to a temporary one."""
+    was_temporary = is_temporary(source.names, file.name, file.name)
+    return is_temporary(target.names, name, file.name) and not was_temporary

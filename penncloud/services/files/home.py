@@ -1,21 +1,15 @@
-"""The files that a user sees: the user's own, and those that others share with the user.
-
-Shared files and folders are entries of the user's root, see `shares`. They lead into the tree of their owner,
-where the changes are made. Folders there have ids of the form `SHARED:ID`: ID is the id in the owner's tree,
-and SHARED that of the shared folder through which the user sees it. The right to it is checked at each call.
-"""
+"""The files that a user sees: the user's own, and those that others share with the user."""
 
 from __future__ import annotations
 
 import hashlib
 from collections import defaultdict
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
-from itertools import groupby
-from typing import Any, Final
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any
 
 import msgspec
-from attrs import define, evolve, frozen
+from attrs import define, evolve
 
 from penncloud.platform.environment import Environment
 from penncloud.services.blobs import INLINE_BYTES, BlobRef, Blobs
@@ -24,30 +18,28 @@ from penncloud.services.files.entries import (
     ROOT,
     AlreadyStored,
     BadName,
-    Changed,
     Entry,
-    FilesError,
     Folder,
     NameTaken,
     NoSuchEntry,
     NotOwner,
     ReadOnly,
-    SharedEntry,
+    clean_name,
 )
 from penncloud.services.files.file_tree import BatchResult, FileTree, Item
 from penncloud.services.files.locks import Locks, Path
 from penncloud.services.files.name_search import NameSearch
 from penncloud.services.files.partial_uploads import Destination, PartialUploads
+from penncloud.services.files.places import SEPARATOR, Place, Places
 from penncloud.services.files.restored_folders import reunite
 from penncloud.services.files.shares import OpenLink, Shares, open_link, valid_grant
+from penncloud.services.files.transfers import Transfers
 from penncloud.services.files.trash import Trash, TrashPage
 from penncloud.services.files.tree import MOUNTS, Listing
 from penncloud.services.files.uploads import RecentUpload, Upload, UploadedContent
 from penncloud.services.files.versions import FileVersion
 from penncloud.services.quotas import Quotas, Usage
 from penncloud.store.table import Table, scan_all
-
-_SEPARATOR: Final = ":"
 
 
 class Files:
@@ -95,50 +87,6 @@ class Files:
         await self.tree(user).clean_up()
 
 
-@frozen
-class _Place:
-    """A folder in the tree of its owner, and the shared folder through which the user sees it."""
-
-    tree: FileTree
-    folder_id: str
-    shared: str = ""
-    can_edit: bool = True
-
-    def seen_id(self, folder_id: str) -> str:
-        return f"{self.shared}{_SEPARATOR}{folder_id}" if self.shared else folder_id
-
-    def seen(self, entry: Entry) -> Entry:
-        """Return an entry of the tree as the user sees it."""
-        if not self.shared:
-            return entry
-        seen_id = self.seen_id(entry.id) if entry.is_folder else entry.id
-        return msgspec.structs.replace(
-            entry,
-            id=seen_id,
-            folder=self.seen_id(entry.folder),
-            is_read_only=not self.can_edit,
-        )
-
-    def seen_result(self, result: BatchResult) -> BatchResult:
-        return evolve(
-            result,
-            done=[self.seen(entry) for entry in result.done],
-            trash_ids=[self.seen_id(trash_id) for trash_id in result.trash_ids],
-        )
-
-    def check_edit(self) -> None:
-        if not self.can_edit:
-            raise ReadOnly
-
-    @contextmanager
-    def errors_as_seen(self) -> Iterator[None]:
-        """Re-raise errors that contain an entry with the user's view of that entry."""
-        try:
-            yield
-        except (AlreadyStored, Changed, NameTaken) as error:
-            raise type(error)(self.seen(error.entry)) from error
-
-
 @define(eq=False, kw_only=True)
 class _SharedUpload(Upload):
     """Upload to a shared folder, or of a new content for a shared file.
@@ -147,7 +95,7 @@ class _SharedUpload(Upload):
     """
 
     user: str
-    place: _Place
+    place: Place
     root_name: str  # of a shared file in the user's root; "" for a file in a shared folder
 
     async def finish_with(self, ref: BlobRef, content: UploadedContent) -> Entry:
@@ -182,6 +130,8 @@ class Home:
         self._files = files
         self._user = user
         self._own = files.tree(user)
+        self._places = Places(self._own, files.tree)
+        self._transfers = Transfers(self._places)
 
     @property
     def trash(self) -> Trash:
@@ -204,9 +154,9 @@ class Home:
 
     async def folder(self, folder_id: str) -> Folder:
         """Return a folder with the path on which the user sees it."""
-        if _SEPARATOR not in folder_id:
+        if SEPARATOR not in folder_id:
             return await self._own.folder(folder_id)
-        place = await self._place(folder_id)
+        place = await self._places.place(folder_id)
         path = (await place.tree.folder(place.folder_id)).path
         below = [shared_id for shared_id, _ in path].index(place.shared) + 1
         _, mounted = await self._own.find_id(place.shared)
@@ -215,17 +165,18 @@ class Home:
 
     async def can_edit(self, folder_id: str) -> bool:
         """Return whether the user may change the contents of a folder."""
-        return (await self._place(folder_id)).can_edit
+        return (await self._places.place(folder_id)).can_edit
 
     async def usage(self, folder_id: str) -> Usage:
         """Return the quota of the user who owns a folder, and what is used of it."""
-        return await (await self._place(folder_id)).tree.space.usage()
+        return await (await self._places.place(folder_id)).tree.space.usage()
 
     async def destination(self, folder_id: str, name: str = "") -> Destination:
         """Return whose space a new file takes. `name` is given if it may replace a file. Raises ReadOnly."""
         if not name:
-            return Destination((await self._place(folder_id, to_edit=True)).tree.user)
-        place, item = await self._locate(Item(folder_id, name))
+            return Destination((await self._places.place(folder_id, to_edit=True)).tree.user)
+        await self._places.release_name(folder_id, name)
+        place, item = await self._places.locate(Item(folder_id, name))
         place.check_edit()
         replaced = await place.tree.find(item.folder, item.name)
         return Destination(place.tree.user, 0 if replaced is None else replaced.size)
@@ -252,7 +203,7 @@ class Home:
 
     async def find(self, folder_id: str, name: str) -> Entry | None:
         """Return the file or folder with this name, or None. Raises BadName."""
-        place = await self._place(folder_id)
+        place = await self._places.place(folder_id)
         entry = await place.tree.find(place.folder_id, name)
         if entry is not None and entry.owner:
             return await self._shared_entry(entry)
@@ -262,13 +213,13 @@ class Home:
         """Return the file or folder whose id begins with `id_prefix`, and its folder."""
         with suppress(NoSuchEntry):
             folder, entry = await self._own.find_id(await self._own.complete_id(id_prefix))
-            seen = await self._as_seen(_Place(self._own, folder.id), entry)
+            seen = await self._as_seen(Place(self._own, folder.id), entry)
             if seen is not None:
                 return folder, seen
         async for cell in scan_all(self._own.table, self._own.row, MOUNTS):
             shared = cell.col.removeprefix(MOUNTS).decode()
             with suppress(NoSuchEntry):
-                place = await self._shared_place(shared)
+                place = await self._places.shared(shared)
                 folder, entry = await place.tree.find_id(await place.tree.complete_id(id_prefix))
                 if folder.is_within(shared):
                     return await self.folder(place.seen_id(folder.id)), place.seen(entry)
@@ -276,7 +227,7 @@ class Home:
 
     async def list(self, folder_id: str, cursor: str | None = None, limit: int = 200) -> Listing:
         """Return up to `limit` entries: folders first, then files, in alphabetical order."""
-        place = await self._place(folder_id)
+        place = await self._places.place(folder_id)
         listing = await place.tree.list(place.folder_id, cursor, limit)
         if any(entry.owner for entry in listing.entries):
             found = await gather(self._as_seen(place, entry) for entry in listing.entries)
@@ -288,7 +239,7 @@ class Home:
         entry = await self._own.find(ROOT, names[0]) if names else None
         if entry is None or not entry.owner:
             return self._files.locks(self._user)
-        place = await self._shared_place(entry.id)
+        place = await self._places.shared(entry.id)
         folder, original = await place.tree.find_id(entry.id)
         root = (*folder.names, original.name)
         return self._files.locks(place.tree.user, root, (names[0],), can_edit=place.can_edit)
@@ -301,13 +252,13 @@ class Home:
 
     async def versions(self, file: Entry) -> Sequence[FileVersion]:
         """Return the earlier contents of a file, oldest first."""
-        place, _ = await self._locate(Item(file.folder, file.name))
+        place, _ = await self._places.locate(Item(file.folder, file.name))
         return await place.tree.versions(file)
 
     async def trashed(self, cursor: str | None = None, limit: int = 200) -> TrashPage:
         """Return a page of the user's trash, without what is no longer shared with the user."""
         page = await self._own.trash.entries(cursor, limit)
-        place = _Place(self._own, ROOT)
+        place = Place(self._own, ROOT)
         seen = await gather(self._as_seen(place, each.entry) for each in page.entries)
         entries = (each for each, entry in zip(page.entries, seen, strict=True) if entry)
         return evolve(page, entries=tuple(entries))
@@ -318,12 +269,12 @@ class Home:
 
     async def recent_uploads(self, limit: int) -> Sequence[tuple[Folder, Entry]]:
         """Return the files that were uploaded or replaced last, newest first, with their folders."""
-        own = _Place(self._own, ROOT)
+        own = Place(self._own, ROOT)
         found = [(own, upload) for upload in await self._own.recent_uploads(limit)]
         mounts = scan_all(self._own.table, self._own.row, MOUNTS)
         shared_ids = [cell.col.removeprefix(MOUNTS).decode() async for cell in mounts]
-        by_owner: defaultdict[str, dict[str, _Place]] = defaultdict(dict)
-        for place in filter(None, await gather(map(self._find_shared_place, shared_ids))):
+        by_owner: defaultdict[str, dict[str, Place]] = defaultdict(dict)
+        for place in filter(None, await gather(map(self._places.find_shared, shared_ids))):
             by_owner[place.tree.user][place.shared] = place
         shared = await gather(
             self._files.tree(owner).recent_uploads(limit, places)
@@ -338,7 +289,7 @@ class Home:
         return [each for each in seen if each is not None]
 
     async def _recent_as_seen(
-        self, place: _Place, upload: RecentUpload
+        self, place: Place, upload: RecentUpload
     ) -> tuple[Folder, Entry] | None:
         if not place.shared:
             return upload.folder, upload.entry
@@ -353,10 +304,10 @@ class Home:
 
     async def search(self, query: str, limit: int) -> Sequence[tuple[Folder, Entry]]:
         """Return entries whose names contain all words of `query`, with their folders."""
-        places = [_Place(self._own, ROOT)]
+        places = [Place(self._own, ROOT)]
         for entry in await self._shared_entries():
             if entry.is_folder:
-                places.append(await self._place(entry.id))
+                places.append(await self._places.place(entry.id))
         found: list[tuple[Folder, Entry]] = []
         for place in places:
             names = self._files.names
@@ -375,7 +326,7 @@ class Home:
 
     async def free_name(self, folder_id: str, name: str) -> str:
         """Return the name, with a number if the folder already has an entry with it."""
-        place = await self._place(folder_id)
+        place = await self._places.place(folder_id)
         return await place.tree.free_name(place.folder_id, name)
 
     # -- changes ---------------------------------------------------------------------------------------
@@ -388,7 +339,8 @@ class Home:
         modified: float | None = None,
         created: float | None = None,
     ) -> Entry:
-        place = await self._place(folder_id, to_edit=True)
+        place = await self._places.place(folder_id, to_edit=True)
+        await self._places.release_name(folder_id, name)
         with place.errors_as_seen():
             folder = await place.tree.create_folder(
                 place.folder_id, name, modified=modified, created=created
@@ -410,11 +362,15 @@ class Home:
         size_bytes: int = 0,
     ) -> Upload:
         """Start an upload. The file belongs to the owner of the folder."""
+        if folder_id == ROOT:
+            await self._places.release_name(ROOT, name)
+            if not keep_both and await self._transfers.put_back(clean_name(name)):
+                overwrite = True
         if replace is None and not overwrite:
-            place = await self._place(folder_id)
+            place = await self._places.place(folder_id)
             item = Item(place.folder_id, name)
         else:
-            place, item = await self._locate(Item(folder_id, name))
+            place, item = await self._places.locate(Item(folder_id, name))
         place.check_edit()
         with place.errors_as_seen():
             upload = await place.tree.upload(
@@ -449,7 +405,7 @@ class Home:
         Contents of up to `INLINE_BYTES` need only one write, unless the folder belongs to another user. Doing
         it again with the same `upload_id` returns the first file.
         """
-        if len(content) <= INLINE_BYTES and _SEPARATOR not in folder_id:
+        if len(content) <= INLINE_BYTES and SEPARATOR not in folder_id:
             try:
                 return await self._own.create_file(folder_id, name, content, **options)
             except NameTaken as error:
@@ -475,31 +431,7 @@ class Home:
         overwrite: bool = False,
     ) -> BatchResult:
         """Move entries. Between the folders of different owners, they are copied and then deleted."""
-        target = await self._place(target_id, to_edit=True)
-
-        async def move(source: _Place, same_folder: Sequence[Item]) -> BatchResult:
-            if source.tree.row == target.tree.row:
-                return target.seen_result(
-                    await source.tree.move(
-                        same_folder, target.folder_id, new_name, overwrite=overwrite
-                    )
-                )
-            result = BatchResult()
-            for item in same_folder:
-                try:
-                    _, entry = await source.tree.find_item(item)
-                    if entry.owner:
-                        raise SharedEntry(entry)
-                    copy = await target.tree.copy(
-                        item, target.folder_id, new_name, overwrite=overwrite, source=source.tree
-                    )
-                    (await source.tree.delete([item])).single()
-                    result.done.append(target.seen(copy))
-                except FilesError as error:
-                    result.failed.append((item, error))
-            return result
-
-        return await self._by_folder(items, move)
+        return await self._transfers.move(items, target_id, new_name, overwrite)
 
     async def rename(self, item: Item, new_name: str, target_id: str | None = None) -> Entry:
         target_id = item.folder if target_id is None else target_id
@@ -508,37 +440,29 @@ class Home:
     async def copy(
         self, item: Item, target_id: str, new_name: str | None = None, *, overwrite: bool = False
     ) -> Entry:
-        source, original = await self._locate(item)
-        target = await self._place(target_id, to_edit=True)
-        with target.errors_as_seen():
-            copy = await target.tree.copy(
-                original,
-                target.folder_id,
-                item.name if new_name is None else new_name,
-                overwrite=overwrite,
-                source=source.tree,
-            )
-        return target.seen(copy)
+        """Copy a file or folder, see `Copier.copy`."""
+        name = item.name if new_name is None else new_name
+        return await self._transfers.copy(item, target_id, name, overwrite)
 
     async def delete(self, items: Sequence[Item]) -> BatchResult:
         """Move files and folders to the trash. `restore` accepts the `trash_ids` of the result."""
 
-        async def delete(place: _Place, same_folder: Sequence[Item]) -> BatchResult:
+        async def delete(place: Place, same_folder: Sequence[Item]) -> BatchResult:
             return place.seen_result(await place.tree.delete(same_folder))
 
-        return await self._by_folder(items, delete)
+        return await self._places.by_folder(items, delete)
 
     async def restore(self, trash_id: str) -> Entry:
         """Restore a deleted entry, also one that the user has deleted in a shared folder."""
-        shared, _, own_id = trash_id.rpartition(_SEPARATOR)
+        shared, _, own_id = trash_id.rpartition(SEPARATOR)
         if not shared:
             old_name = (await self._own.trash.find(trash_id)).entry.name
             restored = await self._own.trash.restore(trash_id)
             return await reunite(self._own, self._files.shares(self._user), restored, old_name)
-        place = await self._shared_place(shared)
+        place = await self._places.shared(shared)
         place.check_edit()
         trashed = await place.tree.trash.find(own_id)
-        await self._place(place.seen_id(trashed.entry.folder))
+        await self._places.place(place.seen_id(trashed.entry.folder))
         return place.seen(await place.tree.trash.restore(own_id))
 
     async def change(
@@ -549,7 +473,7 @@ class Home:
         created: float | None = None,
         properties: Mapping[str, str | None] | None = None,
     ) -> Entry:
-        place, original = await self._locate(item)
+        place, original = await self._places.locate(item)
         place.check_edit()
         changed = await place.tree.change(
             original, modified=modified, created=created, properties=properties
@@ -557,58 +481,20 @@ class Home:
         return place.seen(changed)
 
     async def restore_version(self, item: Item, number: int) -> Entry:
-        place, original = await self._locate(item)
+        place, original = await self._places.locate(item)
         place.check_edit()
         return place.seen(await place.tree.restore_version(original, number))
 
     async def delete_versions(self, item: Item, number: int | None = None) -> None:
         """Raises also NotOwner: nothing that others delete is lost for the owner."""
-        place, original = await self._locate(item)
+        place, original = await self._places.locate(item)
         if place.shared:
             raise NotOwner
         await place.tree.delete_versions(original, number)
 
     # -- finding the owner's tree ----------------------------------------------------------------------
 
-    async def _place(self, folder_id: str, *, to_edit: bool = False) -> _Place:
-        """Return where a folder is, if the user may read it, and with `to_edit` may change it."""
-        shared, _, own_id = folder_id.rpartition(_SEPARATOR)
-        if not shared:
-            return _Place(self._own, folder_id)
-        place = evolve(await self._shared_place(shared), folder_id=own_id)
-        if not (await place.tree.folder(own_id)).is_within(shared):
-            raise NoSuchEntry("this folder is not shared with you")
-        if to_edit:
-            place.check_edit()
-        return place
-
-    async def _shared_place(self, shared: str) -> _Place:
-        """Return the shared folder, or the one of a shared file. Raises NoSuchEntry if access has ended."""
-        owner = await self._own.table.get(self._own.row, MOUNTS + shared.encode())
-        if owner is not None:
-            tree = self._files.tree(owner.value.decode(), self._user)
-            grant = await valid_grant(tree.table, owner.value.decode(), shared, self._user)
-            if grant is not None:
-                return _Place(tree, shared, shared, grant.can_edit)
-        raise NoSuchEntry("this is no longer shared with you")
-
-    async def _find_shared_place(self, shared: str) -> _Place | None:
-        with suppress(NoSuchEntry):
-            return await self._shared_place(shared)
-        return None
-
-    async def _locate(self, item: Item) -> tuple[_Place, Item]:
-        """Return where an entry is stored. For a shared one in the root, that is a folder of its owner."""
-        place = await self._place(item.folder)
-        if item.folder == ROOT:
-            entry = await self._own.find(ROOT, item.name)
-            if entry is not None and entry.owner:
-                place = await self._shared_place(entry.id)
-                _, original = await place.tree.find_id(entry.id)
-                return place, Item(original.folder, original.name, item.version)
-        return place, evolve(item, folder=place.folder_id)
-
-    async def _walk(self, names: Sequence[str]) -> tuple[_Place, Folder, Entry]:
+    async def _walk(self, names: Sequence[str]) -> tuple[Place, Folder, Entry]:
         """Follow a path from the root.
 
         Return the place and entry in the tree of its owner, and its last folder as the user sees it.
@@ -619,9 +505,9 @@ class Home:
             entry = None
         if entry is None or not (entry.is_folder or len(names) == 1):
             raise NoSuchEntry("there is no such file or folder")
-        place = _Place(self._own, ROOT)
+        place = Place(self._own, ROOT)
         if entry.owner:
-            place = await self._shared_place(entry.id)
+            place = await self._places.shared(entry.id)
             _, entry = await place.tree.find_id(entry.id)
         path = [(place.seen_id(entry.id), names[0])] if entry.is_folder else []
         if len(names) > 1:
@@ -630,20 +516,20 @@ class Home:
             entry = found or entry
         return place, Folder(path[-1][0] if path else ROOT, tuple(path)), entry
 
-    def _renamed(self, place: _Place, entry: Entry, names: Sequence[str]) -> Entry:
+    def _renamed(self, place: Place, entry: Entry, names: Sequence[str]) -> Entry:
         """Return the entry at a path as the user sees it. A shared one in the root has a name of its own."""
         seen = place.seen(entry)
         if place.shared and len(names) == 1:
             return msgspec.structs.replace(seen, name=names[0], folder=ROOT, owner=place.tree.user)
         return seen
 
-    async def _as_seen(self, place: _Place, entry: Entry) -> Entry | None:
+    async def _as_seen(self, place: Place, entry: Entry) -> Entry | None:
         return await self._shared_entry(entry) if entry.owner else place.seen(entry)
 
     async def _shared_entry(self, mounted: Entry) -> Entry | None:
         """Return a shared entry of the root with its content, or None if access has ended."""
         try:
-            place = await self._shared_place(mounted.id)
+            place = await self._places.shared(mounted.id)
             _, entry = await place.tree.find_id(mounted.id)
         except NoSuchEntry:
             return None
@@ -658,25 +544,3 @@ class Home:
             ]
         )
         return [entry for entry in entries if entry is not None]
-
-    async def _by_folder(
-        self,
-        items: Sequence[Item],
-        change: Callable[[_Place, Sequence[Item]], Awaitable[BatchResult]],
-    ) -> BatchResult:
-        """Call `change` with the items of one folder at a time, and combine the results."""
-        result = BatchResult()
-        for folder_id, group in groupby(items, key=lambda item: item.folder):
-            same_folder = list(group)
-            try:
-                place = await self._place(folder_id, to_edit=True)
-            except FilesError as error:
-                result.failed.extend((item, error) for item in same_folder)
-                continue
-            batch = await change(
-                place, [evolve(item, folder=place.folder_id) for item in same_folder]
-            )
-            result.done.extend(batch.done)
-            result.failed.extend((evolve(item, folder=folder_id), e) for item, e in batch.failed)
-            result.trash_ids.extend(batch.trash_ids)
-        return result

@@ -497,8 +497,9 @@ class PartialUploads:
                 return
             # Conflict: a part has just been stored.
             with contextlib.suppress(Conflict):
-                operations = [IfVersion(cell.col, cell.version), DeleteCell(cell.col)]
-                await self._table.mutate(self._row, operations)
+                await self._table.mutate(
+                    self._row, [IfVersion(cell.col, cell.version), DeleteCell(cell.col)]
+                )
 
     async def _exclude_others(self, upload_id: str) -> PartialUpload:
         """Return the upload after changing its version, so that parts started before cannot be stored."""

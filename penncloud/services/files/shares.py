@@ -123,6 +123,13 @@ class Shares:
             found.append(msgspec.structs.replace(grant, entry_id=entry_id, user=user))
         return found
 
+    async def check_recipient(self, user: str) -> None:
+        """Raise CannotShare unless this is the name of another user."""
+        if user == self._user:
+            raise CannotShare("this file or folder is yours")
+        if await find_account(self._table, user) is None:
+            raise CannotShare(f"there is no user “{user}”")
+
     async def share(self, entry: Entry, user: str, *, can_edit: bool) -> bool:
         """Share a file or folder with a user, or change the right that the user has.
 
@@ -131,10 +138,7 @@ class Shares:
         """
         if entry.owner or entry.id == ROOT:
             raise CannotShare("only your own files and folders can be shared")
-        if user == self._user:
-            raise CannotShare("this file or folder is yours")
-        if await find_account(self._table, user) is None:
-            raise CannotShare(f"there is no user “{user}”")
+        await self.check_recipient(user)
         existing = await find_grant(self._table, self._user, entry.id, user)
         if existing is None and len(await self.grants()) >= MAX_GRANTS:
             raise CannotShare(f"at most {MAX_GRANTS} shares are possible")

@@ -82,6 +82,7 @@ class TrashedEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     entry: Entry
     path: tuple[str, ...]
     deleted: float  # Unix seconds
+    actor: str = ""  # who deleted it
     version: int = 0  # not stored
 
     @property
@@ -98,13 +99,13 @@ class TrashPage:
 
 
 def move_to_trash(
-    entry: Entry, folder: Folder, now: float
+    entry: Entry, folder: Folder, now: float, actor: str
 ) -> tuple[TrashedEntry, list[SubOperation]]:
     """Return the deleted entry, and operations that move it from `folder` to the trash if it is unchanged.
 
     A folder must have its size and ETag. The caller subtracts the size from the folders above.
     """
-    trashed = TrashedEntry(entry, folder.names, now)
+    trashed = TrashedEntry(entry, folder.names, now, actor)
     operations: list[SubOperation] = [
         if_unchanged(entry),
         delete_entry(entry),
@@ -204,7 +205,7 @@ class Trash:
         between = below.path[: len(names) - 1]
         above = [*(("", name) for name in trashed.path), (top.id, top.name), *between]
         separated, operations = move_to_trash(
-            entry, Folder(entry.folder, tuple(above)), trashed.deleted
+            entry, Folder(entry.folder, tuple(above)), trashed.deleted, trashed.actor
         )
         smaller = msgspec.structs.replace(top, size=max(0, top.size - entry.size))
         rest = msgspec.structs.replace(trashed, entry=smaller, version=0)

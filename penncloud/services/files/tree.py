@@ -8,6 +8,7 @@ Row `files/NAME`
     size, size/...         total sizes, versions and times of folders, see `folder_sizes`
     trash/TIME/ID          a deleted file or folder, see `trash`
     version/ID/NUMBER      an earlier content of the file ID, see `versions`
+    aside/FOLDER/NAME      a file that has a temporary name while a program saves it, see `aside`
     locks                  locks of WebDAV clients, see `locks`
     favourite/ID           a favourite of the user, see `favourites`
     detached/FOLDER        a folder whose contents have to be deleted permanently

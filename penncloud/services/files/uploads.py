@@ -11,8 +11,10 @@ from attrs import define, frozen
 from penncloud.platform.environment import Environment
 from penncloud.services.blobs import BlobRef, Blobs, BlobWriter, UploadExpired
 from penncloud.services.concurrency import gather, retry_on_conflict
+from penncloud.services.files.aside import Aside, find_aside
 from penncloud.services.files.entries import (
     AlreadyStored,
+    Backup,
     Changed,
     Entry,
     FilesError,
@@ -59,7 +61,7 @@ VISITOR: Final = "*"
 # Latest uploads that are kept in `recent/`.
 _RECENT_UPLOADS: Final = 200
 # Versions that are deleted when a file is replaced. The next replacement deletes the others.
-_MAX_DELETED_VERSIONS: Final = 20
+_MAX_DELETED_VERSIONS: Final = 10
 
 
 @frozen
@@ -80,6 +82,9 @@ class NewFile:
     modified: float | None = None
     checksum: str = ""
     created: float | None = None
+    properties: dict[str, str] | None = None  # None: those of the replaced file
+    backup: Backup | None = None
+    started: float | None = None  # when the upload began; None: now
 
 
 class UploadedContent(Protocol):
@@ -135,6 +140,7 @@ class UploadTree(Tree):
         self.space = Space(self, self.trash, blobs, quotas, is_owner=self.actor == user)
         self._environment = environment
         self._blobs = blobs
+        self.now = environment.now
         self._uploads = IdempotencyMarks(table, self.row, UPLOADED, environment.now)
 
     async def upload(
@@ -142,25 +148,18 @@ class UploadTree(Tree):
         folder_id: str,
         name: str,
         *,
-        replace: int | None = None,
-        overwrite: bool = False,
-        keep_both: bool = False,
-        modified: float | None = None,
-        created: float | None = None,
-        checksum: str = "",
         upload_id: str = "",
         size_bytes: int = 0,
+        **options: Any,
     ) -> Upload:
-        """Start an upload. The file becomes visible with `Upload.finish`. See `NewFile` for the arguments.
+        """Start an upload. The file becomes visible with `Upload.finish`. `options` are fields of `NewFile`.
 
         `upload_id`, up to 64 letters and digits, is chosen by the client for this upload, so that repeating
         the upload does not create a second file. `size_bytes` is the size of the file, if it is known.
 
         Raises AlreadyStored, BadName, NameTaken, Changed, NoSuchEntry, QuotaExceeded.
         """
-        file = NewFile(
-            folder_id, clean_name(name), replace, overwrite, keep_both, modified, checksum, created
-        )
+        file = NewFile(folder_id, clean_name(name), started=self.now(), **options)
         replaced_bytes = await self._check_upload(file, upload_id)
         free_bytes = await self.space.check(size_bytes, replaced_bytes)
         writer = await self._blobs.create(self.row)
@@ -257,10 +256,15 @@ class UploadTree(Tree):
         added_bytes = content.size - uploaded.counted_bytes
         tree_version = await self.version()
         found: Any = await gather(
-            (self.folder(file.folder_id), self._choose_name(file), self.space.usage(added_bytes))
+            (
+                self.folder(file.folder_id),
+                self._choose_name(file),
+                self.space.usage(added_bytes),
+                self._find_aside(file),
+            )
         )
-        folder, (name, replaced), usage = found
-        now = self._environment.now()
+        folder, (name, replaced), usage, aside = found
+        now = self.now()
         entry = Entry(
             new_id(self._environment) if replaced is None else replaced.id,
             name,
@@ -272,6 +276,8 @@ class UploadTree(Tree):
             checksum=file.checksum,
             created=now if file.created is None else file.created,
             uploaded=now,
+            properties=file.properties or {},
+            backup=file.backup,
         )
         replaced_bytes = 0 if replaced is None else replaced.size
         is_counted = replaced is not None or uploaded.counted_bytes > 0
@@ -281,26 +287,30 @@ class UploadTree(Tree):
             await uploaded.check_not_expired()
             usage = await self.space.make_room(usage, added_bytes, replaced_bytes)
         operations: list[SubOperation] = []
+        sizes = [(folder, content.size - replaced_bytes)]
         if replaced is not None:
             keeps_version = replaced.size > 0 and usage.free >= added_bytes
             operations = await self._replace_operations(replaced, keeps_version)
             entry = msgspec.structs.replace(
                 entry,
                 has_versions=replaced.has_versions or keeps_version,
-                properties=replaced.properties,
+                properties=replaced.properties if file.properties is None else file.properties,
                 created=replaced.created if file.created is None else file.created,
             )
-        mark = msgspec.json.encode(
-            _UploadedFile(folder.id, msgspec.structs.replace(entry, folder=""), now)
-        )
+        elif aside is not None:
+            if aside.entry.owner:
+                raise NameTaken(aside.entry)  # `Home` stores it in the tree of the owner.
+            entry, operations = aside.hand_over(entry, new_id(self._environment), now)
+            sizes.append((aside.folder, 0))
+        recent = add_to_recent(entry, now)
         operations += [
             IfVersion(TREE, tree_version),
             *uploaded.publish_operations(),
-            *self._uploads.put(upload_id, mark),
-            AppendCell(RECENT, mark),
+            *self._uploads.put(upload_id, recent.value),
+            recent,
             *if_name_unchanged(folder.id, name, replaced),
             *put_entry(entry),
-            *add_to_sizes((folder, content.size - replaced_bytes), now=now),
+            *add_to_sizes(*sizes, now=now),
             *add_to_used(added_bytes, usage.max_files_bytes),
         ]
         try:
@@ -318,7 +328,7 @@ class UploadTree(Tree):
 
         Old versions that are superfluous are deleted too.
         """
-        now = self._environment.now()
+        now = self.now()
         operations: list[SubOperation] = []
         if replaced.has_versions:
             versions = await read_versions(self.table, self.row, replaced.id)
@@ -340,12 +350,17 @@ class UploadTree(Tree):
         if file.keep_both:
             return await self.free_name(file.folder_id, file.name), None
         # A shared file is replaced in the tree of its owner, see `Home`.
-        is_own_file = not existing.is_folder and not existing.owner
-        if not is_own_file or (file.replace is None and not file.overwrite):
+        if not existing.is_own_file or (file.replace is None and not file.overwrite):
             raise NameTaken(existing)
         if not file.overwrite and file.replace != existing.version:
             raise Changed(existing)
         return file.name, existing
+
+    async def _find_aside(self, file: NewFile) -> Aside | None:
+        if file.keep_both:
+            return None
+        started = self.now() if file.started is None else file.started
+        return await find_aside(self, file.folder_id, file.name, self.actor, started)
 
     async def _find_existing(self, entry_id: str) -> tuple[Folder, Entry] | None:
         try:
@@ -425,6 +440,12 @@ class Upload:
     async def abort(self) -> None:
         """Delete the uploaded data, unless the file has become visible. Never fails."""
         await self.writer.abort()
+
+
+def add_to_recent(file: Entry, now: float) -> AppendCell:
+    """Return the operation that lists a file among the latest uploads."""
+    uploaded = _UploadedFile(file.folder, msgspec.structs.replace(file, folder=""), now)
+    return AppendCell(RECENT, msgspec.json.encode(uploaded))
 
 
 def _uploaded_file(mark: Cell) -> Entry:

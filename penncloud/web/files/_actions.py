@@ -16,7 +16,7 @@ from penncloud.services.files import (
     NoSuchEntry,
     TooDeep,
 )
-from penncloud.services.files.sorting import Order, list_sorted
+from penncloud.services.files.sorting import KnownOrders, Order, list_sorted
 from penncloud.web.application import json_response, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence
@@ -47,6 +47,7 @@ class Actions:
         self._context = context
         self._files = files
         self._previews = Previews(context)
+        self._orders = KnownOrders()
 
     async def root(self, request: WebRequest) -> bytes | None:
         return await self.path(request, "")
@@ -112,6 +113,8 @@ class Actions:
                 descending=is_descending,
                 cursor=cursor or None,
                 limit=limit,
+                known=self._orders,
+                user=request.login.name,
             ),
             self._files.shares(request.login.name).shared_ids(),
         )
@@ -236,7 +239,7 @@ class Actions:
         home = self._home(request)
         try:
             folder = await home.folder(arguments.folder)
-            inside = await home.list(arguments.folder, None, PAGE_ENTRIES)
+            inside = await list_sorted(home, arguments.folder, "name", limit=PAGE_ENTRIES)
         except FilesError as error:
             return error_response(request, error)
         if not arguments.items:

@@ -13,6 +13,7 @@ from attrs import define, field
 
 from penncloud.services.files import (
     VISITOR,
+    CannotShare,
     Entry,
     Files,
     FilesError,
@@ -23,8 +24,11 @@ from penncloud.services.files import (
     NoSuchLink,
     OpenLink,
 )
+from penncloud.services.files.sorting import KnownOrders, list_sorted
+from penncloud.services.natural_order import natural_key
 from penncloud.services.signed_tokens import SignedTokens
 from penncloud.services.throttle import Limit, Throttle, TooManyAttempts
+from penncloud.services.user_names import AmbiguousNames, user_names
 from penncloud.web.application import see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence
@@ -39,6 +43,7 @@ from penncloud.web.request import WebRequest
 _DAY_S: Final = 86_400
 _PAGE_ENTRIES: Final = 500
 _SUGGESTED_USERS: Final = 200
+_MAX_USERS_AT_ONCE: Final = 100
 # Mails that one user can cause by sharing files.
 _NOTICE_LIMIT: Final = Limit("share-notice", events=100, window_s=86_400)
 # Wrong passwords for one link from one address.
@@ -79,7 +84,7 @@ class ShareDialog:
         form = request.form()
         try:
             await self._change(request, form)
-        except FilesError as error:
+        except (FilesError, AmbiguousNames) as error:
             return await self._respond(request, form, sentence(error))
         if request.wants_page:
             query = urlencode({"folder": form.text("folder"), "name": form.text("name")})
@@ -88,16 +93,11 @@ class ShareDialog:
 
     async def _change(self, request: WebRequest, form: Form) -> None:
         shares = self._files.shares(request.login.name)
-        user = form.text("user", "").strip().lower()
         match form.text("do"):
             case "share":
-                entry = await self._entry(request, form)
-                if not user:
-                    raise WebError(400, "Enter a username.")
-                user = user.removesuffix(f"@{self._context.cluster.domain}")
-                if await shares.share(entry, user, can_edit=form.text("role", "") == "edit"):
-                    await send_share_notice(self._context, request.login.name, user, entry)
+                await self._share(request, form)
             case "unshare":
+                user = self._context.local_delivery.user_name(form.text("user", ""))
                 await shares.unshare((await self._entry(request, form)).id, user)
             case "create-link":
                 await shares.create_link(
@@ -111,6 +111,22 @@ class ShareDialog:
                 await shares.delete_link(form.text("token"))
             case _:
                 raise WebError(400, "Unknown action.")
+
+    async def _share(self, request: WebRequest, form: Form) -> None:
+        """Share with all users in the field `user`, or with nobody if one of them does not exist."""
+        owner = request.login.name
+        entry = await self._entry(request, form)
+        users = user_names(form.text("user", ""), self._context.cluster.domains)
+        if not users:
+            raise WebError(400, "Enter a username.")
+        if len(users) > _MAX_USERS_AT_ONCE:
+            raise CannotShare(f"enter at most {_MAX_USERS_AT_ONCE} users at a time")
+        shares = self._files.shares(owner)
+        for user in users:
+            await shares.check_recipient(user)
+        for user in users:
+            if await shares.share(entry, user, can_edit=form.text("role", "") == "edit"):
+                await send_share_notice(self._context, owner, user, entry)
 
     async def _link_settings(self, form: Form, password_hash: str = "") -> dict[str, Any]:
         """Return the fields of a `Link` that the form sets. Without a new password, it keeps the old one."""
@@ -155,7 +171,7 @@ class ShareDialog:
             entry=entry,
             owner=owner,  # "" if it belongs to this user
             folder_url=url_of(folder.names),
-            grants=sorted(grants, key=lambda grant: grant.user),
+            grants=sorted(grants, key=lambda grant: natural_key(grant.user)),
             links=links,
             link_url=f"{self._context.config.lb_url.rstrip('/')}/s/",
             users=[name for name in users if name not in {request.login.name, *shared_with}],
@@ -176,6 +192,7 @@ class LinkPages:
     _tokens: SignedTokens = field(init=False)
     _previews: Previews = field(init=False)
     _throttle: Throttle = field(init=False)
+    _orders: KnownOrders = field(init=False, factory=KnownOrders)
 
     def __attrs_post_init__(self) -> None:
         self._tokens = SignedTokens(self._context.table, self._context.environment)
@@ -266,8 +283,14 @@ class LinkPages:
         self, request: WebRequest, opened: OpenLink, tree: FileTree, folder: Folder, entry: Entry
     ) -> bytes:
         try:
-            listing = await tree.list(
-                entry.id, request.query.text("from", "") or None, _PAGE_ENTRIES
+            listing = await list_sorted(
+                tree,
+                entry.id,
+                "name",
+                cursor=request.query.text("from", "") or None,
+                limit=_PAGE_ENTRIES,
+                known=self._orders,
+                user=opened.owner,
             )
         except FilesError as error:
             raise WebError(404, sentence(error)) from error

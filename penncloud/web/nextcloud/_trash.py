@@ -23,7 +23,7 @@ from penncloud.web.application import Application
 from penncloud.web.dav import Property, error_body
 from penncloud.web.errors import WebError, sentence
 from penncloud.web.files import send_content
-from penncloud.web.nextcloud._files import CLIENT_PROPERTIES, OC
+from penncloud.web.nextcloud._files import CLIENT_PROPERTIES, OC, SyncedFiles
 from penncloud.web.nextcloud._ids import find_number
 from penncloud.web.nextcloud._listing import folder, list_entries, nc_properties
 from penncloud.web.request import WebRequest
@@ -41,13 +41,16 @@ _Handler = Callable[..., Awaitable[bytes | None]]
 
 
 class TrashAndVersions:
-    def __init__(self, files: Files) -> None:
+    def __init__(self, files: Files, synced: SyncedFiles | None = None) -> None:
         self._files = files
+        self._synced = synced
 
     def mount(self, app: Application) -> None:
         def route(url: str, methods: Sequence[str], function: _Handler) -> None:
             async def respond(request: WebRequest, user: str, **values: str) -> bytes | None:
-                if user != request.login.name:
+                if user != request.login.name and not (
+                    self._synced and self._synced.is_own_name(request, user)
+                ):
                     raise WebError(403, "These are files of another user.")
                 try:
                     return await function(request, **values)

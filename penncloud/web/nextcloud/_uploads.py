@@ -12,7 +12,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import aclosing
 from typing import Any, Final
+from urllib.parse import unquote
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.blobs import UploadExpired
@@ -30,7 +32,7 @@ from penncloud.services.files import (
 )
 from penncloud.web.application import Application
 from penncloud.web.context import WebContext
-from penncloud.web.dav import Root, Target, error_body
+from penncloud.web.dav import Checksum, Root, Target, error_body
 from penncloud.web.errors import WebError, sentence
 from penncloud.web.forms import parse_number
 from penncloud.web.nextcloud._files import SyncedFiles
@@ -38,6 +40,8 @@ from penncloud.web.nextcloud._listing import folder, list_entries
 from penncloud.web.request import WebRequest
 
 _URL: Final = "/remote.php/dav/uploads/<user>/<upload_id>"
+# The client waits while the chunks are read for their checksum.
+_MAX_CHECKED_BYTES: Final = 1024**3
 _CHUNK_NAME: Final = re.compile(r"([0-9]{1,32})(-[0-9]{1,32})?")
 
 
@@ -50,7 +54,7 @@ class ChunkedUploads:
     def mount(self, app: Application) -> None:
         def route(path: str, method: str, function: Callable[..., Awaitable[bytes | None]]) -> None:
             async def respond(request: WebRequest, user: str, **values: str) -> bytes | None:
-                if user != request.login.name:
+                if not self._synced.is_own_name(request, user):
                     raise WebError(403, "These are uploads of another user.")
                 try:
                     return await function(request, **values)
@@ -84,7 +88,7 @@ class ChunkedUploads:
     async def _destination(self, request: WebRequest) -> Destination | None:
         """Return where the file will be stored, if the client has announced that."""
         try:
-            path = _root(request).destination(request)
+            path = self._root(request).destination(request)
         except WebError:
             return None  # Only the header of the final MOVE has to be valid.
         home = self._files.home(request.login.name)
@@ -135,23 +139,38 @@ class ChunkedUploads:
 
         async def join(target: Target, **options: Any) -> Entry:
             try:
-                if not _is_complete(await uploads.parts(await uploads.find(upload_id)), size):
+                parts = await uploads.parts(await uploads.find(upload_id))
+                if not _is_complete(parts, size):
                     raise WebError(400, "Some chunks are missing.")
+                await self._check_checksum(request, parts)
                 return await uploads.finish(upload_id, target.folder.id, target.name, **options)
             except AlreadyStored as error:
                 return error.entry
             except (ContinuedElsewhere, NoSuchUpload) as error:
                 raise _web_error(error) from error
 
-        root = _root(request)
+        root = self._root(request)
         destination = root.destination(request)
         return await self._synced.call(
             request, root, destination, lambda call: self._synced.store(call, join)
         )
 
+    async def _check_checksum(self, request: WebRequest, parts: Sequence[Part]) -> None:
+        """Raise WebError if the chunks have another checksum than the client has sent."""
+        checksum = Checksum(request)
+        if not checksum.text or sum(part.blob.size for part in parts) > _MAX_CHECKED_BYTES:
+            return
+        home = self._files.home(request.login.name)
+        for part in parts:
+            async with aclosing(home.read(_as_file(part))) as pieces:
+                async for piece in pieces:
+                    checksum.update(piece)
+        checksum.check()
 
-def _root(request: WebRequest) -> Root:
-    return Root(f"/remote.php/dav/files/{request.login.name}")
+    def _root(self, request: WebRequest) -> Root:
+        """Return the user's root, with the name spelled as in the address of the upload."""
+        user = unquote(request.path.split(b"/")[4].decode(errors="replace"))
+        return self._synced.root(request, "/remote.php/dav/files/<user>", user)
 
 
 def _number(chunk: str) -> int:

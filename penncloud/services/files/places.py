@@ -1,0 +1,158 @@
+"""Finding the tree and folder of the owner for what a user sees.
+
+Shared files and folders are entries of the user's root, see `shares`. They lead into the tree of their owner,
+where the changes are made. Folders there have ids of the form `SHARED:ID`: ID is the id in the owner's tree,
+and SHARED that of the shared folder through which the user sees it. The right to it is checked at each call.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from itertools import groupby
+from typing import Final
+
+import msgspec
+from attrs import evolve, frozen
+
+from penncloud.services.files.entries import (
+    ROOT,
+    AlreadyStored,
+    Changed,
+    Entry,
+    FilesError,
+    NameTaken,
+    NoSuchEntry,
+    ReadOnly,
+)
+from penncloud.services.files.file_tree import BatchResult, FileTree, Item
+from penncloud.services.files.shares import valid_grant
+from penncloud.services.files.tree import MOUNTS
+
+SEPARATOR: Final = ":"
+
+
+@frozen
+class Place:
+    """A folder in the tree of its owner, and the shared folder through which the user sees it."""
+
+    tree: FileTree
+    folder_id: str
+    shared: str = ""
+    can_edit: bool = True
+
+    def seen_id(self, folder_id: str) -> str:
+        return f"{self.shared}{SEPARATOR}{folder_id}" if self.shared else folder_id
+
+    def seen(self, entry: Entry) -> Entry:
+        """Return an entry of the tree as the user sees it."""
+        if not self.shared:
+            return entry
+        seen_id = self.seen_id(entry.id) if entry.is_folder else entry.id
+        return msgspec.structs.replace(
+            entry,
+            id=seen_id,
+            folder=self.seen_id(entry.folder),
+            is_read_only=not self.can_edit,
+        )
+
+    def seen_at(self, entry: Entry, folder_id: str, name: str) -> Entry:
+        """Return an entry that the user sees in this folder. A shared file has a name of its own there."""
+        return msgspec.structs.replace(self.seen(entry), folder=folder_id, name=name)
+
+    def seen_result(self, result: BatchResult) -> BatchResult:
+        return evolve(
+            result,
+            done=[self.seen(entry) for entry in result.done],
+            trash_ids=[self.seen_id(trash_id) for trash_id in result.trash_ids],
+        )
+
+    def check_edit(self) -> None:
+        if not self.can_edit:
+            raise ReadOnly
+
+    @contextmanager
+    def errors_as_seen(self) -> Iterator[None]:
+        """Re-raise errors that contain an entry with the user's view of that entry."""
+        try:
+            yield
+        except (AlreadyStored, Changed, NameTaken) as error:
+            raise type(error)(self.seen(error.entry)) from error
+
+
+@frozen
+class Places:
+    """The places of one user, whose tree is `own`. `tree_of` is `Files.tree`."""
+
+    own: FileTree
+    _tree_of: Callable[[str, str], FileTree]
+
+    async def place(self, folder_id: str, *, to_edit: bool = False) -> Place:
+        """Return where a folder is, if the user may read it, and with `to_edit` may change it."""
+        shared, _, own_id = folder_id.rpartition(SEPARATOR)
+        if not shared:
+            return Place(self.own, folder_id)
+        place = evolve(await self.shared(shared), folder_id=own_id)
+        if not (await place.tree.folder(own_id)).is_within(shared):
+            raise NoSuchEntry("this folder is not shared with you")
+        if to_edit:
+            place.check_edit()
+        return place
+
+    async def shared(self, shared: str) -> Place:
+        """Return the shared folder, or the one of a shared file. Raises NoSuchEntry if access has ended."""
+        owner = await self.own.table.get(self.own.row, MOUNTS + shared.encode())
+        if owner is not None:
+            tree = self._tree_of(owner.value.decode(), self.own.user)
+            grant = await valid_grant(tree.table, owner.value.decode(), shared, self.own.user)
+            if grant is not None:
+                return Place(tree, shared, shared, grant.can_edit)
+        raise NoSuchEntry("this is no longer shared with you")
+
+    async def find_shared(self, shared: str) -> Place | None:
+        with suppress(NoSuchEntry):
+            return await self.shared(shared)
+        return None
+
+    async def locate(self, item: Item) -> tuple[Place, Item]:
+        """Return where an entry is stored. For a shared one in the root, that is a folder of its owner."""
+        place = await self.place(item.folder)
+        if item.folder == ROOT:
+            entry = await self.own.find(ROOT, item.name)
+            if entry is not None and entry.owner:
+                place = await self.shared(entry.id)
+                _, original = await place.tree.find_id(entry.id)
+                return place, Item(original.folder, original.name, item.version)
+        return place, evolve(item, folder=place.folder_id)
+
+    async def release_name(self, folder_id: str, name: str) -> None:
+        """If a shared entry that the user cannot see at present has this name, give it a numbered one."""
+        entry = await self.own.find(ROOT, name) if folder_id == ROOT else None
+        if entry is None or not entry.owner:
+            return
+        try:
+            await (await self.shared(entry.id)).tree.find_id(entry.id)
+        except NoSuchEntry:
+            await self.own.rename(Item(ROOT, name), await self.own.free_name(ROOT, name))
+
+    async def by_folder(
+        self,
+        items: Sequence[Item],
+        change: Callable[[Place, Sequence[Item]], Awaitable[BatchResult]],
+    ) -> BatchResult:
+        """Call `change` with the items of one folder at a time, and combine the results."""
+        result = BatchResult()
+        for folder_id, group in groupby(items, key=lambda item: item.folder):
+            same_folder = list(group)
+            try:
+                place = await self.place(folder_id, to_edit=True)
+            except FilesError as error:
+                result.failed.extend((item, error) for item in same_folder)
+                continue
+            batch = await change(
+                place, [evolve(item, folder=place.folder_id) for item in same_folder]
+            )
+            result.done.extend(batch.done)
+            result.failed.extend((evolve(item, folder=folder_id), e) for item, e in batch.failed)
+            result.trash_ids.extend(batch.trash_ids)
+        return result

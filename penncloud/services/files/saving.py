@@ -1,0 +1,124 @@
+"""Moves and deletions that are steps of saving a file. The file keeps its id, shares, links and versions."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from penncloud.services.files.aside import SAVING_S, find_aside
+from penncloud.services.files.entries import Entry, Folder
+from penncloud.services.files.folder_sizes import add_to_sizes
+from penncloud.services.files.temporary_names import is_backup_name, is_temporary_folder
+from penncloud.services.files.trash import move_to_trash
+from penncloud.services.files.tree import (
+    TREE,
+    delete_entry,
+    delete_node,
+    if_name_unchanged,
+    if_unchanged,
+    new_id,
+    put_entry,
+)
+from penncloud.services.files.uploads import UploadTree, add_to_recent
+from penncloud.services.files.versions import read_versions, take_version
+from penncloud.services.quotas import add_to_used
+from penncloud.store.table import IfVersion, SubOperation
+
+# Entries of a temporary folder among which backups are looked for.
+_MAX_TEMPORARY_ENTRIES: Final = 20
+
+
+class SavingTree(UploadTree):
+    """A user's tree in which files can become the content of others.
+
+    The methods raise Conflict if the entries or the cell `tree` have changed since the caller read them.
+    """
+
+    async def _move_content(
+        self,
+        folders: tuple[Folder, Folder],
+        file: Entry,
+        name: str,
+        existing: Entry | None,
+        tree_version: int,
+    ) -> Entry | None:
+        """Make a file the content of the one at its destination, or of the one that was set aside there.
+
+        `folders` are source and target. Return the result, or None if this is an ordinary move.
+        """
+        source, target = folders
+        if not file.is_own_file:
+            return None
+        now = self.now()
+        new = msgspec.structs.replace(file, folder=target.id, name=name, backup=None, uploaded=now)
+        sizes = [(source, -file.size), (target, file.size)]
+        if existing is None:
+            aside = await find_aside(self, target.id, name, self.actor, now)
+            if aside is None or aside.entry.owner or aside.entry.id == file.id:
+                return None
+            new, operations = aside.hand_over(new, new_id(self._environment), now)
+            sizes.append((aside.folder, 0))
+        elif existing.is_own_file and not is_backup_name(name, file.name):
+            operations = await self._replace_operations(existing, existing.size > 0)
+            new = msgspec.structs.replace(
+                new, id=existing.id, created=existing.created, has_versions=True
+            )
+            sizes.append((target, -existing.size))
+        else:
+            return None
+        operations += [
+            IfVersion(TREE, tree_version),
+            *await self._end_file(source, file),
+            *if_name_unchanged(target.id, name, existing),
+            *put_entry(new),
+            add_to_recent(new, now),
+            *add_to_sizes(*sizes, now=now),
+            *add_to_used(0),
+        ]
+        result = await self.table.mutate(self.row, operations)
+        return msgspec.structs.replace(new, version=result.version)
+
+    async def _end_file(self, folder: Folder, file: Entry) -> list[SubOperation]:
+        """Return operations that remove a file whose content another one takes.
+
+        Its versions go to the trash, so that those who can see the other file cannot read them.
+        """
+        versions = await read_versions(self.table, self.row, file.id) if file.has_versions else []
+        if not versions:
+            return [if_unchanged(file), delete_entry(file), delete_node(file)]
+        now = self.now()
+        _, operations = move_to_trash(versions[-1].of(file), folder, now, self.actor)
+        return [*operations, *take_version(file.id, versions[-1])]
+
+    async def _absorb_backups(self, folder: Folder, deleted: Entry, tree_version: int) -> bool:
+        """Turn new backups into versions: the deleted entry, or those in it. Return whether there are any."""
+        entries: tuple[Entry, ...] = (deleted,)
+        if deleted.is_folder and is_temporary_folder(deleted.name):
+            folder = await self.folder(deleted.id)
+            entries = (await self.list(deleted.id, limit=_MAX_TEMPORARY_ENTRIES)).entries
+        now = self.now()
+        new = [each for each in entries if each.backup and now - each.backup.replaced <= SAVING_S]
+        return any([await self._absorb(folder, each, tree_version) for each in new])
+
+    async def _absorb(self, folder: Folder, entry: Entry, tree_version: int) -> bool:
+        """If an entry is the backup of an existing file, turn it into a version and return True."""
+        found = entry.backup and await self._find_existing(entry.backup.file_id)
+        if not found:
+            return False
+        _, file = found
+        # The owner of a shared file already has this content.
+        keeps_version = entry.size > 0 and not file.owner
+        old = msgspec.structs.replace(entry, id=file.id, has_versions=file.has_versions)
+        operations = [
+            IfVersion(TREE, tree_version),
+            if_unchanged(file),
+            if_unchanged(entry),
+            delete_entry(entry),
+            delete_node(entry),
+            *await self._replace_operations(old, keeps_version),
+            *add_to_sizes((folder, -entry.size), now=self.now()),
+            *add_to_used(0),
+        ]
+        await self.table.mutate(self.row, operations)
+        return True

@@ -1,0 +1,209 @@
+"""Moving and copying for a user who also sees the files of other owners.
+
+A shared file in the user's root stands for the file of its owner. Whatever a program puts in its place has to
+reach that file, or be refused. That takes several mutations, and none of them deletes a content that is not
+stored elsewhere.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.files.aside import SAVING_S, find_aside
+from penncloud.services.files.copying import Copier
+from penncloud.services.files.entries import (
+    ROOT,
+    Backup,
+    Entry,
+    FilesError,
+    Folder,
+    NoSuchEntry,
+    SharedEntry,
+    clean_name,
+)
+from penncloud.services.files.file_tree import BatchResult, Item
+from penncloud.services.files.places import Place, Places
+from penncloud.services.files.temporary_names import is_temporary, is_temporary_folder
+from penncloud.services.quotas import QuotaExceeded
+
+# The name of a shared file while a program believes that it is in a temporary folder.
+_PARKED: Final = ".shared-{id}.tmp"
+# The latest entries of the trash among which a file is looked for that a program has deleted to replace it.
+_MAX_DELETED: Final = 100
+
+
+@frozen
+class Transfers:
+    """Moves and copies of one user. See `Home` for the methods."""
+
+    _places: Places
+
+    async def move(
+        self, items: Sequence[Item], target_id: str, new_name: str | None, overwrite: bool
+    ) -> BatchResult:
+        target = await self._places.place(target_id, to_edit=True)
+        if new_name is not None:
+            new_name = clean_name(new_name)
+
+        async def move(source: Place, same_folder: Sequence[Item]) -> BatchResult:
+            if source.tree.row == target.tree.row and len(same_folder) > 1 and not overwrite:
+                return target.seen_result(await source.tree.move(same_folder, target.folder_id))
+            result = BatchResult()
+            for item in same_folder:
+                try:
+                    name = new_name or clean_name(item.name)
+                    result.extend(await self._move(source, item, target, name, overwrite))
+                except FilesError as error:
+                    result.failed.append((item, error))
+            return result
+
+        return await self._places.by_folder(items, move)
+
+    async def copy(self, item: Item, target_id: str, name: str, overwrite: bool) -> Entry:
+        name = clean_name(name)
+        target = await self._places.place(target_id, to_edit=True)
+        source, original = await self._places.locate(item)
+        _, entry = await source.tree.find_item(original)
+        if not entry.is_folder and target_id == ROOT and await self.put_back(name):
+            overwrite = True
+            source, original = await self._places.locate(Item(item.folder, item.name))
+        place, destination = await self._destination(entry, target, name, overwrite)
+        with place.errors_as_seen():
+            copy = await Copier(source.tree, place.tree).copy(
+                original, destination.folder, destination.name, overwrite=overwrite
+            )
+        return place.seen_at(copy, target_id, name)
+
+    async def put_back(self, name: str) -> bool:
+        """Give a shared file in the root its name back if it was just set aside, and return whether it was.
+
+        The program expects the old content under the temporary name, so a copy is left there.
+        """
+        own = self._places.own
+        aside = await find_aside(own, ROOT, name, own.user, own.now())
+        if aside is None or not aside.entry.owner or await own.find(ROOT, name) is not None:
+            return False
+        if await self._places.find_shared(aside.entry.id) is None:
+            await own.table.mutate(own.row, [aside.forget()])
+            return False
+        await own.rename(Item(ROOT, aside.entry.name), name)
+        if aside.entry.name != _PARKED.format(id=aside.entry.id):
+            # Saving must not depend on the space of a user who does not own the file.
+            with suppress(QuotaExceeded):
+                await self._back_up(name, Item(ROOT, aside.entry.name))
+        return True
+
+    async def _move(
+        self, source: Place, item: Item, target: Place, name: str, overwrite: bool
+    ) -> BatchResult:
+        folder, entry = await source.tree.find_item(item)
+        target_id = target.seen_id(target.folder_id)
+        if entry.owner:
+            return await self._move_shared(entry, target, name, overwrite)
+        if not entry.is_folder and await target.tree.find(target.folder_id, name) is None:
+            is_back = target_id == ROOT and await self.put_back(name)
+            if is_back or await self._undelete(source, folder, entry, target, name):
+                overwrite = True
+        place, destination = await self._destination(entry, target, name, overwrite)
+        if place.tree.row == source.tree.row:
+            result = await place.tree.move(
+                [item], destination.folder, destination.name, overwrite=overwrite
+            )
+        else:
+            result = await _move_between(source, item, place, destination, overwrite)
+        with place.errors_as_seen():
+            moved = place.seen_at(result.single(), target_id, name)
+        return BatchResult([moved], [], [place.seen_id(each) for each in result.trash_ids])
+
+    async def _move_shared(
+        self, shared: Entry, target: Place, name: str, overwrite: bool
+    ) -> BatchResult:
+        """Rename a shared entry of the root. A program may also set a shared file aside in its own folder."""
+        own, item = self._places.own, Item(ROOT, shared.name)
+        if target.shared:
+            raise SharedEntry(shared)
+        folders = (await own.folder(target.folder_id)).names
+        if not shared.is_folder and is_temporary(folders, name, shared.name):
+            # Otherwise the program of a reader would go on, and put a file of its own in this place.
+            (await self._places.shared(shared.id)).check_edit()
+            if any(map(is_temporary_folder, folders)):
+                copy = await self._back_up(shared.name, Item(target.folder_id, name))
+                await own.rename(item, _PARKED.format(id=shared.id))
+                return BatchResult([copy])
+        if name != shared.name:
+            await self._destination(shared, target, name, overwrite)
+        return await own.move([item], target.folder_id, name, overwrite=overwrite)
+
+    async def _back_up(self, name: str, copy: Item) -> Entry:
+        """Copy the shared file with this name in the root to a folder of the user, as its backup."""
+        own = self._places.own
+        place, original = await self._places.locate(Item(ROOT, name))
+        _, file = await place.tree.find_item(original)
+        backup = Backup(file.id, own.now())
+        return await Copier(place.tree, own).copy_file(file, copy.folder, copy.name, backup=backup)
+
+    async def _undelete(
+        self, source: Place, folder: Folder, file: Entry, target: Place, name: str
+    ) -> bool:
+        """Restore the file that a program has deleted to rename its temporary `file`. Return whether it has.
+
+        Such a program writes the temporary file first. One that arrives after the deletion is unrelated.
+        """
+        if not is_temporary(folder.names, file.name, name):
+            return False
+        tree = target.tree
+        for trashed in (await tree.trash.entries(limit=_MAX_DELETED)).entries:
+            old = trashed.entry
+            if (old.folder, old.name) != (target.folder_id, name):
+                continue
+            if source.tree.row == tree.row:
+                is_older = file.version < trashed.version
+            else:
+                is_older = (file.uploaded or 0) <= trashed.deleted
+            is_recent = tree.now() - trashed.deleted <= SAVING_S
+            if old.is_folder or trashed.actor != tree.actor or not (is_older and is_recent):
+                return False
+            if old.owner and await self._places.find_shared(old.id) is None:
+                return False
+            with suppress(NoSuchEntry):
+                return (await tree.trash.restore(trashed.id)).name == name
+        return False
+
+    async def _destination(
+        self, entry: Entry, target: Place, name: str, overwrite: bool
+    ) -> tuple[Place, Item]:
+        """Return where to store an entry under a name: in the target, or as the content of a shared file."""
+        target_id = target.seen_id(target.folder_id)
+        await self._places.release_name(target_id, name)
+        existing = await target.tree.find(target.folder_id, name) if overwrite else None
+        if existing is None or not existing.owner:
+            return target, Item(target.folder_id, name)
+        place, original = await self._places.locate(Item(target_id, name))
+        place.check_edit()
+        if existing.is_folder or not entry.is_own_file:
+            raise SharedEntry(existing, "replaced")
+        return place, original
+
+
+async def _move_between(
+    source: Place, item: Item, target: Place, destination: Item, overwrite: bool
+) -> BatchResult:
+    """Copy an entry with its versions to another owner, and then delete it.
+
+    It stays in the trash if it belongs to somebody else, or if the copy lacks something.
+    """
+    _, entry = await source.tree.find_item(item)
+    copier = Copier(source.tree, target.tree, is_move=True)
+    with target.errors_as_seen():
+        copy = await copier.copy(item, destination.folder, destination.name, overwrite=overwrite)
+    has_all_versions = await copier.copy_versions()
+    result = await source.tree.delete([item])
+    deleted = result.single()
+    is_unchanged = (deleted.version, deleted.tree_version) == (entry.version, entry.tree_version)
+    if is_unchanged and has_all_versions and not source.shared:
+        await source.tree.trash.delete_forever(result.trash_ids)
+    return BatchResult([copy])
