@@ -19,7 +19,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.services.files.entries import Backup, Entry, Folder, NoSuchEntry
-from penncloud.services.files.tree import Tree, if_unchanged, put_entry
+from penncloud.services.files.tree import Tree, if_unchanged, put_entry, put_tree
 from penncloud.store.table import Conflict, DeleteCell, IfVersion, PutCell, SubOperation, scan_all
 
 # Maximum time between two steps of a program that saves a file.
@@ -62,10 +62,10 @@ class Aside:
         return DeleteCell(self._column)
 
 
-def mark_aside(old: Entry, renamed: Entry, actor: str, now: float) -> PutCell:
-    """Return the operation that records that a file has got a temporary name."""
+def mark_aside(old: Entry, renamed: Entry, actor: str, now: float) -> list[SubOperation]:
+    """Return operations that record that a file has got a temporary name."""
     mark = _Mark(old.id, renamed.folder, renamed.name, actor, now)
-    return PutCell(_column(old.folder, old.name), msgspec.json.encode(mark))
+    return [PutCell(_column(old.folder, old.name), msgspec.json.encode(mark)), put_tree(now)]
 
 
 async def find_aside(

@@ -51,6 +51,7 @@ from penncloud.services.files.tree import (
     new_id,
     put_entry,
     put_new_folder,
+    put_tree,
 )
 from penncloud.services.files.versions import (
     FileVersion,
@@ -69,7 +70,7 @@ from penncloud.store.table import (
 from penncloud.store.wire.limits import MAX_MUTATIONS
 
 # Operations of a mutation that moves or deletes: at most so many for each item, and for all together.
-_OPERATIONS_PER_ITEM: Final = 18
+_OPERATIONS_PER_ITEM: Final = 19
 _OTHER_OPERATIONS: Final = 8
 
 
@@ -350,7 +351,7 @@ class FileTree(SavingTree):
                 overwritten.append(existing)
                 result.trash_ids.append(trashed.id)
             if not entry.is_folder and _is_set_aside(source, entry, target, new.name):
-                operations.append(mark_aside(entry, new, self.actor, self.now()))
+                operations += mark_aside(entry, new, self.actor, self.now())
             new = msgspec.structs.replace(new, backup=None)
             moved.append(new)
             operations += [
@@ -375,7 +376,7 @@ class FileTree(SavingTree):
         )
         operations += add_to_used(0)
         if any(entry.is_folder for entry in [*moved, *overwritten]):
-            operations.append(PutCell(TREE, b""))
+            operations.append(put_tree(self.now()))
         version = (await self.table.mutate(self.row, operations)).version
         result.done.extend(msgspec.structs.replace(entry, version=version) for entry in moved)
         return result
@@ -418,7 +419,7 @@ class FileTree(SavingTree):
         operations += add_to_sizes((folder, -deleted_bytes), now=self.now())
         operations += add_to_used(0)
         if any(entry.is_folder for _, entry in found):
-            operations.append(PutCell(TREE, b""))
+            operations.append(put_tree(self.now()))
         await self.table.mutate(self.row, operations)
         result.done.extend(entry for _, entry in found)
         return result

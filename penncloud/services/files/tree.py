@@ -4,7 +4,7 @@ Row `files/NAME`
     e/FOLDER/d/KEY/NAME    a folder in FOLDER, `Entry` as JSON without `folder` and `version`
     e/FOLDER/f/KEY/NAME    a file in FOLDER, likewise
     n/ID                   `_Node`: where the file or folder ID is; missing for the root
-    tree                   rewritten whenever folders are moved, renamed or deleted
+    tree                   when a folder was last moved, renamed or deleted, or a file was set aside
     size, size/...         total sizes, versions and times of folders, see `folder_sizes`
     trash/TIME/ID          a deleted file or folder, see `trash`
     version/ID/NUMBER      an earlier content of the file ID, see `versions`
@@ -32,6 +32,7 @@ cycle.
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncIterator, Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -118,8 +119,15 @@ class Tree:
 
     async def version(self) -> int:
         """Return the version of the cell `tree`; 0 if it is missing."""
+        return (await self.last_reorganized())[0]
+
+    async def last_reorganized(self) -> tuple[int, int]:
+        """Return the version of the cell `tree` and its time in Unix seconds; 0 for what is missing."""
         cell = await self.table.get(self.row, TREE)
-        return 0 if cell is None else cell.version
+        if cell is None:
+            return 0, 0
+        # Version 0.3 writes no time.
+        return cell.version, int(cell.value) if cell.value.isdigit() else 0
 
     async def folder(self, folder_id: str) -> Folder:
         """Return a folder. Raises NoSuchEntry if it, or a folder above it, has been deleted."""
@@ -327,6 +335,11 @@ def put_new_folder(entry: Entry, parent: Folder, now: float) -> list[SubOperatio
         PutCell(size_column(parent.id, entry.name), b"0"),
         *add_to_sizes((parent, 0), now=now),
     ]
+
+
+def put_tree(now: float) -> PutCell:
+    """Return the operation that rewrites the cell `tree`."""
+    return PutCell(TREE, b"%d" % math.ceil(now))
 
 
 def put_node(entry: Entry, parent: str) -> PutCell:

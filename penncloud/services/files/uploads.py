@@ -11,7 +11,7 @@ from attrs import define, frozen
 from penncloud.platform.environment import Environment
 from penncloud.services.blobs import BlobRef, Blobs, BlobWriter, UploadExpired
 from penncloud.services.concurrency import gather, retry_on_conflict
-from penncloud.services.files.aside import Aside, find_aside
+from penncloud.services.files.aside import SAVING_S, Aside, find_aside
 from penncloud.services.files.entries import (
     AlreadyStored,
     Backup,
@@ -254,13 +254,13 @@ class UploadTree(Tree):
     ) -> Entry:
         """Create a file. Raises also Conflict, for example if the same upload has created it before."""
         added_bytes = content.size - uploaded.counted_bytes
-        tree_version = await self.version()
+        tree_version, reorganized = await self.last_reorganized()
         found: Any = await gather(
             (
                 self.folder(file.folder_id),
                 self._choose_name(file),
                 self.space.usage(added_bytes),
-                self._find_aside(file),
+                self._find_aside(file, reorganized),
             )
         )
         folder, (name, replaced), usage, aside = found
@@ -356,10 +356,11 @@ class UploadTree(Tree):
             raise Changed(existing)
         return file.name, existing
 
-    async def _find_aside(self, file: NewFile) -> Aside | None:
-        if file.keep_both:
-            return None
+    async def _find_aside(self, file: NewFile, reorganized: float) -> Aside | None:
         started = self.now() if file.started is None else file.started
+        # Setting a file aside rewrites the cell `tree`, so most uploads need not look for a mark.
+        if file.keep_both or started - reorganized > SAVING_S:
+            return None
         return await find_aside(self, file.folder_id, file.name, self.actor, started)
 
     async def _find_existing(self, entry_id: str) -> tuple[Folder, Entry] | None:
