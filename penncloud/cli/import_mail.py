@@ -171,4 +171,5 @@ def _describe(folder: SourceFolder, counts: Counts) -> str:
 
 def _printable(text: str) -> str:
     """Replace control characters and invalid bytes, which the names of files can contain."""
-    return re.sub(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]", "?", text)
+    encoding = sys.stdout.encoding or "utf-8"
+    return re.sub(r"[\x00-\x1f\x7f-\x9f]", "?", text).encode(encoding, "replace").decode(encoding)

@@ -159,7 +159,9 @@ class Splitter:
             return bool(is_after_empty or has_field)
         if not has_field:
             return False
-        fields = count_usual_fields(self._read(at + line.end(), HEAD_BYTES))
+        # Ending at the next such line keeps the time linear.
+        header = self._read(at + line.end(), HEAD_BYTES).partition(b"\nFrom ")[0]
+        fields = count_usual_fields(header)
         if _THUNDERBIRD.fullmatch(words):
             return fields >= 1
         is_usual_file = _USUAL.fullmatch(first) or _THUNDERBIRD.fullmatch(first)
