@@ -5,6 +5,7 @@ from __future__ import annotations
 import imaplib
 import os
 import pwd
+import re
 import shutil
 import subprocess
 import tempfile
@@ -150,7 +151,12 @@ class StoreTests(FilesTestCase):
             self.assertTrue(messages)
             name = parent if folder == "INBOX" else f"{parent}/{folder}"
             by_date = sorted(messages, key=lambda each: each.date)
-            self.assertEqual(await self.messages(name), by_date, name)
+            found = await self.messages(name)
+            # mbsync adds a field.
+            found = [
+                evolve(each, content=re.sub(rb"X-TUID: .*\n", b"", each.content)) for each in found
+            ]
+            self.assertEqual(found, by_date, name)
 
     async def test_maildirs_of_dovecot(self) -> None:
         for name, options, compression in (

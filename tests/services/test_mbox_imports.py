@@ -81,11 +81,18 @@ class SeparatorTests(SynchronousTestCase):
                 self.assertEqual(texts(data), THREE, line)
                 self.assertEqual(read(data)[1].date, date, line)
 
+    def test_different_separators_in_one_file(self) -> None:
+        data = mbox(1) + b"From a@x\n" + letter(2) + b"\nFrom \n" + letter(3)
+        self.assertEqual(texts(data), THREE)
+
     def test_text_that_begins_with_from(self) -> None:
         for text in (
             b"Dear all,\n\nFrom 10:00 on 4 May 2026 the office is closed.\nThe key is at the desk.\n",
             b"\nFrom 10:00 on 4 May 2026\nPlace: the desk\n",
             b"\nFrom Tue, 3 Mar 2026 10:00\n\nuntil noon\n",
+            b"\nFrom 10:00 on 4 May 2026\nFrom: Berlin\nTo: Paris\n",
+            b"\nFrom - Berlin\nTo: Paris\n",
+            b"\nFrom ben@other.test\nTo: Ada\nSubject: test\n",
             b"\nFrom the log:\nDate: today\nSubject: test\n",
             b"\nFrom Ben\nTo: Ada\nSubject: test\n",
             b"\nFrom \n\nBen\n",

@@ -10,14 +10,18 @@ import os
 import random
 import shutil
 import tracemalloc
+from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
 
 import lz4.block
 import lz4.frame
 import zstandard
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from penncloud.services.mail import folders
+from penncloud.services.mail.imports import MailFiles, Skipped
 from penncloud.services.mail.imports.compression import decompress
 from tests.services.mail_files import (
     SEPARATOR,
@@ -107,6 +111,14 @@ class MaildirTests(FilesTestCase):
         }
         await self.import_tree({f"{name}/cur/1": letter(1) for name in names})
         self.assertEqual(set(await self.overview()), set(names.values()))
+
+    async def test_folders_with_the_names_of_indexes(self) -> None:
+        files = {".subscriptions/cur/1": letter(1), ".git/cur/2": letter(2), "cur/": b""}
+        await self.import_tree({**files, "Lab/subscriptions": mbox(3), ".Old.2020": mbox(4)})
+        self.assertEqual(
+            await self.overview(),
+            {"subscriptions": ["1"], "git": ["2"], "Lab/subscriptions": ["3"], "Old/2020": ["4"]},
+        )
 
     async def test_flags_and_keywords_of_each_folder(self) -> None:
         await self.import_tree(
@@ -379,6 +391,22 @@ class DamageTests(FilesTestCase):
         for damaged in (data[:1024], data[:1100], data[:1024] + b"x" + data[1025:]):
             added, present, failed = await self.import_file(damaged)
             self.assertEqual((added + present, failed), (1, 1))
+
+    @settings(max_examples=150, derandomize=True, deadline=None, database=None)
+    @given(st.integers(0, 8), st.integers(0, 1500), st.binary(min_size=1, max_size=4))
+    def test_any_damage_is_reported_without_a_crash(self, kind: int, at: int, noise: bytes) -> None:
+        files = {"cur/1": letter(1), "Lab": mbox(2), "7.partial.emlx": AppleMailTests.partial}
+        kinds = [zip_of(files), tar_of(files), AppleMailTests.partial]
+        data = [*kinds, *(compress(mbox(1, 2)) for compress in COMPRESSORS.values())][kind]
+        at %= len(data)
+        path = write_tree(Path(self.mktemp()), {"a": data[:at] + noise + data[at + len(noise) :]})
+        with closing(MailFiles(path)) as source:
+            for folder in source.folders():
+                found = (
+                    [folder] if isinstance(folder, Skipped) else source.messages(folder, 9999, b"")
+                )
+                for each in found:
+                    self.assertTrue(each.position.startswith(str(path)))
 
     async def test_temporary_copy_does_not_fill_the_disk(self) -> None:
         self.patch(shutil, "disk_usage", lambda _: SimpleNamespace(free=1000))

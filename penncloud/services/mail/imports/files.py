@@ -90,6 +90,8 @@ class MailFiles:
                     yield read_message(file, progress.part(end), max_bytes, each.keywords)
             except Unreadable as error:
                 yield failed_message(file.position, progress.part(end), str(error))
+            except OSError as error:
+                raise SourceError(f"cannot write a temporary file: {error.strerror}") from error
             progress.done = end
 
     def close(self) -> None:

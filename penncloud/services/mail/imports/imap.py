@@ -60,7 +60,7 @@ class _Checkpoint(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Scan:
-    """How far a folder has been read, over several connections.
+    """Remembers the progress in a folder when the connection is replaced.
 
     `fetching` are the UIDs that were requested last. `suspects` were requested when a connection broke.
     """

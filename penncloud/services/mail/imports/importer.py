@@ -46,6 +46,8 @@ from penncloud.store.table import Table
 _CONCURRENT_BATCHES: Final = 4
 # A batch with so many bytes is complete.
 _BATCH_BYTES: Final = 8 * 1024 * 1024
+# 9999-01-01. IMAP has four digits for the year.
+_LAST_DATE_S: Final = 253_370_764_800
 
 
 @define
@@ -233,7 +235,7 @@ class Importer:
             # The other system has checked the sender.
             summary=evolve(summarize(head, content.size), is_external=False),
             flags=message.flags,
-            date=_header_date(head) if message.date is None else message.date,
+            date=_date(message, head),
         )
         return _Stored(writer, new_entry)
 
@@ -286,11 +288,12 @@ def _token(message: SourceMessage, target: str | None) -> str:
     return f"{message.digest or message.content.digest}/{_digest(target) if target else ''}"
 
 
-def _header_date(head: bytes) -> float | None:
+def _date(message: SourceMessage, head: bytes) -> float | None:
+    """Return the first possible date of the source, the field Date and the last delivery."""
     headers = parse_headers(head)[0]
-    return parse_date(headers.text("date")) or parse_date(
-        headers.text("received").rpartition(";")[2]
-    )
+    received = headers.text("received").rpartition(";")[2]
+    dates = (message.date, parse_date(headers.text("date")), parse_date(received))
+    return next((each for each in dates if each is not None and 0 < each < _LAST_DATE_S), None)
 
 
 def _next_batch(messages: Iterator[SourceMessage]) -> list[SourceMessage]:

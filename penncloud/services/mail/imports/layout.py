@@ -25,6 +25,7 @@ from penncloud.services.mail.imports.emlx import DetachedParts
 from penncloud.services.mail.imports.file_tree import Directory, File, Trees
 from penncloud.services.mail.imports.folder_names import decode_name, target_name
 from penncloud.services.mail.imports.formats import Format, recognize
+from penncloud.services.mail.imports.mbox_splitter import begins_with_separator
 from penncloud.services.mail.imports.message_files import read_keywords
 from penncloud.services.mail.imports.source import Skipped, Unreadable
 from penncloud.services.mail.summary import HEAD_BYTES
@@ -32,14 +33,18 @@ from penncloud.services.mail.summary import HEAD_BYTES
 # The names of a folder's parents and its own. Empty for the mail that is in no folder.
 FolderPath = tuple[str, ...]
 
-# Indexes and settings of mail programs, and what file managers leave behind.
-_WITHOUT_MAIL: Final = re.compile(
+# What file managers leave behind.
+_LITTER: Final = re.compile(r"\._.*|\.DS_Store|__MACOSX|Thumbs\.db|desktop\.ini")
+# Indexes and settings of mail programs. A folder can have the same name as one of them.
+_INDEX_FILE: Final = re.compile(
     r"\.?dovecot([.-](index|list|mailbox|uid|keywords|acl|shared|sieve|svbin|lda|attrib|quota).*)"
     r"|\.?subscriptions|maildirfolder|maildirsize|courier(imap|pop3).*|\.uidvalidity|\.mbsyncstate.*"
-    r"|\.isyncuidmap\.db|\.mh_sequences|cyrus\.(index|cache|header|squat)|\.imap|\.notmuch|\.git"
-    r"|(lucene|xapian)-indexes|fts-flatcurve|.*\.(msf|mozmsgs|toc|lock|emlxpart|cmeta|ibex\.index.*)"
-    r"|(msgFilterRules|popstate|rules)\.dat|(filterlog|junklog|archive_browser)\.html|descmap\.pce"
-    r"|table_of_contents|Info\.plist|MailData|\._.*|\.DS_Store|__MACOSX|Thumbs\.db|desktop\.ini"
+    r"|\.isyncuidmap\.db|\.mh_sequences|cyrus\.(index|cache|header|squat)"
+    r"|.*\.(msf|toc|lock|emlxpart|cmeta|ibex\.index.*)|table_of_contents|Info\.plist|descmap\.pce"
+    r"|(msgFilterRules|popstate|rules)\.dat|(filterlog|junklog|archive_browser)\.html"
+)
+_INDEX_DIRECTORY: Final = re.compile(
+    r"\.imap|\.notmuch|\.git|(lucene|xapian)-indexes|fts-flatcurve|courierimap.*|.*\.mozmsgs|MailData"
 )
 _COMPRESSED: Final = r"(\.(gz|bz2|xz|zst|lz4))*$"
 _MESSAGE: Final = re.compile(rf"\.eml{_COMPRESSED}", re.IGNORECASE)
@@ -55,7 +60,7 @@ _APPLE_INTERNAL: Final = re.compile(r"[0-9A-F]{8}(-[0-9A-F]{4}){3}-[0-9A-F]{12}|
 # Directories with the subfolders of a folder of Thunderbird, Eudora and KMail.
 _SUBFOLDERS: Final = re.compile(r"(.+)\.(?:sbd|fol)|\.(.+)\.directory")
 _EUDORA: Final = {"In.mbx": "INBOX", "Out.mbx": "Sent"}
-# Directories that contain a user's folders, and are none themselves.
+# Usual names of the directory around all folders of a user.
 _STORES: Final = frozenset({"maildir", ".maildir", "mail", "local folders", "mailboxes"})
 _MAILDIR_PLACES: Final = ("cur", "new", "tmp")
 _MAX_NESTED_ARCHIVES: Final = 3
@@ -73,7 +78,7 @@ class MailFile:
 
 @frozen
 class _Place:
-    """What the parents of a directory tell about it."""
+    """The context of a directory: its folder, and the archives and Apple folders around it."""
 
     path: FolderPath
     archives: int = 0
@@ -133,9 +138,7 @@ class Layout:
             return
         root = self._trees.open_zip(file) if format_ == "zip" else self._trees.open_tar(file)
         inner = _Place(place.path, place.archives + 1)
-        match [
-            name for name in (*root.files, *root.directories) if not _WITHOUT_MAIL.fullmatch(name)
-        ]:
+        match [name for name in (*root.files, *root.directories) if not _LITTER.fullmatch(name)]:
             case [name] if name in root.files:
                 self._add_file(root.files[name], root, inner, is_alone=True)
             case [name] if name not in _MAILDIR_PLACES and not name.startswith("."):
@@ -148,18 +151,19 @@ class Layout:
         if is_maildir:
             self._add_maildir(directory, place.path)
         for name, file in sorted(directory.files.items()):
-            if not _WITHOUT_MAIL.fullmatch(file.name):
-                self._add_file(file, directory, place)
-            elif name.endswith(".msf") and not _has(directory, name.removesuffix(".msf")):
+            if name.endswith(".msf") and not _has(directory, name.removesuffix(".msf")):
                 problem = "Thunderbird has not stored the messages of this folder, or it has none"
                 self._skip(file, problem, is_failure=False)
+            elif not _LITTER.fullmatch(name) and not _is_index(file):
+                self._add_file(file, directory, place)
         has_messages = "Messages" in directory.directories and (
             place.is_apple or any(map(_EMLX.search, directory.directories["Messages"].files))
         )
         attachments = directory.directories.get("Attachments") if has_messages else None
         has_dots = _is_of_offlineimap(directory)
         for name, child in sorted(directory.directories.items()):
-            if _WITHOUT_MAIL.fullmatch(name) or child is attachments:
+            is_index = _INDEX_DIRECTORY.fullmatch(name) and not _is_maildir(child)
+            if is_index or _LITTER.fullmatch(name) or child is attachments:
                 continue
             if is_maildir and name in _MAILDIR_PLACES and not _is_maildir(child):
                 child = Directory(child.position, {}, child.directories)  # noqa: PLW2901
@@ -182,10 +186,10 @@ class Layout:
         self._folders.setdefault(path, [])
         for name in _MAILDIR_PLACES:
             place = directory.directories.get(name)
-            if place is None or _is_maildir(place):  # A folder can have such a name.
+            if place is None or _is_maildir(place):  # It is a subfolder with this name.
                 continue
             for file in place.files.values():
-                if file.name.startswith(".") or _WITHOUT_MAIL.fullmatch(file.name):
+                if file.name.startswith(".") or _LITTER.fullmatch(file.name):
                     continue
                 if name == "tmp":
                     self._skip(file, "its delivery was not completed", is_failure=False)
@@ -213,7 +217,8 @@ class Layout:
                 place.is_apple or "table_of_contents" in directory.files
             )
             own = _EUDORA.get(name) or _decode(_MBOX_ENDING.sub("", name, 1))
-            path = place.path if is_alone or is_export else (*place.path, own)
+            names = own[1:].split(".") if own.startswith(".") else [own]
+            path = place.path if is_alone or is_export else (*place.path, *names)
             if format_ == "other" and "." not in name and f"{name}.msf" not in directory.files:
                 self._skip(file, "it is neither a message nor an mbox file")
             else:
@@ -235,6 +240,15 @@ class Layout:
 
     def _skip(self, file: File, problem: str, *, is_failure: bool = True) -> None:
         self._trees.skipped.append(Skipped(file.position, problem, is_failure))
+
+
+def _is_index(file: File) -> bool:
+    if not _INDEX_FILE.fullmatch(file.name):
+        return False
+    try:
+        return not begins_with_separator(peek(text_pieces(file.read()), HEAD_BYTES)[0])
+    except Unreadable:
+        return True
 
 
 def _is_maildir(directory: Directory) -> bool:

@@ -42,15 +42,20 @@ _DATE: Final = re.compile(
 _USUAL: Final = re.compile(
     rf'From (?:"[^"]*"\S*|\S+ at \S+|\S+) {_DATE.pattern}(?: remote from \S+)?', re.IGNORECASE
 )
-_THUNDERBIRD: Final = re.compile(r"From(?: -(?: .*)?)?")
-_UNUSUAL: Final = re.compile(r"From (?:\S+@\S+|MAILER-DAEMON|(?=.*\d:\d\d).*\d{4}.*)")
+_THUNDERBIRD: Final = re.compile(r"From(?: -(?: .*\d:\d\d.*)?)?")
+_UNUSUAL: Final = re.compile(
+    rf"From (?:(?:\S+@\S+|MAILER-DAEMON)(?: .*\d.*)?|.*{_DATE.pattern}.*)", re.IGNORECASE
+)
+# Only for files that begin with an unusual separator.
+_POSSIBLE: Final = re.compile(r"From (?:\S+|- .*|(?=.*\d:\d\d).*\d{4}.*)")
+_FROM_FIELD: Final = re.compile(rb"^From:", re.IGNORECASE | re.MULTILINE)
 # `git format-patch` writes this line, and people paste it into their messages.
 _PATCH: Final = re.compile(r"From [0-9a-f]{40,64} Mon Sep 17 00:00:00 2001")
 
 
 @frozen
 class RawMessage:
-    """What follows a separator, or precedes the first one.
+    """The text after a separator, or before the first one.
 
     `text` is None if it is too long. `is_counted`: its Content-Length is correct.
     """
@@ -164,11 +169,10 @@ class Splitter:
         fields = count_usual_fields(header)
         if _THUNDERBIRD.fullmatch(words):
             return fields >= 1
-        is_usual_file = _USUAL.fullmatch(first) or _THUNDERBIRD.fullmatch(first)
-        if _UNUSUAL.fullmatch(words):
-            return fields >= (2 if is_usual_file else 1)
-        # Text begins with "From " more often than a separator has neither address nor date.
-        return fields >= 1 and not is_usual_file and len(words.split()) == 2
+        if _USUAL.fullmatch(first) or _THUNDERBIRD.fullmatch(first):
+            has_sender = _FROM_FIELD.search(EMPTY_LINE.split(header, 1)[0])
+            return fields >= 2 and bool(has_sender and _UNUSUAL.fullmatch(words))
+        return fields >= 1 and bool(_UNUSUAL.fullmatch(words) or _POSSIBLE.fullmatch(words))
 
     def _counted_end(self, start: int) -> int | None:
         """Return the end of a message if a separator or the end follows what Content-Length counts."""
