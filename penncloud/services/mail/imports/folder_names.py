@@ -14,8 +14,8 @@ from typing import Final
 
 from imapclient import imap_utf7
 
+from penncloud.services.mail.charset_labels import decode_bytes
 from penncloud.services.mail.folders import DEFAULT_FOLDERS, MAX_NAME_CHARS, SEPARATOR, Role
-from penncloud.services.mail.headers import decode_bytes
 
 # Special uses. `\All` is a view of all messages (Gmail's "All Mail").
 ALL: Final = "\\All"
