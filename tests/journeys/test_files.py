@@ -228,7 +228,7 @@ class FilesJourney(Journey):
         expect(self.row(page, "c.txt")).to_have_count(0)
 
     def test_versions_of_a_file(self) -> None:
-        """A replaced file can be restored, and that can be undone."""
+        """A replaced file can be restored, that can be undone, and a version can be deleted."""
         visitor = self.new_user("paula")
         page = visitor.page
         page.goto(self.origin(visitor) + "/files/")
@@ -246,8 +246,16 @@ class FilesJourney(Journey):
         expect(self.row(page, "notes.txt")).to_contain_text("5 B")
         dialog.get_by_role("button", name="Undo").click()
         expect(self.row(page, "notes.txt")).to_contain_text("7 B")
+        dialog.get_by_role("button", name="Delete the version of").click()
+        page.get_by_role("dialog", name="Delete this version?").get_by_role(
+            "button", name="Delete forever"
+        ).click()
+        expect(dialog.get_by_text("its earlier versions are kept here")).to_be_visible()
         dialog.get_by_role("button", name="Close").click()
         self.assertEqual(self.download(visitor, "notes.txt"), _digest(b"second!"))
+        page.get_by_role("link", name="Storage").click()
+        expect(page.get_by_text("7 B used")).to_be_visible()
+        self.check_page(visitor)
 
     def test_search_while_typing_and_with_the_keyboard(self) -> None:
         """Results from all folders appear below the search field and on a separate page."""
