@@ -22,6 +22,7 @@ from penncloud.services.files import (
     list_all,
 )
 from penncloud.services.files.aside import SAVING_S
+from penncloud.services.files.locks import Lock
 from penncloud.services.files.temporary_names import is_backup_name, is_temporary
 from penncloud.services.quotas import Quotas
 from penncloud.store.table import Unavailable
@@ -209,6 +210,14 @@ class ProgramTests(SavingCase):
                     self.run_now(self.world.files.home(user).find_id_prefix(self.file.id))[1].name,
                     "a.doc",
                 )
+
+    def test_lock_on_the_name_of_a_shared_file_that_was_set_aside_is_the_owners(self) -> None:
+        self.run_as("bob", "MOVE a.doc a.doc~")
+        locks = self.run_now(self.world.files.home("bob").locks(["a.doc"], is_new=True))
+        self.run_now(locks.add(Lock("token", ("a.doc",), True, False, "", self.world.time + 60)))
+        self.run_as("bob", "PUT a.doc")
+        [lock] = self.run_now(self.world.files.locks("ann").all())
+        self.assertEqual(lock.path, ("docs", "a.doc"))
 
     def test_slow_upload_that_began_in_time(self) -> None:
         self.run_as("ann", "MOVE a.doc a.doc~")

@@ -14,6 +14,7 @@ from attrs import define, evolve
 from penncloud.platform.environment import Environment
 from penncloud.services.blobs import INLINE_BYTES, BlobRef, Blobs
 from penncloud.services.concurrency import both, gather
+from penncloud.services.files.aside import find_aside
 from penncloud.services.files.entries import (
     ROOT,
     AlreadyStored,
@@ -234,9 +235,16 @@ class Home:
             return evolve(listing, entries=tuple(entry for entry in found if entry is not None))
         return evolve(listing, entries=tuple(map(place.seen, listing.entries)))
 
-    async def locks(self, names: Sequence[str]) -> Locks:
-        """Return the locks for a path, which need not exist: those of the owner of its files."""
+    async def locks(self, names: Sequence[str], *, is_new: bool = False) -> Locks:
+        """Return the locks for a path, which need not exist: those of the owner of its files.
+
+        is_new: a file will be created at the path. It may take the place of a shared one that was set aside.
+        """
         entry = await self._own.find(ROOT, names[0]) if names else None
+        if is_new and entry is None and len(names) == 1:
+            aside = await find_aside(self._own, ROOT, names[0], self._user, self._own.now())
+            if aside is not None and await self._places.find_shared(aside.entry.id):
+                entry = aside.entry
         if entry is None or not entry.owner:
             return self._files.locks(self._user)
         place = await self._places.shared(entry.id)
