@@ -5,27 +5,11 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import subprocess
 import tempfile
 from pathlib import Path
 
-from prometheus_client import CollectorRegistry
-from twisted.internet import reactor
-from twisted.internet.defer import Deferred
-from twisted.internet.threads import deferToThread
+from tests.web.dav.programs import ODD_NAMES, ProgramCase
 
-from penncloud.lb.node import LbNode
-from penncloud.platform.config import Cluster, Lb
-from penncloud.platform.process import real_environment
-from penncloud.store.client.directory import NodeInfo
-from tests.harness.memory_directory import MemoryDirectory
-from tests.web.dav.client import DavCase
-
-_ODD_NAMES = (
-    *("a b", " leading", "100%", "%41", "a#b", "a+b", "a&b=c;d", "a?b", "l'été", "日本語", "😀"),
-    *('"quoted"', "<tag>", "dots...", ".hidden", "back\\slash", "tilde~1", "(1)", "[x]", "{y}"),
-    *("a:b", "a|b", "a*b", "a,b", "@", "$HOME", "`", "^", "é" * 100),
-)
 _CADAVER = """
 mkcol "new folder"
 cd "new folder"
@@ -72,48 +56,6 @@ vendor = nextcloud
 user = ann
 pass = {password}
 """
-
-
-class ProgramCase(DavCase):
-    timeout = 900
-
-    async def setUp(self) -> None:  # type: ignore[override]
-        await super().setUp()
-        self.directory = Path(self.mktemp()).absolute()
-        self.directory.mkdir()
-        balancer = LbNode(
-            real_environment(reactor),
-            Cluster(),
-            Lb(id="lb-1", port=0, mode="proxy"),
-            directory := MemoryDirectory(),
-            CollectorRegistry(),
-        )
-        await balancer.start()
-        self.addCleanup(lambda: Deferred.fromCoroutine(balancer.stop()))
-        directory.set(NodeInfo("http", "http-1", "127.0.0.1", self.frontend.port, 1, "live"))
-        self.url = f"http://127.0.0.1:{balancer.port}/dav/"
-
-    async def run_program(self, *command: str, stdin: str = "", expect: int = 0) -> str:
-        """Return the output of a program."""
-        if shutil.which(command[0]) is None:
-            self.skipTest(f"{command[0]} is not installed")
-
-        def run() -> subprocess.CompletedProcess[str]:
-            return subprocess.run(
-                command,
-                input=stdin,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT,
-                text=True,
-                errors="replace",
-                check=False,
-                cwd=self.directory,
-                env={**os.environ, "HOME": str(self.directory)},
-            )
-
-        done = await deferToThread(run)
-        self.assertEqual(done.returncode, expect, done.stdout)
-        return done.stdout
 
 
 class ProgramTests(ProgramCase):
@@ -169,9 +111,9 @@ class RcloneTests(ProgramCase):
 
     def write_files(self, count: int) -> None:
         for number in range(count):
-            folder = self.local / _ODD_NAMES[number % 7]
+            folder = self.local / ODD_NAMES[number % 7]
             folder.mkdir(parents=True, exist_ok=True)
-            name = f"{_ODD_NAMES[number % len(_ODD_NAMES)]}{number}"
+            name = f"{ODD_NAMES[number % len(ODD_NAMES)]}{number}"
             (folder / name).write_text(f"content {number}")
 
     async def rclone(self, *arguments: str) -> str:
