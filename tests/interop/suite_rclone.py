@@ -55,7 +55,7 @@ class RcloneTests(CurrentRcloneCase):
     async def test_vendor_owncloud(self):
         await self.use_vendor("owncloud", "/remote.php/webdav/")
         await self.do_everything()
-        await self.rclone("touch", "-t", "2020-02-03", "cloud:c/d/large")
+        await self.rclone("touch", "-t", "2020-02-03T04:05:06", "cloud:c/d/large")
         self.assertIn("03 Feb 2020", await self.text("/dav/c/d/large", "getlastmodified"))
 
     async def test_vendor_other(self):

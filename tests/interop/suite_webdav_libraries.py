@@ -78,7 +78,12 @@ class LibraryTests(ProgramCase):
 
     async def test_webdavclient3(self):
         client = self.library("webdav3.client").Client(
-            {"webdav_hostname": self.url, "webdav_login": "ann", "webdav_password": self.password}
+            {
+                "webdav_hostname": self.url.removesuffix("/dav/"),
+                "webdav_root": "/dav",
+                "webdav_login": "ann",
+                "webdav_password": self.password,
+            }
         )
         self.addCleanup(client.session.close)
         (self.directory / "local").mkdir()

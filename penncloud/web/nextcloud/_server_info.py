@@ -106,7 +106,7 @@ class ServerInfo:
                     "chunked_upload": {"max_size": _MAX_CHUNK_BYTES, "max_parallel_count": 5},
                     "undelete": True,
                     "versioning": True,
-                    "version_deletion": False,
+                    "version_deletion": True,
                     "version_labeling": False,
                     "windows_compatible_filenames": False,
                 },

@@ -88,7 +88,7 @@ class ShareRoutes:
                     can_upload=_is_upload_only(permissions),
                 )
             elif kind == WITH_USER:
-                recipient = form.text("shareWith").strip().lower()
+                recipient = self._context.local_delivery.user_name(form.text("shareWith"))
                 if await shares.share(entry, recipient, can_edit=_can_edit(permissions or _CHANGE)):
                     await send_share_notice(self._context, user, recipient, entry)
                 share = await self._grant(shares, entry.id, recipient)
@@ -135,7 +135,7 @@ class ShareRoutes:
 
     async def find_users(self, request: WebRequest) -> dict[str, Any]:
         """Return users whose names begin with the text that the user has typed."""
-        text = request.query.text("search", "").strip().lower()
+        text = self._context.local_delivery.user_name(request.query.text("search", ""))
         names = await self._context.accounts.find_names(text, _SUGGESTED_USERS)
         users = [
             {"label": name, "value": {"shareType": WITH_USER, "shareWith": name}}

@@ -92,6 +92,23 @@ class TimeTests(ClientCase):
                 new = f"{FILES}/{method}-{name}"
                 await self.check_kept(method, f"{FILES}/{name}", destination=new, result=new)
 
+    async def test_header_of_a_move_or_copy_onto_a_file(self):
+        for method in ("COPY", "MOVE"):
+            await self.put("source", b"1")
+            await self.put("target", b"2")
+            await self.check(204, method, "/dav/source", destination="/dav/target", x_oc_mtime="0")
+            self.assertEqual(await self.text("/dav/target", "d:getlastmodified"), _TIMES["0"])
+
+    async def test_pages_show_the_earliest_and_latest_time(self):
+        for name, time in (("early", "-11644473600"), ("late", "253402214400")):
+            answer = await self.put(name, b"x", x_oc_mtime=time, x_oc_ctime=time)
+            self.assertEqual(answer.header("x-oc-mtime"), "accepted")
+        await self.browser.log_in("ann")
+        page = await self.check(200, "GET", "/files/", accept="text/html")
+        for year in ("1601-01-01", "9999-12-31"):
+            self.assertIn(year, page.text)
+        await self.check(200, "GET", "/file/zip?folder=root")
+
     async def test_headers_of_an_upload_in_chunks(self):
         upload = "/remote.php/dav/uploads/ann/1"
         await self.check(201, "MKCOL", upload)

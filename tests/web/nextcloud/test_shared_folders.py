@@ -143,6 +143,13 @@ class FavouriteTests(SharedCase):
         await self.check(201, "COPY", "/dav/new", destination="/dav/copy")
         self.assertEqual(await self.favourites(FILES), ["new"])
 
+    async def test_mark_survives_saving_through_a_temporary_file(self):
+        await self.put("vault", b"1")
+        await self.mark("/dav/vault")
+        await self.put("vault.tmp", b"2")
+        await self.check(204, "MOVE", "/dav/vault.tmp", destination="/dav/vault")
+        self.assertEqual(await self.favourites(FILES), ["vault"])
+
     async def test_refused_request_marks_nothing(self):
         change = proppatch(_MARK.format(1) + "<x:colour>red</x:colour>")
         await self.check(403, "PROPPATCH", "/dav/note", change)

@@ -56,6 +56,14 @@ class ShareTests(ClientCase):
         [received] = await self.ocs("GET", _SHARES, shared_with_me="true")
         self.assertEqual((received["uid_owner"], received["path"]), ("ann", "/folder"))
 
+    async def test_user_by_mail_address(self) -> None:
+        found = await self.ocs("GET", "apps/files_sharing/api/v1/sharees", search="Bob@penncloud")
+        self.assertEqual([user["label"] for user in found["exact"]["users"]], ["bob"])
+        share = await self.ocs(
+            "POST", _SHARES, path="/folder", shareType=0, shareWith="bob@penncloud"
+        )
+        self.assertEqual(share["share_with"], "bob")
+
     async def test_errors(self) -> None:
         """Errors have messages that clients can show."""
         cases: tuple[tuple[dict[str, Any], int], ...] = (
