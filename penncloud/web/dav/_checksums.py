@@ -13,7 +13,7 @@ _ALGORITHMS: Final = {"SHA1": "sha1", "MD5": "md5", "SHA256": "sha256", "SHA3-25
 
 
 class Checksum:
-    """The checksum in a request. `text` is, for example, "SHA1:0f32…", or "" if there is none."""
+    """Compares a content with the checksum in a request. `text` is like "SHA1:0f32…", or empty."""
 
     def __init__(self, request: WebRequest) -> None:
         self.text = ""

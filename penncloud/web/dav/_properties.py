@@ -145,7 +145,7 @@ PROPERTIES: Final[Mapping[str, Property]] = {
 
 
 def requested_names(properties: Mapping[str, Property], query: PropertyQuery) -> Sequence[str]:
-    """Return the names of the properties that a client wants, besides those that are stored."""
+    """Return the requested names. For `allprop` and `propname`, each entry adds its dead properties."""
     if query.kind == "propname":
         return list(properties)
     if query.kind == "allprop":

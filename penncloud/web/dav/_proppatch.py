@@ -27,7 +27,7 @@ _BOOLEANS: Final = {"1": True, "true": True, "0": False, "false": False, "": Fal
 
 @define
 class _Changes:
-    """What a request changes of an entry. `live` has the names of the live properties."""
+    """Collects the changes of one request. `live` has the names of the live properties."""
 
     entry: Entry
     live: Collection[str]

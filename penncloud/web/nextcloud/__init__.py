@@ -29,7 +29,7 @@ def mount(app: Application, context: WebContext) -> None:
     # Used by older clients, and by the newer ones to test the password.
     synced.mount(app, "/remote.php/webdav")
     ChunkedUploads(context, synced).mount(app)
-    TrashAndVersions(context.files).mount(app)
+    TrashAndVersions(context.files, synced).mount(app)
     SearchRoutes(context.files, synced).mount(app)
     ShareRoutes(context).mount(app)
     PreviewRoutes(context).mount(app)

@@ -186,7 +186,8 @@ class FileTests(DavCase):
         context = self.frontend.context
         home = Files(self.table, context.environment).home("ann")
         trashed = (await home.trash.entries()).entries
-        self.assertEqual([each.entry.name for each in trashed], ["x", "x"])
+        self.assertEqual([each.entry.name for each in trashed], ["x"])
+        self.assertEqual(len(await home.versions(trashed[0].entry)), 2)
 
     async def test_destination(self) -> None:
         await self.check(201, "MKCOL", "/dav/a")
