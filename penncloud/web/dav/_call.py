@@ -7,8 +7,8 @@ from contextlib import suppress
 
 from attrs import define, field, frozen
 
-from penncloud.services.files import Entry, Folder, Home, Item, NoSuchEntry
-from penncloud.services.files.locks import Lock, Path, check_locks, is_below
+from penncloud.services.files import Entry, Folder, Home, Item, NoSuchEntry, ReadOnly
+from penncloud.services.files.locks import Lock, Locks, Path, check_locks, is_below
 from penncloud.web.dav._addresses import Root
 from penncloud.web.dav._conditions import ConditionList, IfHeader
 from penncloud.web.errors import WebError
@@ -38,7 +38,7 @@ class Call:
     home: Home
     if_header: IfHeader
     # By the first name of their path: everything below a shared folder has the locks of its owner.
-    _locks: dict[Path, Sequence[Lock]] = field(factory=dict)
+    _locks: dict[Path, tuple[Locks, Sequence[Lock]]] = field(factory=dict)
 
     async def entry(self) -> Entry:
         """Return the file or folder at the address."""
@@ -80,8 +80,13 @@ class Call:
 
     async def locks_for(self, path: Path) -> Sequence[Lock]:
         """Return the locks that can cover a path, which are read once until `forget_locks`."""
+        _, locks = await self._read_locks(path)
+        return locks
+
+    async def _read_locks(self, path: Path) -> tuple[Locks, Sequence[Lock]]:
         if path[:1] not in self._locks:
-            self._locks[path[:1]] = await (await self.home.locks(path)).all()
+            stored = await self.home.locks(path)
+            self._locks[path[:1]] = stored, await stored.all()
         return self._locks[path[:1]]
 
     def forget_locks(self) -> None:
@@ -133,8 +138,9 @@ class Call:
         check_locks(locks, tokens, path, changes_folder=changes_folder, is_tree=is_tree)
 
     async def remove_locks(self, path: Path) -> None:
-        """Remove the locks on a file or folder that was moved or deleted."""
-        if any(
-            lock.path == path or is_below(lock.path, path) for lock in await self.locks_for(path)
-        ):
-            await (await self.home.locks(path)).remove_tree(path)
+        """Remove the locks on a file or folder that was moved or deleted after `check_locks`."""
+        # As read before the change: now the path of something shared no longer leads to its owner.
+        stored, locks = await self._read_locks(path)
+        if any(lock.path == path or is_below(lock.path, path) for lock in locks):
+            with suppress(ReadOnly):
+                await stored.remove_tree(path)

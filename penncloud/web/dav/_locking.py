@@ -81,7 +81,7 @@ class Locking:
         token = UUID(bytes=self._environment.entropy(16), version=4).urn
         user = call.request.login.name
         lock = Lock(token, call.path, is_exclusive, depth == "infinity", owner_xml, expires, user)
-        locks = await call.home.locks(call.path)
+        locks = await call.home.locks(call.path, is_new=target is not None)
         try:
             await locks.add(lock)
         except Locked as error:

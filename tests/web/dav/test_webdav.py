@@ -451,6 +451,22 @@ class SharedFolderTests(DavCase):
         self.log_in("ann", self.password)
         await self.check(204, "UNLOCK", "/dav/work/team/new", lock_token=token)
 
+    async def test_editor_sets_a_locked_shared_file_aside_to_save_it(self) -> None:
+        """vim on davfs2 saves in this way. The owner gets the new content, and no lock remains."""
+        plan = await self.files.home("ann").lookup(["work", "team", "plan"])
+        await self.files.shares("ann").share(plan, "bob", can_edit=True)
+        self.log_in("bob", "correct horse")
+        body = LOCK.format("exclusive").encode()
+        token = (await self.check(200, "LOCK", "/dav/plan", body)).header("lock-token")
+        await self.check(201, "MOVE", "/dav/plan", destination="/dav/plan~", If=f"({token})")
+        token = (await self.check(201, "LOCK", "/dav/plan", body)).header("lock-token")
+        await self.check(204, "PUT", "/dav/plan", b"2", If=f"({token})")
+        await self.check(204, "DELETE", "/dav/plan~")
+        await self.check(204, "UNLOCK", "/dav/plan", lock_token=token)
+        self.log_in("ann", self.password)
+        self.assertEqual((await self.check(200, "GET", "/dav/work/team/plan")).body, b"2")
+        await self.check(204, "PUT", "/dav/work/team/plan", b"3")
+
     async def test_viewers_cannot_change_or_lock(self) -> None:
         await self.share(can_edit=False)
         self.assertEqual((await self.check(200, "GET", "/dav/team/plan")).body, b"1")
