@@ -24,12 +24,12 @@ from penncloud.services.quotas import Quotas
 from tests.services.files_case import ROW, FilesWorld
 from tests.services.files_model import FilesModel
 
-NAMES = st.sampled_from(["a", "A", "b.x", "é", "z z", "..", "a~"])
+NAMES = ("a", "A", "b.x", "é", "z z", "..")
 Change = dict[str, Any]
 
 
 @st.composite
-def changes(draw: st.DrawFn) -> Change:
+def changes(draw: st.DrawFn, names: tuple[str, ...] = NAMES) -> Change:
     """Generate a change. Folders and entries are numbers, modulo the number of existing ones."""
     number = st.integers(0, 20)
     return {
@@ -38,8 +38,8 @@ def changes(draw: st.DrawFn) -> Change:
         ),
         "folder": draw(number),
         "target": draw(number),
-        "name": draw(NAMES),
-        "new_name": draw(NAMES),
+        "name": draw(st.sampled_from(names)),
+        "new_name": draw(st.sampled_from(names)),
         "data": draw(st.binary(max_size=3)),
         "with_version": draw(st.booleans()),
         "keep_both": draw(st.booleans()),
@@ -182,7 +182,8 @@ class OneClientMachine(RuleBasedStateMachine):
     def set_up_both(self) -> None:
         self.both = ServiceAndModel()
 
-    @rule(change=changes())
+    # With a temporary name, some changes are steps of saving a file.
+    @rule(change=changes((*NAMES, "a~", "b.x~")))
     def change(self, change: Change) -> None:
         self.both.apply(change)
 

@@ -332,6 +332,7 @@ class TemporaryNameTests(SynchronousTestCase):
             ".fuse_hidden0000000100000001",
         ):
             self.assertTrue(is_temporary([], name, "a.txt"), name)
+        self.assertTrue(is_temporary([], "~WRL0001.tmp", "tmp.docx"))
 
     def test_names_of_people(self) -> None:
         for name in ("a (2).txt", "Copy of a.txt", ".a.txt", "a.md", "temp.txt", "a.txt 2.txt"):

@@ -85,7 +85,7 @@ class Copier:
         created = original.created if self.is_move else None
         if not original.is_folder:
             copy = await self.copy_file(original, target_id, name, created=created)
-            # A new file has versions only if it has taken the place of one that was set aside.
+            # If the copy already has versions, it continues another file, see `aside`.
             if self.is_move and original.has_versions:
                 self._with_versions.append((original, None if copy.has_versions else copy))
             return copy

@@ -121,7 +121,7 @@ class FileTree(SavingTree):
         modified: float | None = None,
         created: float | None = None,
     ) -> Entry:
-        """Create an empty folder. Times that are None are now.
+        """Create an empty folder. The default for both times is the current time.
 
         Raises BadName, NameTaken, NoSuchEntry, TooDeep.
         """

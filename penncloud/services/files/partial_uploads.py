@@ -117,7 +117,7 @@ class TooManyParts(FilesError):
 
 
 class Destination(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Whose space a file will take ("": not known yet), and the size of the content that it will replace."""
+    """The future owner of a file ("" if unknown), and the size of the content that it will replace."""
 
     owner: str = ""
     replaced_bytes: int = 0

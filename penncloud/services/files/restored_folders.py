@@ -20,7 +20,7 @@ _MAX_MOVED: Final = 1000
 
 
 async def reunite(tree: FileTree, shares: Shares, restored: Entry, old_name: str) -> Entry:
-    """Join a restored folder with the one that was created in its place, if possible, and return it."""
+    """Join a restored folder with its substitute if that is possible. Return the restored folder."""
     if not restored.is_folder or restored.owner or restored.name == old_name:
         return restored
     substitute = await tree.find(restored.folder, old_name)

@@ -43,7 +43,7 @@ class SavingTree(UploadTree):
         existing: Entry | None,
         tree_version: int,
     ) -> Entry | None:
-        """Make a file the content of the one at its destination, or of the one that was set aside there.
+        """Move the content of `file` into the file that has this name, or had it before it was set aside.
 
         `folders` are source and target. Return the result, or None if this is an ordinary move.
         """

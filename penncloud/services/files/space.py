@@ -29,7 +29,7 @@ _MAX_COMPARED: Final = 50_000
 
 @frozen
 class SpaceUse:
-    """What takes a user's space, in bytes."""
+    """The sizes of a user's files, versions and trash, in bytes."""
 
     usage: Usage
     files: int

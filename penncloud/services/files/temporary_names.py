@@ -1,4 +1,4 @@
-"""Telling the names that programs use while they save a file from those that people choose."""
+"""Recognizes the temporary names that programs use while they save a file."""
 
 from __future__ import annotations
 
@@ -6,15 +6,16 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-_FILE: Final = re.compile(
-    r"""
-      (^|[^a-z])tmp([^a-z]|$)       # Office, LibreOffice, KeePass, JetBrains
-    | ^\.?tmp\w{6,}                 # mktemp and its relatives
-    | ^\.?~ | ~$                    # Office, vim, Emacs, gedit
-    | ^\.(goutputstream-|fuse_hidden|nfs[0-9a-f]{8}|smbdelete)
-    | \.(temp|bak|backup|old|orig|new|part|partial|swp|wbk|xlk)$
-    """,
-    re.VERBOSE | re.IGNORECASE,
+_PATTERNS: Final = tuple(
+    re.compile(pattern, re.IGNORECASE)
+    for pattern in (
+        r"\.(tmp|temp|bak|backup|old|orig|new|part|partial|swp|wbk|xlk)$",
+        r"(^|[^a-z])tmp([^a-z]|$)",  # KeePass, JetBrains
+        r"^\.?tmp\w{6,}|^sed\w{6}$",  # mktemp and its relatives
+        r"^\.?~",  # Office
+        r"~$",  # vim, Emacs, gedit
+        r"^\.(goutputstream-|fuse_hidden|nfs[0-9a-f]{8}|smbdelete)",
+    )
 )
 # Excel uses eight hexadecimal digits.
 _OF_EXCEL: Final = re.compile(r"[0-9A-F]{7,8}")
@@ -28,7 +29,7 @@ def is_temporary(folders: Sequence[str], name: str, original: str) -> bool:
         return True
     if name == original:
         return False
-    if _FILE.search(name) and not _FILE.search(original):
+    if any(each.search(name) and not each.search(original) for each in _PATTERNS):
         return True
     if _OF_EXCEL.fullmatch(name) and "." in original:
         return True

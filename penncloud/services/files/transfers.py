@@ -21,6 +21,7 @@ from penncloud.services.files.entries import (
     Entry,
     FilesError,
     Folder,
+    NameTaken,
     NoSuchEntry,
     SharedEntry,
     clean_name,
@@ -128,7 +129,7 @@ class Transfers:
             raise SharedEntry(shared)
         folders = (await own.folder(target.folder_id)).names
         if not shared.is_folder and is_temporary(folders, name, shared.name):
-            # Otherwise the program of a reader would go on, and put a file of its own in this place.
+            # Refuse a reader now. The program's next step would create a separate file with this name.
             (await self._places.shared(shared.id)).check_edit()
             if any(map(is_temporary_folder, folders)):
                 copy = await self._back_up(shared.name, Item(target.folder_id, name))
@@ -169,8 +170,10 @@ class Transfers:
                 return False
             if old.owner and await self._places.find_shared(old.id) is None:
                 return False
-            with suppress(NoSuchEntry):
-                return (await tree.trash.restore(trashed.id)).name == name
+            # Another request can restore it or take the name at the same time.
+            with suppress(NoSuchEntry, NameTaken):
+                await tree.trash.restore(trashed.id, needs_name=True)
+                return True
         return False
 
     async def _destination(

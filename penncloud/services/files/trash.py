@@ -157,10 +157,10 @@ class Trash:
         return _decode(cell)
 
     @retry_on_conflict
-    async def restore(self, trash_id: str) -> Entry:
+    async def restore(self, trash_id: str, *, needs_name: bool = False) -> Entry:
         """Put a deleted entry back into its folder. If that no longer exists, its path is created again.
 
-        A number is added to the name if it is taken. Raises NoSuchEntry.
+        If the name is taken, a number is added, or with `needs_name` NameTaken is raised. Raises NoSuchEntry.
         """
         trashed = await self.find(trash_id)
         tree_version = await self._tree.version()
@@ -169,6 +169,8 @@ class Trash:
         except NoSuchEntry:
             folder = await self._create_path(trashed.path, tree_version)
         name = await self._free_name(folder.id, trashed.entry.name)
+        if needs_name and name != trashed.entry.name:
+            raise NameTaken(trashed.entry)
         entry = msgspec.structs.replace(
             trashed.entry,
             folder=folder.id,
