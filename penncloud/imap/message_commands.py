@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import Final
 
-from attrs import define
+from attrs import define, field
 
 from penncloud.imap.command import Command, Methods
 from penncloud.imap.connection import Connection, ConnectionLost
@@ -42,6 +42,9 @@ class MessageCommands:
     _context: ImapContext
     _connection: Connection
     selected: SelectedFolder
+    _described_flags: int = field(
+        default=0, init=False
+    )  # how many of `flags_in_use` the client knows
 
     def methods(self) -> Methods:
         methods: Methods = {
@@ -68,6 +71,20 @@ class MessageCommands:
 
     # -- changes ------------------------------------------------------------------------------------
 
+    async def describe_flags(self) -> None:
+        """Tell the client which flags the folder has (RFC 9051, 7.3.5)."""
+        self._described_flags = len(self.selected.flags_in_use)
+        flags = " ".join(sorted(self.selected.flags_in_use))
+        permanent = "" if self.selected.is_read_only else f"{flags} \\*"
+        await self._connection.say(f"* FLAGS ({flags})")
+        await self._connection.say(f"* OK [PERMANENTFLAGS ({permanent})] Flags that are kept")
+
+    async def _describe_new_flags(self, flags: Iterable[str] = ()) -> None:
+        """Describe the flags again if these, or those of new messages, have a new keyword."""
+        self.selected.flags_in_use.update(flags)
+        if len(self.selected.flags_in_use) > self._described_flags:
+            await self.describe_flags()
+
     async def report_changes(self) -> None:
         """Tell the client what has changed since the last report."""
         updates = await self.selected.update()
@@ -79,6 +96,8 @@ class MessageCommands:
                 await self._connection.say(f"* {number} EXPUNGE")
         if updates.messages is not None:
             await self._connection.say(f"* {updates.messages} EXISTS")
+            if not self._connection.is_rev2:
+                await self._connection.say(f"* {self.selected.count_recent()} RECENT")
         await self.report_flags(updates.changed)
 
     async def report_deleted(self, since: int, uids: SequenceSet) -> None:
@@ -101,8 +120,9 @@ class MessageCommands:
         )
 
     async def report_flags(
-        self, changed: Iterable[MessageFlags], *, with_uid: bool = False
+        self, changed: Sequence[MessageFlags], *, with_uid: bool = False
     ) -> None:
+        await self._describe_new_flags(flag for each in changed for flag in each.flags)
         for each in changed:
             number = self.selected.number_of(each.uid)
             if number is None:
@@ -275,6 +295,7 @@ class MessageCommands:
             number = self.selected.number_of(flags.uid)
             if number is None:
                 continue
+            await self._describe_new_flags(flags.flags)
             message = FetchedMessage(
                 self._context.reader,
                 flags,

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from attrs import define, field, frozen
 
 from penncloud.imap.syntax import (
+    SYSTEM_FLAGS,
     Arguments,
     MessageSet,
     Ranges,
@@ -75,7 +76,7 @@ class SelectedFolder:
     _reported_version: int
     # In the order of the message numbers.
     uids: array[int] = field(factory=lambda: array("I"), init=False)
-    flags_in_use: set[str] = field(factory=set, init=False)
+    flags_in_use: set[str] = field(factory=lambda: set(SYSTEM_FLAGS), init=False)
     first_unread: int | None = field(default=None, init=False)
     # UIDs of the saved search result. Some of the messages may have been deleted.
     search_result: Ranges = field(default=(), init=False)

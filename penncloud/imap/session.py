@@ -24,7 +24,7 @@ from penncloud.imap.folder_commands import FolderCommands
 from penncloud.imap.message_commands import MessageCommands
 from penncloud.imap.search_commands import SearchCommands
 from penncloud.imap.selected import ClientState, SelectedFolder, parse_client_state
-from penncloud.imap.syntax import SYSTEM_FLAGS, Arguments, BadCommand, Refused
+from penncloud.imap.syntax import Arguments, BadCommand, Refused
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.mail.bodies import NoSuchMessage
@@ -168,7 +168,7 @@ class ImapSession(Connection):
             if not had_condstore and command.name not in ("SELECT", "EXAMINE"):
                 await self._report_condstore()
             if command.name in _ADDS_MESSAGES or (
-                self._has_changes and command.name not in _KEEPS_NUMBERS
+                self._has_changes and command.name not in (*_KEEPS_NUMBERS, "LOGOUT")
             ):
                 await self._try_to_report_changes()
         except ConnectionLost:
@@ -429,12 +429,13 @@ class ImapSession(Connection):
         self._subscription = mailbox.watch(self._on_change)
         try:
             selected = await SelectedFolder.load(mailbox, status, is_read_only=is_read_only)
+            self._messages = MessageCommands(self._context, self, selected)
+            await self._messages.describe_flags()
             await self._describe_folder(status.folder, selected)
             if self.is_rev2:
                 await self._folders.list_one(status.folder, name)
             if not is_read_only:
                 await mailbox.set_listed(status)
-            self._messages = MessageCommands(self._context, self, selected)
             if client_state is not None and client_state.uid_validity == status.folder.created:
                 await self._messages.resynchronise(client_state)
         except BaseException:
@@ -457,10 +458,6 @@ class ImapSession(Connection):
 
     async def _describe_folder(self, folder: Folder, selected: SelectedFolder) -> None:
         """Send the responses that SELECT requires (RFC 9051, 6.3.2; RFC 3501, 6.3.1)."""
-        flags = " ".join(sorted(SYSTEM_FLAGS | selected.flags_in_use))
-        await self.say(f"* FLAGS ({flags})")
-        permanent = "" if selected.is_read_only else f"{flags} \\*"
-        await self.say(f"* OK [PERMANENTFLAGS ({permanent})] Flags that are kept")
         await self.say(f"* {len(selected.uids)} EXISTS")
         if not self.is_rev2:
             await self.say(f"* {selected.count_recent()} RECENT")

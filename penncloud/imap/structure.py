@@ -228,7 +228,7 @@ def envelope_addresses(headers: Headers, name: str, at_most: int) -> list[Envelo
     text = value.replace(b"\r\n", b"").decode("utf-8", "surrogateescape")
     found = []
     for group, members in parse_address_groups(text, at_most):
-        addresses = [_envelope_address(each) for each in members]
+        addresses = [_envelope_address(each) for each in members if each.address or group is None]
         if group is not None:
             start, end = EnvelopeAddress(None, group, None), EnvelopeAddress(None, None, None)
             addresses = [start, *addresses, end]

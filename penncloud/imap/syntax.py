@@ -163,7 +163,10 @@ class Arguments:
         """Read the name of a mailbox that may contain wildcards."""
         is_string = self.peek(b'"') or self.peek(b"{")
         pattern = self.string() if is_string else self._match(_PATTERN, "a pattern")[0]
-        return decode_mailbox(pattern, is_utf8=self._is_utf8)
+        try:
+            return decode_mailbox(pattern, is_utf8=self._is_utf8)
+        except Refused:
+            return pattern.decode("utf-8", "replace")  # LIST succeeds with any pattern.
 
     def number(self) -> int:
         return int(self._match(_NUMBER, "a number")[0])
@@ -316,7 +319,7 @@ def format_sequence_set(numbers: Iterable[int]) -> str:
 
 
 def decode_mailbox(name: bytes, *, is_utf8: bool) -> str:
-    """Return the name of a mailbox in UTF-8 or modified UTF-7 (RFC 3501, 5.1.3). Raises BadCommand.
+    """Return the name of a mailbox in UTF-8 or modified UTF-7 (RFC 3501, 5.1.3). Raises Refused.
 
     With `is_utf8`, & is an ordinary character (RFC 9755, 3; RFC 9051, A).
     """
@@ -328,8 +331,8 @@ def decode_mailbox(name: bytes, *, is_utf8: bool) -> str:
             return str(imap4.decoder(name)[0])
     except ValueError:
         pass
-    raise BadCommand(
-        "the name of a mailbox is not valid UTF-8"
+    raise Refused(
+        "[CANNOT] The name of a mailbox is not valid UTF-8"
         + ("" if is_utf8 else " or modified UTF-7, in which & is written &-")
     )
 

@@ -147,7 +147,13 @@ class SelectedTests(SessionTestCase):
         await self.world.mailbox().mark("inbox", [2], unread=False)
         answer = await self.client.command("STORE 1:2 +FLAGS.SILENT (\\Flagged)")
         self.assertEqual(answer, ["* 2 FETCH (FLAGS (\\Flagged \\Seen \\Recent))", "OK Done"])
-        self.assertEqual(await self.client.command("STORE 1:2 +FLAGS.SILENT ($A)"), ["OK Done"])
+        self.assertEqual(
+            await self.client.command("STORE 1:2 +FLAGS.SILENT (\\Draft)"), ["OK Done"]
+        )
+
+    async def test_no_changes_are_reported_after_the_goodbye(self):
+        await self.world.mailbox().mark("inbox", [2], unread=False)
+        self.assertEqual(await self.client.command("LOGOUT"), ["* BYE Logging out", "OK Done"])
 
     async def test_sort_and_thread_keep_the_message_numbers(self):
         await self.world.mailbox().delete("inbox", [1])

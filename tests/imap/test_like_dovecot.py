@@ -69,9 +69,11 @@ def _comparable_response(command, response):
             return [name, *numbers, "MODSEQ"]
         case ["OK", "COPYUID", _, *uids]:
             return ["COPYUID", *uids]
-        case [_, "RECENT"] | ["FLAGS", _] | ["OK", "PERMANENTFLAGS" | "HIGHESTMODSEQ", _] | ["OK"]:
-            # Dovecot repeats them after changes, and sends HIGHESTMODSEQ only on request. We send them
-            # when a folder is opened: IMAP4rev2 has dropped RECENT, and `\*` allows all keywords.
+        case ["FLAGS", flags] | ["OK", "PERMANENTFLAGS", flags]:
+            return [response[-2], sorted(flags)]
+        case [_, "RECENT"] | ["OK", "HIGHESTMODSEQ", _] | ["OK"]:
+            # Which session sees a message as recent is undefined (RFC 3501, 2.3.2). Dovecot sends
+            # HIGHESTMODSEQ only after CONDSTORE was enabled.
             return None
     return _without_numbers(response)
 
@@ -115,6 +117,7 @@ _AS_TEXT = (
         "BINARY.SIZE[1]": "'3'",
     },
 )
+_WRONG_SIZE = "Dovecot's size of a multipart is not that of the content that it sends"
 # For each message the reason, and our values of the items that differ.
 _STRUCTURE_DIFFERENCES = {
     "header alone": (
@@ -132,6 +135,12 @@ _STRUCTURE_DIFFERENCES = {
             "BINARY.SIZE[2]": "314",
         },
     ),
+    "continued parameter": (
+        "in an encoded parameter, spaces are encoded (RFC 2231, 7)",
+        {"BODYSTRUCTURE": "%201.pdf"},
+    ),
+    "nested": (_WRONG_SIZE, {"BINARY.SIZE[1]": "131"}),
+    "similar boundaries": (_WRONG_SIZE, {"BINARY.SIZE[1]": "74"}),
     "no subtype": (
         "an invalid type means text/plain (RFC 2045, 5.2); Dovecot sends an empty subtype",
         {"BODY": "'plain'", "BODYSTRUCTURE": "'plain'"},
@@ -208,8 +217,10 @@ class LikeDovecotTests(SessionTestCase):
             "CREATE a//b",
             "CREATE /a",
             'CREATE "a\tb"',
-            Differs('CREATE "R&D"', "BAD", "both refuse invalid modified UTF-7; Dovecot says NO"),
-            Differs('CREATE "&AOQ"', "BAD", "the same"),
+            'CREATE "R&D"',
+            'CREATE "&AOQ"',
+            "SELECT &!-",
+            'LIST "" &!*',
             "CREATE Trailing/",
             Differs("STATUS Trailing (MESSAGES)", "OK", "any folder can hold messages and folders"),
             "SELECT nothing",
@@ -366,6 +377,7 @@ class LikeDovecotTests(SessionTestCase):
             "SELECT INBOX",
             "STORE 1:2 +FLAGS (\\Seen $Forwarded)",
             "STORE 1 -FLAGS \\seen $forwarded",
+            "STORE 8 +FLAGS ($Forwarded)",  # Dovecot also lists keywords that are no longer used.
             "UID STORE 2 FLAGS ()",
             "STORE 3,5,7 FLAGS.SILENT (\\Deleted)",
             "STORE 1 +FLAGS (\\Nothing)",
@@ -426,7 +438,7 @@ class LikeDovecotTests(SessionTestCase):
             "LARGER 400",
         ]
         keys += ["SUBJECT ZEBRA", "TO person79", "TO Lab", "CC b@", 'HEADER In-Reply-To ""']
-        keys += ["SENTON 16-Dec-2026", 'SENTSINCE "17-Dec-2026"', "ON 20-Dec-2026", "KEYWORD x"]
+        keys += ["SENTON 16-Dec-2026", 'SENTSINCE "17-Dec-2026"', "ON 20-Dec-2026"]
         orders = ["ARRIVAL", "CC", "DATE", "FROM", "SIZE", "SUBJECT", "TO", "SUBJECT REVERSE DATE"]
         await self.compare(
             *map(_append, CONVERSATIONS),

@@ -115,7 +115,6 @@ class LoginTests(SessionTestCase):
             "SEARCH SINCE 99-Foo-2020",
             "STORE 1 FLAGS",
             "SELECT",
-            "SELECT &!-",
             'SELECT "a',
             "UID",
             "UID FOO 1",
@@ -251,7 +250,7 @@ class MessageTests(SessionTestCase):
         client = await self.world.client()
         await client.command("APPEND INBOX (\\seen) {1+}\r\nx")
         await client.command("SELECT INBOX")
-        (line, _) = await client.command("STORE 1 +FLAGS (\\SEEN \\deleted $Junk)")
+        (*_, line, _) = await client.command("STORE 1 +FLAGS (\\SEEN \\deleted $Junk)")
         self.assertIn("($Junk \\Deleted \\Seen \\Recent)", line)
         (line, _) = await client.command("STORE 1 +FLAGS ($JUNK)")
         self.assertIn("($Junk \\Deleted \\Seen \\Recent)", line)
@@ -339,7 +338,13 @@ class MessageTests(SessionTestCase):
         lines = await client.command("NOOP")
         self.assertEqual(
             lines,
-            ["* 2 EXPUNGE", "* 3 EXISTS", "* 1 FETCH (FLAGS (\\Flagged \\Recent))", "OK Done"],
+            [
+                "* 2 EXPUNGE",
+                "* 3 EXISTS",
+                "* 3 RECENT",
+                "* 1 FETCH (FLAGS (\\Flagged \\Recent))",
+                "OK Done",
+            ],
         )
 
     async def test_unavailable_during_an_append(self) -> None:
@@ -383,6 +388,7 @@ class MessageTests(SessionTestCase):
         self.assertEqual((await client.line())[:1], "+")
         await self.world.deliver(HELLO)
         self.assertEqual(await client.line(), "* 1 EXISTS")
+        self.assertEqual(await client.line(), "* 1 RECENT")
         await self.world.mailbox().mark("inbox", [1], unread=False)
         self.assertIn("\\Seen", await client.line())
         await self.world.mailbox().delete("inbox", [1])

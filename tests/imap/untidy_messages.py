@@ -113,7 +113,7 @@ ENVELOPES = {
         "group": _addressed(
             To="a@example.org, Lab: b@example.org, C <c@example.org>;, d@example.org"
         ),
-        "empty group": _addressed(To="undisclosed-recipients:;"),
+        "empty group": _addressed(To="undisclosed-recipients:;", Cc="Lab: (nobody) ;"),
         "name in a comment": _addressed(From="root@example.org (Cron Daemon)"),
         "escaped quotes": _addressed(From='"Ada \\"A\\" L." <ada@example.org>'),
         "quoted local part": _addressed(To='"a b"@example.org, <"c@d"@example.org>'),
