@@ -41,16 +41,14 @@ _Handler = Callable[..., Awaitable[bytes | None]]
 
 
 class TrashAndVersions:
-    def __init__(self, files: Files, synced: SyncedFiles | None = None) -> None:
+    def __init__(self, files: Files, synced: SyncedFiles) -> None:
         self._files = files
         self._synced = synced
 
     def mount(self, app: Application) -> None:
         def route(url: str, methods: Sequence[str], function: _Handler) -> None:
             async def respond(request: WebRequest, user: str, **values: str) -> bytes | None:
-                if user != request.login.name and not (
-                    self._synced and self._synced.is_own_name(request, user)
-                ):
+                if not self._synced.is_own_name(request, user):
                     raise WebError(403, "These are files of another user.")
                 try:
                     return await function(request, **values)
