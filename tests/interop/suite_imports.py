@@ -244,7 +244,7 @@ class StoreTests(FilesTestCase):
                     password=dovecot.PASSWORD,
                     path=path,
                     inbox="" if is_flat else "INBOX",
-                    place="" if is_flat else f"Path {path}/",
+                    place="# without Path" if is_flat else f"Path {path}/",
                     style=style,
                 )
             )

@@ -104,6 +104,7 @@ class MaildirTests(FilesTestCase):
             "Gru\u0308n": "Grün",
             "K\udce4se": "Käse",
             "a\tb": "ab",
+            "c\x9f\u2028d": "c__d",
             "x" * 250: "x" * 200,
             "INBOX.Sent": "Sent",
             "Lab/new": "Lab/new",

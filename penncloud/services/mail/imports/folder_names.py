@@ -15,7 +15,13 @@ from typing import Final
 from imapclient import imap_utf7
 
 from penncloud.services.mail.charset_labels import decode_bytes
-from penncloud.services.mail.folders import DEFAULT_FOLDERS, MAX_NAME_CHARS, SEPARATOR, Role
+from penncloud.services.mail.folders import (
+    DEFAULT_FOLDERS,
+    MAX_NAME_CHARS,
+    SEPARATOR,
+    Role,
+    normal_name,
+)
 
 # Special uses. `\All` is a view of all messages (Gmail's "All Mail").
 ALL: Final = "\\All"
@@ -51,6 +57,7 @@ _ROLES: Final[Mapping[str, Role]] = {
 # Parents that other systems have for their own folders.
 _GMAIL: Final = ("[gmail]", "[google mail]")
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
+_OTHER_CONTROL: Final = re.compile(r"[\x80-\x9f\u2028\u2029]")
 
 
 def target_name(path: Sequence[str], special_uses: Collection[str] = ()) -> str:
@@ -71,8 +78,13 @@ def target_name(path: Sequence[str], special_uses: Collection[str] = ()) -> str:
 
 
 def valid_name(path: Sequence[str]) -> str:
-    """Return the most similar name that a mailbox accepts."""
+    """Join a path to a name of limited length, without empty levels and ASCII's control characters."""
     return SEPARATOR.join(map(_valid_part, path))[:MAX_NAME_CHARS].rstrip(SEPARATOR)
+
+
+def creatable_name(target: str) -> str:
+    """Return the name of a new folder. The target itself cannot change, because import marks contain it."""
+    return normal_name(_OTHER_CONTROL.sub("_", target))[:MAX_NAME_CHARS].rstrip(SEPARATOR)
 
 
 def _valid_part(part: str) -> str:

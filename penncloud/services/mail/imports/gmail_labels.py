@@ -83,7 +83,8 @@ def read_labels(value: str) -> Labels:
         if (label := normalize("NFC", " ".join((quoted.replace('""', '"') or plain).split())))
     ]
     in_languages = [_meanings(labels, pattern) for pattern in _PATTERNS]
-    meanings = {**in_languages[0], **max(in_languages, key=len)}
+    best = max(in_languages, key=len)
+    meanings = {**in_languages[0], **best}
     found = set(meanings.values())
     keywords = [each.removeprefix(_KEYWORD) for each in labels if each.startswith(_KEYWORD)]
     flags = as_keywords(keywords) | {flag for meaning, flag in _FLAGS.items() if meaning in found}

@@ -223,7 +223,7 @@ class ImapAccount:
             step = 1 if scan.suspects.intersection(uids.values()) else _MESSAGES_PER_FETCH
             for start in range(0, len(new), step):
                 batch = new[start : start + step]
-                scan.fetching = [uids[number] for number in batch if uids[number]]
+                scan.fetching = [uid for number in batch if (uid := uids[number])]
                 for number, item in self._fetch(batch, _ITEMS).items():
                     content, problem = self._read(number, item, max_bytes)
                     uid, date = uids[number], item.get(b"INTERNALDATE")

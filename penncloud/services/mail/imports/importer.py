@@ -18,7 +18,6 @@ from collections import defaultdict, deque
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final, Protocol
-from unicodedata import normalize
 
 from attrs import define, evolve, frozen
 from twisted.internet.defer import Deferred, DeferredList
@@ -28,6 +27,7 @@ from penncloud.services.concurrency import gather
 from penncloud.services.mail.bodies import Bodies, BodyWriter
 from penncloud.services.mail.folders import BadFolder, same_name
 from penncloud.services.mail.headers import parse_headers
+from penncloud.services.mail.imports.folder_names import creatable_name
 from penncloud.services.mail.imports.source import (
     Skipped,
     Source,
@@ -260,11 +260,10 @@ class Importer:
         """Return the id of a folder, or None if it cannot be created."""
         if target in self._refused:
             return None
-        # macOS writes the accents in names of files as separate characters.
-        name = normalize("NFC", target)
+        name = creatable_name(target)
         for status in await self._mailbox.folders():
             folder = status.folder
-            if folder.is_selectable and same_name(normalize("NFC", folder.name), name):
+            if folder.is_selectable and same_name(creatable_name(folder.name), name):
                 return folder.id
         try:
             return (await self._mailbox.create_folder(name)).id
