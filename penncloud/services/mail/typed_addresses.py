@@ -73,10 +73,10 @@ _PLAIN_NAME: Final = re.compile(r"[^\W\d_]+(?:[ '-][^\W_]+)*")
 
 @frozen
 class Question:
-    """What the writer has to correct or decide. `text` names the place and the fix.
+    """A problem that the writer has to correct. `text` names the place and the fix.
 
-    With a `word`, it applies only if `is_local` tells correctly whether that is the name of a user, a group
-    or an alias.
+    If there is a `word`, the question applies only if that word is the name of a user, a group or an alias.
+    With `is_local` false, it applies only if it is not.
     """
 
     text: str
@@ -248,6 +248,34 @@ def _is_table(rows: Sequence[_Tokens]) -> bool:
     return len(rows) > 1 and len(shapes) == 1 and sum(shapes.pop()) == 1
 
 
+def _records(rows: Sequence[_Tokens]) -> list[Sequence[_Tokens]]:
+    """Return the cells for each address, if names and addresses alternate: `Kim; kim@x; Ann; ann@x`.
+
+    CSV files with semicolons look like this, and so do lists with a line for each name. Without headings, at
+    least half of the names have to resemble their addresses. Otherwise the result is empty.
+    """
+    places = [index for index, row in enumerate(rows) if _has_address(row)]
+    width = places[1] - places[0] if len(places) > 1 else len(rows)
+    if not places or width == 1 or len(rows) % width:
+        return []
+    start = width if places[0] >= width else 0
+    if start and not any(_HEADING.fullmatch(_name(row)) for row in rows[:width]):
+        return []
+    if places != list(range(start + places[0] % width, len(rows), width)):
+        return []
+    if any(len(rows[index]) > 1 for index in places):
+        return []
+    records = [rows[at : at + width] for at in range(start, len(rows), width)]
+    names = [[cell for cell in record if not _has_address(cell)] for record in records]
+    if any(_is_lower(cell) and _name(cell)[:1].isalpha() for cells in names for cell in cells):
+        return []
+    resembling = sum(
+        any(_resembles(cell, rows[index][0].value) for cell in cells)
+        for cells, index in zip(names, places, strict=True)
+    )
+    return records if start or 2 * resembling >= len(records) else []
+
+
 # -- rows, pieces and entries ----------------------------------------------------------------------
 
 
@@ -265,6 +293,15 @@ class _Reader:
         if not rows:
             return
         self._has_addresses, self._last = _has_address(tokens), rows[-1][-1]
+        if records := _records(rows):
+            for cells in records:
+                self._read_cells(cells, "list")
+                address = self.entries[-1].address
+                names = [cell for cell in cells if not _has_address(cell)]
+                if len(records) == 1 or not any(_resembles(cell, address) for cell in names):
+                    for cell in names:
+                        self._ask_if_local(_name(cell), f"{_typed(cell)}; {address[:100]}")
+            return
         if self._has_addresses and len(rows) > 1 and not _has_address(rows[0]):
             headings = [_name(cell) for cell in _split(rows[0], ",\t")]
             if any(map(_HEADING.fullmatch, headings)):
@@ -281,7 +318,7 @@ class _Reader:
                 self._read_pieces(_split(row, ",\t"), context)
 
     def _without_labels(self, tokens: _Tokens) -> list[_Token]:
-        """Leave out the names of groups (`Team:`), a field name at the beginning, and bullets."""
+        """Return the tokens without bullets, names of groups (`Team:`) and a leading `To:`."""
         kept: list[_Token] = []
         for index, token in enumerate(tokens):
             following = tokens[index + 1] if index + 1 < len(tokens) else None
@@ -316,7 +353,7 @@ class _Reader:
         if context == "alone":
             for cell in filter(_is_lower, others):
                 self._ask_if_local(_name(cell), _typed([each for cell in cells for each in cell]))
-        names = [name for name in map(_name, others) if not re.search("[0-9]", name)][:2]
+        names = [name for name in map(_name, others) if not re.search("[0-9/]", name)][:2]
         if names and len(self.entries) == first + 1 and not self.entries[-1].name:
             name = names[0] if " " in "".join(names) else " ".join(names)
             self.entries[-1] = NamedAddress(name, self.entries[-1].address)
@@ -349,6 +386,8 @@ class _Reader:
         resembles = _resembles(before, address) and not _resembles(before, f"{_name(name)}@")
         if name and name[0].kind == "quoted":
             return False
+        if _is_lower(before[:1]) and not _is_lower(before):
+            self._ask_if_local(before[0].value, _typed(before))
         if _is_lower(before):
             is_particle = len(before) > 1 and context == "list"  # van der berg
             if not name or not (resembles or is_particle or _is_lower(name)):
