@@ -76,7 +76,7 @@ def run(arguments: Sequence[str]) -> int:
 def run_parser(top: argparse.ArgumentParser, arguments: Sequence[str]) -> int:
     """Parse `arguments`, call the `run` function that they select, and return the exit code."""
     pasted = [each for each in arguments if _PASTED.search(each)]
-    # Such a path would be created below the current directory.
+    # With a curly quote in front, a path is relative, and a command could create it.
     is_misread = any(_QUOTED_PATH.match(each) for each in pasted)
     code = USAGE if is_misread else _run_parser(top, arguments)
     if pasted and code != DONE and not sys.stderr.closed:

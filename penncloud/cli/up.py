@@ -141,7 +141,7 @@ def add_to(commands: Any) -> None:
 
 def _mail_domain(text: str) -> str:
     try:
-        return parse_address(f"postmaster@{text.strip().removeprefix('@')}").domain
+        return parse_address(f"postmaster@{text.strip()}").domain
     except BadAddress:
         raise argparse.ArgumentTypeError(f"“{text}” is not a domain such as example.org") from None
 

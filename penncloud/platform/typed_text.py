@@ -35,7 +35,7 @@ def decode_typed(data: bytes) -> tuple[str, bool]:
     if codec is not None:
         return re.sub(r"\r\n?", "\n", data.decode(codec)), False
     lines, is_legacy = [], False
-    # Each line by itself, because two editors may have changed the file.
+    # Lines are decoded separately, because editors with different charsets may have written them.
     for line in re.split(rb"\r\n?|\n", data.removeprefix(codecs.BOM_UTF8)):
         try:
             lines.append(line.decode())

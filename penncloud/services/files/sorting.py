@@ -57,7 +57,7 @@ class _Position(NamedTuple):
 
 @frozen
 class _Index:
-    """Where the store has the entries of a sorted folder, which is divided into runs of `_RUN_ENTRIES`."""
+    """The blocks of the store that contain each run of `_RUN_ENTRIES` entries of a sorted folder."""
 
     cursors: Sequence[str | None]  # before and after each block
     run_starts: Sequence[_Position]
