@@ -233,6 +233,11 @@ class TransferEncodingTests(SynchronousTestCase):
         body = b"\r\n".join(map(base64.b64encode, pieces))
         self.assertEqual(mime.decode(body, "base64"), b"".join(pieces))
 
+    def test_spaces_after_quoted_printable_lines_are_dropped_unless_the_text_is_flowed(self):
+        body, field = b"a b \t \r\nc=20\r\nd = \r\ne", "Content-Transfer-Encoding: quoted-printable"
+        self.assertEqual(mime.decode(body, "quoted-printable"), b"a b\r\nc \r\nd e")
+        self.assertEqual(text_of(part("text/plain; format=flowed", body, field)), "a b \t c d e")
+
     def test_long_base64_with_odd_lines(self):
         data = bytes(range(256)) * 2500
         text = base64.b64encode(data)

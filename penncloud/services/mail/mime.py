@@ -351,9 +351,12 @@ def text(message: bytes, part: Part, at_most: int) -> tuple[str, bool]:
     is_base64 = transfer_encodings.method_of(part.encoding) == "base64"
     footer = _FOOTER.search(message, part.start, part.end) if is_base64 else None
     end = footer.start() if footer else part.end
+    is_flowed = part.content_type == "text/plain" and _has(part, "format", "flowed")
     data = bytearray()
     is_cut = False
-    for piece in transfer_encodings.decoded(message, part.start, end, part.encoding):
+    for piece in transfer_encodings.decoded(
+        message, part.start, end, part.encoding, is_flowed=is_flowed
+    ):
         data += piece
         if len(data) > at_most * 4:
             del data[at_most * 4 :]
@@ -361,7 +364,7 @@ def text(message: bytes, part: Part, at_most: int) -> tuple[str, bool]:
             break
     decoded = decode_bytes(bytes(data), _charset(part, data), is_cut=is_cut)
     decoded = decoded.replace("\r\n", "\n").replace("\r", "\n").replace("\x00", "")
-    if part.content_type == "text/plain" and _has(part, "format", "flowed"):
+    if is_flowed:
         decoded = flowed.join_lines(decoded, deletes_space=_has(part, "delsp", "yes"))
     return decoded[:at_most], is_cut or len(decoded) > at_most
 

@@ -12,6 +12,9 @@ _DECODED_AT_ONCE: Final = 256 * 1024
 _NOT_BASE64: Final = bytes(
     set(range(256)) - set(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=")
 )
+# Gateways add spaces at the ends of lines (RFC 2045, 6.7, rule 3).
+_TRAILING_SPACES: Final = re.compile(rb"[ \t](?<![ \t]{2})[ \t]*+(?=\r?\n)")
+_SPACES_IN_SOFT_BREAK: Final = re.compile(rb"(?<==)[ \t]++(?=\r?\n)")
 _UU_BEGIN: Final = re.compile(rb"(?m)^begin [0-7]{3,4} [^\n]*\n")
 _UU_END: Final = re.compile(rb"(?m)^end[ \r]*$")
 
@@ -30,8 +33,13 @@ def method_of(encoding: str) -> Method:
     return "uuencode" if short.startswith("uue") else "none"
 
 
-def decoded(message: bytes, start: int, end: int, encoding: str) -> Iterator[bytes]:
-    """Yield the decoded bytes from `start` to `end` in pieces."""
+def decoded(
+    message: bytes, start: int, end: int, encoding: str, *, is_flowed: bool = False
+) -> Iterator[bytes]:
+    """Yield the decoded bytes from `start` to `end` in pieces.
+
+    `is_flowed`: keep spaces at the ends of quoted-printable lines, because some senders do not encode them.
+    """
     method = method_of(encoding)
     if method == "uuencode":
         if begin := _UU_BEGIN.search(message, start, end):
@@ -41,8 +49,8 @@ def decoded(message: bytes, start: int, end: int, encoding: str) -> Iterator[byt
         return (b"".join(map(_uu_line, each.splitlines())) for each in _lines(message, start, end))
     pieces = _lines(message, start, end)
     if method == "quoted-printable":
-        # Gateways add spaces at the ends of lines (RFC 2045, 6.7, rule 3).
-        return (binascii.a2b_qp(re.sub(rb"=[ \t]++(?=\r?\n)", b"=", each)) for each in pieces)
+        padding = _SPACES_IN_SOFT_BREAK if is_flowed else _TRAILING_SPACES
+        return (binascii.a2b_qp(padding.sub(b"", each)) for each in pieces)
     return decode_base64(pieces) if method == "base64" else pieces
 
 
