@@ -9,12 +9,12 @@ from typing import Any, Final
 from attrs import define
 from twisted.internet.defer import Deferred
 from twisted.internet.protocol import Protocol, connectionDone
-from twisted.protocols.policies import TimeoutMixin
 from twisted.python.failure import Failure
 
 from penncloud.imap.syntax import BadCommand
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
+from penncloud.platform.timeouts import BatchedTimeoutMixin, Timeout
 
 # A command with its literals, except the message of APPEND.
 MAX_COMMAND_BYTES: Final = 256 * 1024
@@ -57,7 +57,7 @@ class Literal:
     is_complete: bool = False
 
 
-class Connection(Protocol, TimeoutMixin):
+class Connection(Protocol, BatchedTimeoutMixin):
     """Reads commands with their literals, and writes responses. `ImapSession` executes the commands."""
 
     transport: Any
@@ -65,6 +65,7 @@ class Connection(Protocol, TimeoutMixin):
 
     def __init__(self, clock: Any) -> None:
         self.callLater = clock.callLater
+        self.idle_timeout = Timeout(clock, self.timeoutConnection)
         self.is_lost = False
         self.enabled: set[str] = set()  # extensions that the client uses
         self._buffer = bytearray()
@@ -86,7 +87,7 @@ class Connection(Protocol, TimeoutMixin):
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         self.is_lost = True
-        self.setTimeout(None)
+        self.idle_timeout.close()
         self._flow.stopProducing()
         self._wake()
 

@@ -13,6 +13,7 @@ from twisted.web.server import Site
 
 from penncloud.platform.connection_table import ConnectionTable
 from penncloud.platform.flow_control import use_large_buffers
+from penncloud.platform.timeouts import BatchedTimeoutMixin, Timeout
 
 # Seconds without a byte from the client after which a connection is closed.
 IDLE_S: Final = 60
@@ -26,7 +27,7 @@ _SEND_BYTES_PER_S: Final = 2048
 _LENGTH_DIGITS: Final = 18
 
 
-class ClientChannel(HTTPChannel):
+class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
     """Connection of one client to a `ClientSite`.
 
     Refuses requests whose end is ambiguous. Twisted would accept some of them, and a proxy that
@@ -41,7 +42,6 @@ class ClientChannel(HTTPChannel):
     maxHeaders = 100
     # Headers of the answers to requests that cannot be parsed.
     error_headers: Sequence[tuple[bytes, bytes]] = ()
-    _headers_deadline: IDelayedCall | None = None
     _send_deadline: IDelayedCall | None = None
     _abort: IDelayedCall | None = None
     # What waits to be sent, at most.
@@ -52,6 +52,8 @@ class ClientChannel(HTTPChannel):
     _is_balancer = False
 
     def connectionMade(self) -> None:
+        self.idle_timeout = Timeout(self.site.reactor, self.timeoutConnection)
+        self._headers_timeout = Timeout(self.site.reactor, self.forceAbortClient)
         super().connectionMade()
         address = str(getattr(self.transport.getPeer(), "host", ""))
         surplus = self.site.connections.add(self, address)
@@ -60,7 +62,8 @@ class ClientChannel(HTTPChannel):
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         self.site.connections.remove(self)
-        self._stop_deadline()
+        self.idle_timeout.close()
+        self._headers_timeout.close()
         self._stop_send_deadline()
         if self._abort is not None and self._abort.active():
             self._abort.cancel()
@@ -99,7 +102,7 @@ class ClientChannel(HTTPChannel):
 
     def headers_complete(self) -> None:
         """Stop the timeout of the headers. Subclasses call this if they replace `allHeadersReceived`."""
-        self._stop_deadline()
+        self._headers_timeout.stop()
         self._has_request_line = False
 
     def lineLengthExceeded(self, line: bytes) -> None:
@@ -186,7 +189,7 @@ class ClientChannel(HTTPChannel):
 
     def refuse(self, status: bytes) -> None:
         """Answer a request that cannot be parsed, and close the connection."""
-        self._stop_deadline()
+        self._headers_timeout.stop()
         lines = [b"HTTP/1.1 " + status, b"content-length: 0"]
         lines.extend(name + b": " + value for name, value in self.error_headers)
         self.transport.write(b"\r\n".join([*lines, b"connection: close", b"", b""]))
@@ -202,17 +205,8 @@ class ClientChannel(HTTPChannel):
         self.site.connections.set_silent(self, is_sending or not is_working)
 
     def _start_deadline(self) -> None:
-        if self._headers_deadline is None:
-            self._headers_deadline = self.callLater(_HEADERS_S, self._headers_late)
-
-    def _headers_late(self) -> None:
-        self._headers_deadline = None
-        self.forceAbortClient()
-
-    def _stop_deadline(self) -> None:
-        if self._headers_deadline is not None and self._headers_deadline.active():
-            self._headers_deadline.cancel()
-        self._headers_deadline = None
+        if not self._headers_timeout.is_running:
+            self._headers_timeout.start(_HEADERS_S)
 
     def _allow_time_to_send(self, size_bytes: int) -> None:
         if not self._waitingForTransport:
