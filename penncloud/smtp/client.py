@@ -1,25 +1,25 @@
 """SMTP client: sends one message to one server (RFC 5321).
 
-Twisted's client reports one result for all recipients and has one timeout for all steps. This one
-returns a reply for each recipient, and each step has the timeout of RFC 5321, 4.5.3.2.
+Twisted's `ESMTPClient` leads the conversation; docs/decisions/twisted-mail.md lists what is changed in it.
+Each recipient gets a reply of its own, and each step has the timeout of RFC 5321, 4.5.3.2.
 """
 
 from __future__ import annotations
 
 import re
 from base64 import b64encode
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import aclosing
-from itertools import count, islice
+from itertools import islice
 from typing import Any
 
-from attrs import define, evolve, frozen
+from attrs import evolve, frozen
 from OpenSSL import SSL
-from twisted.internet.defer import DeferredQueue
+from twisted.internet.defer import Deferred
 from twisted.internet.protocol import connectionDone
 from twisted.internet.ssl import VerificationError
-from twisted.protocols.basic import LineReceiver
-from twisted.protocols.policies import TimeoutMixin
+from twisted.mail import smtp
+from twisted.mail._cred import CramMD5ClientAuthenticator, LOGINAuthenticator, PLAINAuthenticator
 from twisted.python.failure import Failure
 
 from penncloud.platform.environment import Environment
@@ -29,10 +29,8 @@ from penncloud.services.mail.transfer_encodings import decode_base64
 from penncloud.smtp.commands import Refusal
 from penncloud.smtp.data import DataEncoder
 from penncloud.smtp.extensions import (
-    MECHANISMS,
     Extensions,
     envelope_address,
-    login_response,
     parse_extensions,
     recipient_limit,
     size_limit,
@@ -42,7 +40,15 @@ MAX_REPLY_LINES = 100
 # Bytes of a command without its CRLF (RFC 5321, 4.5.3.1.4).
 _MAX_COMMAND_BYTES = 510
 
-_REPLY_LINE = re.compile(rb"([2-5]\d\d)(?:([ \t-])(.*))?", re.S)
+# In the order of preference. Passwords are sent only over TLS, where CRAM-MD5 has no advantage.
+_AUTHENTICATORS = (PLAINAuthenticator, LOGINAuthenticator, CramMD5ClientAuthenticator)
+_MAX_CHALLENGES = 2
+
+_OPENING_STEPS = ("greeting", "EHLO", "HELO", "STARTTLS", "AUTH")
+# If one of these steps is refused, the mail waits with this status instead of being returned.
+_DELAYS = {"STARTTLS": "4.7.5", "AUTH": "4.7.8", "RSET": "4.5.0"}
+
+_REPLY_LINE = re.compile(rb"[2-5]\d\d(?:[ \t-]|\Z)")
 _STATUS = re.compile(r"([245]\.\d{1,3}\.\d{1,3})(?:\s+|$)")
 
 
@@ -66,7 +72,6 @@ class Reply:
     status: str  # enhanced status code (RFC 3463)
     text: str
     host: str = ""  # the server; empty if no server was contacted
-    lines: Sequence[str] = ()
 
     @property
     def is_success(self) -> bool:
@@ -120,31 +125,35 @@ class Outcome:
     host_failed: bool = False
     tls_failed: bool = False
     ehlo_failed: bool = False
+    is_connected: bool = True
 
 
-@define
-class _SessionFailed(Exception):
-    """The session cannot continue. `reply` applies to all recipients that have none."""
+class _Path(smtp.Address):
+    """Address that Twisted sends as it is. It would parse others, and only if they are ASCII."""
 
-    reply: Reply
-    host_failed: bool = False
-    tls_failed: bool = False
-    ehlo_failed: bool = False
+    def __init__(self, text: str) -> None:
+        self.text = text
+
+    def __bytes__(self) -> bytes:
+        return self.text.encode()
 
 
-class ClientSession(LineReceiver, TimeoutMixin):
-    """Connection to a server. Call `send` once after connecting.
+class ClientSession(smtp.ESMTPClient):
+    """Connection to a server. Call `send` once, as soon as it is connected.
 
     `tls` (IOpenSSLClientConnectionCreator) is used if the server offers STARTTLS. `login` has a username
-    and a password, which are sent only over TLS. `is_encrypted`: the connection begins with TLS.
-    Without `uses_ehlo`, the client greets with HELO.
+    and a password, which are sent only over TLS. Without `uses_ehlo`, the client greets with HELO.
     """
 
     delimiter = b"\n"  # Some servers leave out the CR.
-    MAX_LENGTH = 16 * 1024
+    debug = False
     transport: Any
-    timeOut: Any
+    timeout: Any
     callLater: Any
+    # Twisted passes a reply to `_okresponse` if its code is expected, and otherwise to `_failresponse`.
+    _expected: Any
+    _okresponse: Any
+    _failresponse: Any
 
     def __init__(
         self,
@@ -154,258 +163,232 @@ class ClientSession(LineReceiver, TimeoutMixin):
         tls: Any = None,
         *,
         login: tuple[str, str] | None = None,
-        is_encrypted: bool = False,
         uses_ehlo: bool = True,
     ) -> None:
+        super().__init__(login[1].encode() if login else None, tls, hostname)
         self.callLater = environment.reactor.callLater
-        self._hostname = hostname
+        self.timeout = timeouts.greeting
+        if login is not None:
+            self.requireTransportSecurity = True
+            self.authenticators = [kind(login[0].encode()) for kind in _AUTHENTICATORS]
         self._timeouts = timeouts
-        self._tls = tls
-        self._login = login
-        self._is_encrypted = is_encrypted
         self._uses_ehlo = uses_ehlo
+        self._announces_esmtp = False
         self._extensions: Extensions = {}
         self._step = "greeting"
-        self._lines: list[str] = []  # of an incomplete reply
-        self._replies: DeferredQueue[Reply] = DeferredQueue()
+        self._content: Content | None = None
+        self._pending: dict[str, _Path] = {}  # recipients that have no reply
+        self._accepted: list[str] = []  # in this transaction
+        self._replies: dict[str, Reply] = {}
+        self._outcome: Deferred[Outcome] = Deferred()
         self._flow = FlowControl()
 
     async def send(self, transaction: Transaction) -> Outcome:
         """Send the message and close the connection. Network errors become replies with code 0."""
-        replies: dict[str, Reply] = {}
+        self._transaction = transaction
         try:
-            await self._open()
-            await self._send_to_all(transaction, replies)
-        except _SessionFailed as error:
-            # Another address of the host must not get the recipients that have the message.
-            host_failed = error.host_failed and not any(r.is_success for r in replies.values())
-            replies = {each: replies.get(each, error.reply) for each in transaction.recipients}
-            return Outcome(replies, host_failed, error.tls_failed, error.ehlo_failed)
+            return await self._outcome
         finally:
             # The timeout of the last step still applies if the server does not close the connection.
             self.transport.write(b"QUIT\r\n")
             self.transport.loseConnection()
-        return Outcome(replies)
 
     # -- opening the session ------------------------------------------------------------------------
 
-    async def _open(self) -> None:
-        greeting = await self._read_reply(self._timeouts.greeting)
-        if not greeting.is_success:
-            raise _SessionFailed(greeting, host_failed=True)
-        try:
-            await self._hello()
-        except _SessionFailed as error:
-            is_lost = error.reply.code == 0 and not self.connected
-            error.ehlo_failed = is_lost and "ESMTP" not in greeting.text.upper()
-            raise
-        if self._tls is not None and not self._is_encrypted and "STARTTLS" in self._extensions:
-            await self._start_tls()
-        if self._login is not None:
-            await self._log_in(self._login)
+    def connectionMade(self) -> None:
+        super().connectionMade()
+        self._expected = smtp.SUCCESS
 
-    async def _hello(self) -> None:
-        """Send EHLO, or HELO if the server does not know it (RFC 5321, 3.2)."""
+    def esmtpState_ehlo(self, code: int, resp: bytes) -> None:
+        self._announces_esmtp |= self._tlsMode or b"ESMTP" in resp.upper()
+        (super().esmtpState_ehlo if self._uses_ehlo else self.smtpState_helo)(code, resp)
+
+    def smtpState_helo(self, code: int, resp: bytes) -> None:
         self._extensions = {}
-        if self._uses_ehlo:
-            reply = await self._command(f"EHLO {self._hostname}")
-            if reply.is_success:
-                self._extensions = parse_extensions(reply.lines)
-                return
-            if reply.code in (0, 421):
-                raise _SessionFailed(reply, host_failed=True)
-        reply = await self._command(f"HELO {self._hostname}")
-        if not reply.is_success:
-            raise _SessionFailed(reply, host_failed=True)
+        self._failresponse = self._refused  # Twisted would repeat a refused HELO without end.
+        super().smtpState_helo(code, resp)
 
-    async def _start_tls(self) -> None:
-        reply = await self._command("STARTTLS")
-        if reply.code != 220:
-            raise _SessionFailed(_delayed(reply, "4.7.5"), host_failed=True, tls_failed=True)
-        # RFC 3207, 4.2: discard everything that was received in plain text.
-        self.clearLineBuffer()
-        self._replies = DeferredQueue()
-        self.transport.startTLS(self._tls)
-        self._is_encrypted = True
-        try:
-            await self._hello()
-        except _SessionFailed as error:
-            error.tls_failed = error.reply.code == 0
-            raise
+    def esmtpState_serverConfig(self, code: int, resp: bytes) -> None:
+        self._extensions = offered = parse_extensions(resp.decode("utf-8", "replace").split("\n"))
+        self._items = {name.encode(): " ".join(words).encode() for name, words in offered.items()}
+        # A server that offers no login may know us by our address.
+        self.requireAuthentication = self.secret is not None and "AUTH" in offered and self._tlsMode
+        self.tryTLS(code, resp, self._items)
 
-    async def _log_in(self, login: tuple[str, str]) -> None:
-        """Log in (RFC 4954). If an offered mechanism fails, the next one is tried."""
-        if not self._is_encrypted:
-            reply = Reply(
-                0, "4.7.5", "The server does not offer STARTTLS, so the password is not sent"
-            )
-            raise _SessionFailed(reply, host_failed=True)
-        offered = self._extensions.get("AUTH")
-        if offered is None:
-            return  # It may know us by our address.
-        reply = Reply(
-            0,
-            "4.7.8",
-            f"The server offers the login with {', '.join(offered) or 'no mechanism'},"
-            f" but one of {', '.join(MECHANISMS)} is needed",
-        )
-        for mechanism in (each for each in MECHANISMS if each in offered):
-            reply = await self._authenticate(mechanism, login)
-            if reply.is_success:
-                return
-            if not reply.is_permanent:
-                break
-        raise _SessionFailed(_delayed(reply, "4.7.8"), host_failed=True)
+    def esmtpState_starttls(self, code: int, resp: bytes) -> None:
+        self.clearLineBuffer()  # RFC 3207, 4.2: discard everything that was received in plain text.
+        super().esmtpState_starttls(code, resp)
 
-    async def _authenticate(self, mechanism: str, login: tuple[str, str]) -> Reply:
-        command = f"AUTH {mechanism}"
-        if mechanism == "PLAIN":
-            initial = b64encode(login_response(mechanism, login, 0, b"") or b"").decode()
-            if len(f"{command} {initial}") <= _MAX_COMMAND_BYTES:  # RFC 4954, 4
-                command += f" {initial}"
-        reply = await self._command(command)
-        for number in count():
-            if reply.code != 334:
-                break
-            challenge = b"".join(decode_base64([reply.text.encode()]))
-            response = login_response(mechanism, login, number, challenge)
-            # Not `_command`, which would put the password into error messages.
-            self.transport.write((b"*" if response is None else b64encode(response)) + b"\r\n")
-            reply = await self._read_reply(self._timeouts.command)
-            if response is None:
-                break
-        return reply
+    def esmtpTLSRequired(self, code: int = -1, resp: Any = None) -> None:
+        self._step = "AUTH"
+        text = "The server does not offer STARTTLS, so the password is not sent"
+        self._end(Reply(0, "4.7.5", text))
+
+    def esmtpAUTHRequired(self, code: int = -1, resp: Any = None) -> None:
+        self._step = "AUTH"
+        offered = ", ".join(self._extensions["AUTH"]) or "no mechanism"
+        known = b", ".join(each.getName() for each in self.authenticators).decode()
+        text = f"The server offers the login with {offered}, but one of {known} is needed"
+        self._end(Reply(0, "4.7.8", text if self.secret else "The password for the login is empty"))
+
+    def authenticate(self, code: int, resp: bytes, items: Any) -> None:
+        self._challenges = 0
+        super().authenticate(code, resp, items)
+        if self._step == "AUTH":
+            self._okresponse = self._failresponse = self.esmtpState_challenge
+
+    def esmtpState_challenge(self, code: int, resp: bytes) -> None:
+        """Handle a reply during the login (RFC 4954). If an offered mechanism fails, try the next one."""
+        self._challenges += 1
+        others = self.authenticators[self.authenticators.index(self._authinfo) + 1 :]
+        if code in smtp.SUCCESS:
+            self.smtpState_from(code, resp)
+        elif code == 334 and self._challenges <= _MAX_CHALLENGES:
+            challenge = b"".join(decode_base64([resp]))
+            self.sendLine(b64encode(self._authinfo.challengeResponse(self.secret, challenge)))
+        elif code == 334 and self._challenges == _MAX_CHALLENGES + 1:
+            self.sendLine(b"*")
+        elif code >= 500 and any(each.getName() in self._items[b"AUTH"].split() for each in others):
+            self.authenticators = others
+            self.authenticate(code, resp, self._items)
+        else:
+            self._refused(code, resp)
 
     # -- transactions -------------------------------------------------------------------------------
 
-    async def _send_to_all(self, transaction: Transaction, replies: dict[str, Reply]) -> None:
-        """Add the reply for each recipient. Uses as many transactions as the server's limits require."""
-        pending: dict[str, str] = {}  # with the form for RCPT
-        for recipient in transaction.recipients:
-            try:
-                pending[recipient] = envelope_address(recipient, self._extensions)
-            except Refusal as refusal:
-                replies[recipient] = Reply(refusal.code, refusal.status, refusal.text)
-        if not pending:
-            return
-        try:
-            sender = envelope_address(transaction.sender, self._extensions)
-            content = await transaction.prepare(self._extensions)
-        except Refusal as refusal:
-            raise _SessionFailed(Reply(refusal.code, refusal.status, refusal.text)) from refusal
-        except PennCloudError as error:
-            raise _SessionFailed(Reply(0, "4.3.0", f"Cannot read the message: {error}")) from error
-        while pending:
-            group = dict(islice(pending.items(), recipient_limit(self._extensions)))
-            await self._send_sender(sender, list(group.values()), content)
-            accepted = await self._send_recipients(group, replies)
-            if accepted:
-                reply = await self._send_message(content, transaction)
-                if reply.code in (0, 421):
-                    raise _SessionFailed(reply)
-                replies |= dict.fromkeys(accepted, reply)
-            pending = {each: written for each, written in pending.items() if each not in replies}
-            if pending and not (reply := await self._command("RSET")).is_success:
-                raise _SessionFailed(_delayed(reply, "4.5.0"))
+    def smtpState_from(self, code: int, resp: bytes) -> None:
+        self._run("sender", self._send_sender())
 
-    async def _send_sender(self, sender: str, recipients: Sequence[str], content: Content) -> None:
+    async def _send_sender(self) -> None:
+        """Begin a transaction. There are as many as the server's limit of recipients requires."""
+        if self._content is None:
+            for recipient in self._transaction.recipients:
+                try:
+                    self._pending[recipient] = _Path(envelope_address(recipient, self._extensions))
+                except Refusal as refusal:
+                    self._replies[recipient] = Reply(refusal.code, refusal.status, refusal.text)
+        if not self._pending:
+            self._outcome.callback(Outcome(self._replies))
+            return
+        sender = self._from = envelope_address(self._transaction.sender, self._extensions)
+        content = self._content = self._content or await self._transaction.prepare(self._extensions)
         limit = size_limit(self._extensions)
         if limit is not None and limit < content.size_bytes:
             text = f"The message has {content.size_bytes} bytes; the server accepts at most {limit}"
-            raise _SessionFailed(Reply(552, "5.3.4", text))
-        needs_utf8 = content.has_utf8_header or not "".join((sender, *recipients)).isascii()
+            raise Refusal(552, "5.3.4", text)
+        self._group = list(islice(self._pending, recipient_limit(self._extensions)))
+        addresses = sender + "".join(self._pending[each].text for each in self._group)
+        needs_utf8 = content.has_utf8_header or not addresses.isascii()
         parameters = (
             ("SIZE", f" SIZE={content.size_bytes}"),
             ("8BITMIME", " BODY=8BITMIME" if content.is_8bit else ""),  # RFC 6152, 3
             ("SMTPUTF8", " SMTPUTF8" if needs_utf8 else ""),  # RFC 6531, 3.4
         )
         offered = "".join(text for name, text in parameters if name in self._extensions)
-        reply = self._unless_login_is_missing(await self._command(f"MAIL FROM:<{sender}>{offered}"))
-        if not reply.is_success:
-            raise _SessionFailed(reply, host_failed=not reply.is_permanent)
+        self._expected, self._okresponse = smtp.SUCCESS, self.smtpState_to
+        self.sendLine(f"MAIL FROM:<{sender}>{offered}".encode())
 
-    async def _send_recipients(
-        self, recipients: Mapping[str, str], replies: dict[str, Reply]
-    ) -> list[str]:
-        """Return the accepted recipients, and add replies for refused ones. Stops at the server's limit."""
-        accepted: list[str] = []
-        for recipient, written in recipients.items():
-            reply = await self._command(f"RCPT TO:<{written}>")
-            if reply.code in (0, 421):
-                raise _SessionFailed(reply)
+    def getMailTo(self) -> Iterator[_Path]:
+        """Yield recipients until the server's limit is reached. Twisted sends one RCPT at a time."""
+        self._accepted = []
+        for recipient in self._group:
+            yield self._pending[recipient]
+            reply = _parse_reply(*self.toAddressesResult[-1][1:])
             if reply.is_success:
-                accepted.append(recipient)
-            elif accepted and reply.may_be_recipient_limit:
-                break
+                self._accepted.append(recipient)
+            elif self._accepted and reply.may_be_recipient_limit:
+                return
             else:
-                replies[recipient] = self._unless_login_is_missing(reply)
-        return accepted
+                self._replies[recipient] = self._unless_login_is_missing(reply)
+                del self._pending[recipient]
 
     def _unless_login_is_missing(self, reply: Reply) -> Reply:
         """Return the reply, as a temporary one if the cause may be that the server offers no login."""
-        is_anonymous = self._login is not None and "AUTH" not in self._extensions
+        is_anonymous = self.secret is not None and "AUTH" not in self._extensions
         if is_anonymous and reply.is_permanent and reply.status.startswith(("5.7.", "5.0.")):
             return Reply(0, "4.7.8", f"The server offers no login, and replies: {reply.text}")
         return reply
 
-    async def _send_message(self, content: Content, transaction: Transaction) -> Reply:
-        reply = await self._command("DATA", self._timeouts.data)
-        if reply.code == 354:
-            reply = await self._send_data(content, transaction)
-        elif reply.is_success:
-            reply = Reply(0, "4.5.0", f"Unexpected reply to DATA: {reply.text}")
-        return reply
+    def smtpState_data(self, code: int, resp: bytes) -> None:
+        self._run("message", self._send_data())
 
-    async def _send_data(self, content: Content, transaction: Transaction) -> Reply:
-        self._step = "message"
+    async def _send_data(self) -> None:
+        assert self._content is not None
         encoder = DataEncoder()
         self.transport.registerProducer(self._flow, True)
-        try:
-            async with aclosing(content.read()) as chunks:
-                async for chunk in chunks:
-                    await self._flow.wait()
-                    if self._replies.pending:
-                        break
-                    self.setTimeout(self._timeouts.block)
-                    self.transport.write(encoder.feed(chunk))
-            await self._flow.wait()
-        except PennCloudError as error:
-            self._fail("4.3.0", f"Cannot read the message: {error}")
-        if not self._replies.pending and not transaction.may_commit():
+        async with aclosing(self._content.read()) as chunks:
+            async for chunk in chunks:
+                await self._flow.wait()
+                if self._outcome.called:
+                    return
+                self.setTimeout(self._timeouts.block)
+                self.transport.write(encoder.feed(chunk))
+        await self._flow.wait()
+        if self._outcome.called or not self._transaction.may_commit():
             self._fail("4.3.2", "Another server has taken over the message")
-        if self._replies.pending:
-            self.transport.abortConnection()  # no other way to end incomplete data
-            reply = await self._replies.get()
-            return Reply(0, "4.5.0", f"Early reply: {reply.text}") if reply.is_success else reply
+            return
         self._step = "end of message"
+        self._expected, self._okresponse = smtp.SUCCESS, self.smtpState_msgSent
+        self.setTimeout(self._timeouts.end)
         self.transport.write(encoder.finish())
         self.transport.unregisterProducer()
-        return await self._read_reply(self._timeouts.end)
+
+    def smtpTransferFailed(self, code: int, resp: bytes) -> None:
+        if self._step in ("DATA", "end of message") and code not in smtp.SUCCESS:
+            self.smtpState_msgSent(code, resp)
+        else:
+            self._refused(code, resp)
+
+    def sentMail(self, code: int, resp: bytes, numOk: int, addresses: Any, log: Any) -> None:
+        for recipient in self._accepted:
+            self._replies[recipient] = _parse_reply(code, resp)
+            del self._pending[recipient]
+        if not self._pending:
+            self._outcome.callback(Outcome(self._replies))
+
+    def _run(self, step: str, work: Coroutine[Deferred[Any], Any, None]) -> None:
+        """Run a step that reads the message from the store. Until it ends, no reply is expected."""
+
+        def failed(failure: Failure) -> None:
+            error = failure.value
+            if isinstance(error, Refusal):
+                self._end(Reply(error.code, error.status, error.text))
+            elif isinstance(error, PennCloudError):
+                self._end(Reply(0, "4.3.0", f"Cannot read the message: {error}"))
+            elif not self._outcome.called:
+                self._outcome.errback(failure)
+
+        self._step, self._expected, self._failresponse = step, (), self.smtpTransferFailed
+        Deferred.fromCoroutine(work).addErrback(failed)
 
     # -- commands and replies -----------------------------------------------------------------------
 
-    async def _command(self, line: str, timeout_s: float | None = None) -> Reply:
-        self._step = line.partition(" ")[0]
-        self.transport.write(line.encode() + b"\r\n")
-        return await self._read_reply(timeout_s or self._timeouts.command)
+    def sendLine(self, line: bytes) -> None:
+        if self._outcome.called:
+            return
+        if self._step != "AUTH" or b" " in line:  # Error messages must not contain the password.
+            self._step = line.partition(b" ")[0].decode()
+        if line.startswith(b"AUTH PLAIN ") and len(line) > _MAX_COMMAND_BYTES:  # RFC 4954, 4
+            line = b"AUTH PLAIN"
+        self.setTimeout(self._timeouts.data if line == b"DATA" else self._timeouts.command)
+        self.transport.write(line + b"\r\n")
 
-    async def _read_reply(self, timeout_s: float) -> Reply:
-        self.setTimeout(timeout_s)
-        return await self._replies.get()
+    def resetTimeout(self) -> None:
+        """Do nothing: a timeout is for the whole reply, not for each of its lines."""
 
     def lineReceived(self, line: bytes) -> None:
         line = line.rstrip()
-        if not line:
+        if not line or self._outcome.called:
             return
-        match = _REPLY_LINE.fullmatch(line)
-        if (match is None and not self._lines) or len(self._lines) == MAX_REPLY_LINES:
+        has_code = _REPLY_LINE.match(line)
+        if not (has_code or self.resp) or len(self.resp) == MAX_REPLY_LINES:
             self._fail("4.5.0", "Invalid reply")
-            return
-        # A text with line breaks has lines without a code.
-        self._lines.append((match[3] or b"" if match else line).decode("utf-8", "replace"))
-        if match and match[2] != b"-":
-            lines, self._lines = self._lines, []
-            self._add_reply(_parse_reply(int(match[1]), lines))
+        elif has_code:
+            if line.startswith(b"421"):  # ends the session in every step (RFC 5321, 3.8)
+                self._expected, self._failresponse = (), self._refused
+            super().lineReceived(line)
+        else:
+            self.resp.append(line)  # of a text with line breaks
 
     def lineLengthExceeded(self, line: bytes) -> None:
         self._fail("4.5.0", "Reply too long")
@@ -414,7 +397,7 @@ class ClientSession(LineReceiver, TimeoutMixin):
         self._fail("4.4.2", "Timeout")
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
-        self.setTimeout(None)
+        super().connectionLost(reason)
         self.connected = False
         if reason.check(SSL.Error, VerificationError):
             self._fail("4.7.5", f"TLS failed, or the certificate is not valid: {reason.value}")
@@ -422,26 +405,47 @@ class ClientSession(LineReceiver, TimeoutMixin):
             self._fail("4.4.2", "Connection lost")
 
     def _fail(self, status: str, text: str) -> None:
-        """Close the connection, and end the current step with an error."""
         self.transport.abortConnection()
-        self._add_reply(Reply(0, status, f"{text} ({self._step})"))
+        self._end(Reply(0, status, f"{text} ({self._step})"))
 
-    def _add_reply(self, reply: Reply) -> None:
-        self._replies.put(reply)
+    def _refused(self, code: int = -1, resp: Any = b"") -> None:
+        reply = _parse_reply(code, resp)
+        if self._step in _DELAYS:
+            reply = evolve(reply, code=0, status=_DELAYS[self._step])
+        elif reply.is_success:
+            reply = Reply(0, "4.5.0", f"Unexpected reply ({self._step}): {reply.text}")
+        self._end(self._unless_login_is_missing(reply) if self._step == "MAIL" else reply)
+
+    smtpConnectionFailed = esmtpTLSFailed = _refused
+    esmtpEHLORequired = esmtpTLSRequired
+
+    def _end(self, reply: Reply) -> None:
+        """End the session. The reply applies to all recipients that have none."""
+        if self._outcome.called:
+            return
+        step = self._step
+        if step == "message":
+            self.transport.abortConnection()  # no other way to end incomplete data
+        # Another address of the host must not get the recipients that have the message.
+        is_unused = not any(each.is_success for each in self._replies.values())
+        host_failed = step in _OPENING_STEPS or (step == "MAIL" and not reply.is_permanent)
+        has_no_hello = step in ("EHLO", "HELO") and reply.code == 0
+        outcome = Outcome(
+            {each: self._replies.get(each, reply) for each in self._transaction.recipients},
+            host_failed=host_failed and is_unused,
+            tls_failed=step == "STARTTLS" or (has_no_hello and self._tlsMode),
+            ehlo_failed=has_no_hello and not self.connected and not self._announces_esmtp,
+        )
+        self._outcome.callback(outcome)
         self._flow.resumeProducing()
 
 
-def _delayed(reply: Reply, status: str) -> Reply:
-    """Return a temporary error in place of a reply, so that the mail waits instead of being returned."""
-    return evolve(reply, code=0, status=status) if reply.code else reply
-
-
-def _parse_reply(code: int, lines: Sequence[str]) -> Reply:
-    match = _STATUS.match(lines[0].lstrip())
+def _parse_reply(code: int, resp: bytes) -> Reply:
+    lines = [line.strip() for line in resp.decode("utf-8", "replace").split("\n")]
+    match = _STATUS.match(lines[0])
     # Each line repeats the status (RFC 2034, 4).
-    texts = (line.strip().removeprefix(match[1]) for line in lines) if match else lines
+    texts = (line.removeprefix(match[1]) for line in lines) if match else lines
     text = " ".join(" ".join(texts).split())[:500]
     if match:
-        return Reply(code, match[1], text, lines=lines)
-    status = "4.0.0" if 300 <= code < 400 else f"{code // 100}.0.0"
-    return Reply(code, status, text, lines=lines)
+        return Reply(code, match[1], text)
+    return Reply(code, "4.0.0" if 300 <= code < 400 else f"{code // 100}.0.0", text)

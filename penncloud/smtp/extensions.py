@@ -1,20 +1,15 @@
-"""Reads a server's reply to EHLO, and writes addresses and logins for its extensions. No I/O."""
+"""Reads a server's reply to EHLO, and writes addresses for its extensions. No I/O."""
 
 from __future__ import annotations
 
-import hmac
 import re
 from collections.abc import Mapping, Sequence
-from typing import Final
 
 from penncloud.services.mail.addresses import BadAddress, ascii_domain
 from penncloud.smtp.commands import Refusal
 
 # Keywords with their parameters, all in upper case.
 Extensions = Mapping[str, Sequence[str]]
-
-# In the order of preference. Passwords are sent only over TLS, where CRAM-MD5 has no advantage.
-MECHANISMS: Final = ("PLAIN", "LOGIN", "CRAM-MD5")
 
 _NUMBER = re.compile(r"[0-9]{1,20}")
 
@@ -54,17 +49,3 @@ def envelope_address(address: str, extensions: Extensions) -> str:
         text = f"The server does not support non-ASCII addresses (SMTPUTF8) such as {address}"
         raise Refusal(550, "5.6.7", text)
     return written
-
-
-def login_response(
-    mechanism: str, login: tuple[str, str], number: int, challenge: bytes
-) -> bytes | None:
-    """Return the response to a challenge of AUTH, counted from 0. Return None if there are too many."""
-    user, password = (each.encode() for each in login)
-    if mechanism == "LOGIN":  # The wording of its prompts differs between servers.
-        responses = [user, password]
-    elif mechanism == "CRAM-MD5":  # RFC 2195, 2
-        responses = [user + b" " + hmac.new(password, challenge, "md5").hexdigest().encode()]
-    else:  # RFC 4616, 2
-        responses = [b"\0" + user + b"\0" + password]
-    return responses[number] if number < len(responses) else None

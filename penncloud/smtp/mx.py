@@ -6,6 +6,8 @@ import re
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Any, Final
 
+from twisted.internet.defer import Deferred
+from twisted.mail.relaymanager import MXCalculator
 from twisted.names import dns
 
 from penncloud.platform.config import Smtp
@@ -16,6 +18,7 @@ from penncloud.services.mail.addresses import BadAddress, ascii_domain
 
 MAX_HOSTS: Final = 10
 MAX_ADDRESSES: Final = 6
+_MAX_BAD_HOSTS: Final = 1000
 
 # IPv4 addresses behind a NAT64 gateway (RFC 6052).
 _NAT64 = IPv6Network("64:ff9b::/96")
@@ -30,9 +33,14 @@ class NoRoute(PennCloudError):
         self.is_permanent = status.startswith("5")
 
 
-class MailRouter:
+class MailRouter(MXCalculator):
+    """Orders the mail servers of a domain. Those given to `markBad` come last for a while."""
+
+    timeOutBadMX = 5 * 60
+
     def __init__(self, environment: Environment, config: Smtp, dns_client: DnsClient) -> None:
         """Raises ConfigurationError."""
+        super().__init__(resolver=self, clock=environment.reactor)
         self._random = environment.random
         self._config = config
         self._dns = dns_client
@@ -47,11 +55,34 @@ class MailRouter:
         """Return the domain's mail servers, names or IP addresses, in order of preference. Raises NoRoute."""
         if domain.startswith("["):
             return [self._parse_literal(domain)]
-        name = dns_name(domain)
-        records = await self._query(name, dns.MX)
-        servers = [(each.preference, str(each.name).rstrip(".").lower()) for each in records]
+        hosts: list[str] = await self.getMX(dns_name(domain))
+        return hosts
+
+    def lookupMailExchange(self, name: str) -> Deferred[list[Any]]:
+        return Deferred.fromCoroutine(self._query(name, dns.MX))
+
+    def _filterRecords(self, records: list[Any]) -> list[tuple[int, str]]:
+        return [(each.preference, str(each.name).rstrip(".").lower()) for each in records]
+
+    def _cbMX(self, answers: list[tuple[int, str]], domain: str, cnamesLeft: int) -> list[str]:
+        """Let Twisted choose until no server is left: all of them have to be tried (RFC 5321, 5.1)."""
+        usable = self._usable(answers, domain)
+        left = [dns.Record_MX(rank, host.encode()) for rank, host in enumerate(usable)]
+        hosts = []
+        while left:
+            best = super()._cbMX({domain: list(left)}, domain, cnamesLeft)
+            left.remove(best)
+            hosts.append(usable[best.preference])
+        return hosts
+
+    def markBad(self, mx: str) -> None:
+        if len(self.badMXs) >= _MAX_BAD_HOSTS:
+            del self.badMXs[next(iter(self.badMXs))]
+        super().markBad(mx)
+
+    def _usable(self, servers: list[tuple[int, str]], domain: str) -> list[str]:
         if not servers:
-            return [name]  # RFC 5321, 5.1: without MX records the domain itself is the server
+            return [domain]  # RFC 5321, 5.1: without MX records the domain itself is the server
         if [host for _, host in servers] == [""]:
             raise NoRoute("5.1.10", f"{domain} does not accept mail (null MX)")
         own = [preference for preference, host in servers if host == self._config.hostname.lower()]

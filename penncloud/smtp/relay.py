@@ -79,6 +79,10 @@ class Relay:
                 for recipient, reply in outcome.replies.items():
                     replies[recipient] = evolve(reply, host=host)
                     self._log_reply(recipient, replies[recipient])
+                if not outcome.is_connected:
+                    self._router.markBad(host)  # RFC 5321, 4.5.4.1
+                    continue
+                self._router.markGood(host)
                 if not outcome.host_failed:
                     pending = [
                         each
@@ -128,23 +132,17 @@ class Relay:
         login = None
         if config.smart_host_user:
             login = config.smart_host_user, config.smart_host_password
-        is_encrypted = port == _SUBMISSIONS_PORT
-        if is_encrypted:
+        if port == _SUBMISSIONS_PORT:
             endpoint = wrapClientTLS(tls, endpoint)
         session = ClientSession(
-            self._environment,
-            config.hostname,
-            _TIMEOUTS,
-            tls,
-            login=login,
-            is_encrypted=is_encrypted,
-            uses_ehlo=uses_ehlo,
+            self._environment, config.hostname, _TIMEOUTS, tls, login=login, uses_ehlo=uses_ehlo
         )
         try:
             await connectProtocol(endpoint, session)
         except (ConnectError, TimeoutError, OSError) as error:
             reply = Reply(0, "4.4.1", f"Cannot connect to {address}: {error}")
-            return Outcome(dict.fromkeys(transaction.recipients, reply), host_failed=True)
+            replies = dict.fromkeys(transaction.recipients, reply)
+            return Outcome(replies, host_failed=True, is_connected=False)
         return await session.send(transaction)
 
     def _log_reply(self, recipient: str, reply: Reply) -> None:

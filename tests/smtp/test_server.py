@@ -627,17 +627,14 @@ class TimeoutTests(ServerCase):
     async def setUp(self) -> None:  # type: ignore[override]
         await super().setUp()
         self.fake = Clock()
+        self.server.environment = evolve(self.server.environment, reactor=self.fake)
 
-    async def session(self, client: RawClient) -> Any:
-        session = next(iter(self.server.sessions))
-        session.setTimeout(None)
-        session.callLater = self.fake.callLater
-        session.setTimeout(self.config.idle_timeout_s)
-        return session
+    async def tearDown(self) -> None:  # type: ignore[override]
+        self.server.environment = self.world.environment
+        await super().tearDown()
 
     async def test_idle_timeout(self) -> None:
         client = await self.connect()
-        await self.session(client)
         self.fake.advance(29)
         client.send(b"NOOP\r\n")
         await client.replies(2)
@@ -648,7 +645,7 @@ class TimeoutTests(ServerCase):
 
     async def test_data_timeout(self) -> None:
         client = await self.connect()
-        session = await self.session(client)
+        session = next(iter(self.server.sessions))
         client.send(b"EHLO me\r\nMAIL FROM:<x@y>\r\nRCPT TO:<bob@penncloud>\r\nDATA\r\n")
         await client.replies(5)
         for _ in range(4):

@@ -1,0 +1,95 @@
+"""Mail transactions of an SMTP session, each from MAIL to the final dot."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from attrs import define, field
+from twisted.internet.defer import Deferred
+from twisted.logger import Logger
+from twisted.mail.smtp import IMessage, IMessageDelivery
+from zope.interface import implementer
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.mail.addresses import Address
+from penncloud.smtp.commands import MailCommand, Refusal
+from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery, IncomingMessage
+from penncloud.smtp.submission import UserDelivery, UserMessage
+
+_log = Logger()
+
+
+@implementer(IMessageDelivery, IMessage)
+@define(eq=False)
+class Reception:
+    """Checks the envelope, and stores the message once for all recipients.
+
+    Addresses are ours, because Twisted's cannot have UTF-8. The coroutines raise Refusal and Unavailable.
+    """
+
+    _delivery: InboundDelivery | UserDelivery
+    _max_message_bytes: int
+    error: PennCloudError | None = None  # Once it is set, the rest of the message is discarded.
+    _mail: MailCommand = field(init=False)
+    _recipients: list[tuple[Address, list[str]]] = field(factory=list)  # with their accounts
+    _message: IncomingMessage | UserMessage | None = None
+    # The client may not have received our 250.
+    _unconfirmed: IncomingMessage | UserMessage | None = None
+
+    async def validateFrom(self, helo: Any, origin: MailCommand) -> MailCommand:
+        if isinstance(self._delivery, UserDelivery):
+            await self._delivery.authorize_sender(origin.sender)
+        self._check_size(origin.size_bytes)
+        self._mail, self._recipients, self.error = origin, [], None
+        return origin
+
+    async def validateTo(self, user: Address) -> Callable[[], Reception]:
+        accounts = await self._delivery.find_users(user, self._mail.size_bytes)
+        self._recipients.append((user, accounts))
+        return lambda: self
+
+    def receivedHeader(self, helo: Any, origin: Any, recipients: Any) -> None:
+        """Return no field. The delivery writes it, with the identifier of the stored message."""
+
+    async def begin(self, client: str, helo: str, protocol: str) -> None:
+        recipients = tuple(address for address, _ in self._recipients)
+        users = tuple(dict.fromkeys(user for _, users in self._recipients for user in users))
+        envelope = Envelope(self._mail.sender, recipients, users, client, helo, protocol)
+        self._message = await self._delivery.begin(envelope)
+
+    async def lineReceived(self, line: bytes) -> None:
+        """Store the next piece, which can have many lines with their ends. Errors wait for the end."""
+        if self._message is not None and self.error is None:
+            try:
+                self._check_size(self._message.size_bytes + len(line))
+                await self._message.write(line)
+            except PennCloudError as error:
+                self.error = error
+
+    async def eomReceived(self) -> str:
+        """Deliver the message, and return its identifier."""
+        assert self._message is not None
+        if self.error is not None:
+            raise self.error
+        await self._message.deliver()
+        self._unconfirmed, self._message = self._message, None
+        return self._unconfirmed.id
+
+    def confirm(self) -> None:
+        message, self._unconfirmed = self._unconfirmed, None
+        if message is not None:
+            message.confirm()
+
+    def connectionLost(self) -> None:
+        """Discard the message, unless it was delivered."""
+        message, self._message = self._message, None
+        if message is not None:
+            Deferred.fromCoroutine(message.abort()).addErrback(
+                lambda failure: _log.failure("cannot remove an incomplete message", failure)
+            )
+
+    def _check_size(self, size_bytes: int) -> None:
+        limit = self._max_message_bytes
+        if size_bytes > limit:
+            raise Refusal(552, "5.3.4", f"The message is larger than {limit} bytes")
