@@ -87,6 +87,7 @@ class MessageCommands:
 
     async def report_changes(self) -> None:
         """Tell the client what has changed since the last report."""
+        recent_before = self.selected.count_recent()
         updates = await self.selected.update()
         if updates.deleted and "QRESYNC" in self._connection.enabled:
             uids = sorted(uid for _, uid in updates.deleted)
@@ -96,8 +97,11 @@ class MessageCommands:
                 await self._connection.say(f"* {number} EXPUNGE")
         if updates.messages is not None:
             await self._connection.say(f"* {updates.messages} EXISTS")
-            if not self._connection.is_rev2:
-                await self._connection.say(f"* {self.selected.count_recent()} RECENT")
+        recent = self.selected.count_recent()
+        if (
+            updates.messages is not None or recent != recent_before
+        ) and not self._connection.is_rev2:
+            await self._connection.say(f"* {recent} RECENT")
         await self.report_flags(updates.changed)
 
     async def report_deleted(self, since: int, uids: SequenceSet) -> None:
@@ -137,9 +141,8 @@ class MessageCommands:
 
     def _flags_text(self, flags: MessageFlags) -> str:
         """\\Recent is a flag for clients of IMAP4rev1, and is not stored."""
-        is_recent = self.selected.is_recent(flags.uid)
-        has_recent = is_recent and not self._connection.is_rev2
-        return " ".join([*sorted(flags.flags), *(["\\Recent"] if has_recent else [])])
+        is_recent = self.selected.is_recent(flags.uid) and not self._connection.is_rev2
+        return " ".join([*sorted(flags.flags), *(["\\Recent"] if is_recent else [])])
 
     async def _expunge(self, command: Command) -> str | None:
         self._check_writable()

@@ -56,7 +56,7 @@ class SearchCommands:
         methods: Methods = {"SEARCH": self._search, "SORT": self._sort, "THREAD": self._thread}
         return {**methods, **{f"UID {name}": method for name, method in methods.items()}}
 
-    async def _search(self, command: Command) -> None:
+    async def _search(self, command: Command) -> str | None:
         arguments = command.arguments
         arguments.space()
         options = _parse_options(arguments)
@@ -80,6 +80,9 @@ class SearchCommands:
             if found.has_modseq and returned:  # RFC 4731, 3.2
                 text += f" MODSEQ {max(each.modseq for each in returned)}"
             await self._connection.say(text)
+        if not command.by_uid and await self._selected.has_unreported_deletions():
+            return "[EXPUNGEISSUED] Deleted messages were not searched"  # RFC 9051, 7.1
+        return None
 
     async def _sort(self, command: Command) -> None:
         arguments = command.arguments

@@ -70,8 +70,6 @@ class SelectedFolder:
     modseq: int
     # The largest UID that was ever used.
     last_uid: int
-    # Messages with greater UIDs are recent (RFC 3501, 2.3.2).
-    _listed_uid: int
     # Changes up to this version of the mailbox have been reported.
     _reported_version: int
     # In the order of the message numbers.
@@ -80,6 +78,8 @@ class SelectedFolder:
     first_unread: int | None = field(default=None, init=False)
     # UIDs of the saved search result. Some of the messages may have been deleted.
     search_result: Ranges = field(default=(), init=False)
+    # UIDs of the messages that this session was the first to list (RFC 3501, 2.3.2).
+    _recent: list[tuple[int, int]] = field(factory=list, init=False)
     # Modification sequences of messages whose flags this client has changed and already knows.
     _known_modseqs: dict[int, int] = field(factory=dict, init=False)
 
@@ -93,12 +93,22 @@ class SelectedFolder:
             is_read_only,
             status.modseq,
             status.last_uid,
-            status.listed_uid,
             status.mailbox_version,
         )
         async for each in mailbox.flags(selected.id):
             selected._append(each)
+        if selected.last_uid > status.listed_uid:
+            await selected._find_recent(1, selected.last_uid)
         return selected
+
+    async def _find_recent(self, first: int, last: int) -> None:
+        """Note which of these UIDs no other session has listed. EXAMINE leaves them recent for others."""
+        if self.is_read_only:
+            listed = (await self.mailbox.folder(self.id)).listed_uid
+        else:
+            listed = await self.mailbox.set_listed(self.id, last)
+        if listed < last:
+            self._recent.append((max(first, listed + 1), last))
 
     def _append(self, each: MessageFlags) -> None:
         self.uids.append(each.uid)
@@ -118,10 +128,13 @@ class SelectedFolder:
         return [number for uid in uids if (number := self.number_of(uid)) is not None]
 
     def is_recent(self, uid: int) -> bool:
-        return uid > self._listed_uid
+        return is_in_ranges(uid, self._recent)
 
     def count_recent(self) -> int:
-        return len(self.uids) - bisect_right(self.uids, self._listed_uid)
+        return sum(
+            bisect_right(self.uids, last) - bisect_left(self.uids, first)
+            for first, last in self._recent
+        )
 
     def uid_ranges(self, messages: MessageSet, *, are_uids: bool) -> Ranges:
         """Return ranges of UIDs that contain the messages of a set, and no others."""
@@ -163,6 +176,10 @@ class SelectedFolder:
         """Do not report these flags again: the client has set them itself."""
         self._known_modseqs.update((each.uid, each.modseq) for each in changed)
 
+    async def has_unreported_deletions(self) -> bool:
+        changes = await self.mailbox.changes(self.id, self._reported_version)
+        return any(self.number_of(uid) for uid in changes.deleted)
+
     async def with_unreported_flags(self, uids: Iterable[int]) -> set[int]:
         """Return those of the messages whose flags have changed without the client's knowledge."""
         changes = await self.mailbox.changes(self.id, self._reported_version)
@@ -182,6 +199,8 @@ class SelectedFolder:
             changed = [uid for uid in self.uids if uid in existing]
         flags = await self.mailbox.flags_of(self.id, changed)
         new = [each async for each in self.mailbox.flags(self.id, self.last_uid + 1)]
+        if new:
+            await self._find_recent(new[0].uid, new[-1].uid)
         # Nothing fails from here on. Otherwise the client would not learn which numbers have changed.
         deleted = []
         for uid in sorted(gone, reverse=True):

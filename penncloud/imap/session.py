@@ -434,8 +434,6 @@ class ImapSession(Connection):
             await self._describe_folder(status.folder, selected)
             if self.is_rev2:
                 await self._folders.list_one(status.folder, name)
-            if not is_read_only:
-                await mailbox.set_listed(status)
             if client_state is not None and client_state.uid_validity == status.folder.created:
                 await self._messages.resynchronise(client_state)
         except BaseException:

@@ -151,9 +151,21 @@ class SelectedTests(SessionTestCase):
             await self.client.command("STORE 1:2 +FLAGS.SILENT (\\Draft)"), ["OK Done"]
         )
 
+    async def test_message_is_recent_in_one_session(self):
+        other = await self.world.client()
+        await other.command("SELECT INBOX")
+        await self.world.deliver(HELLO)
+        self.assertEqual(await other.command("NOOP"), ["* 4 EXISTS", "* 1 RECENT", "OK Done"])
+        self.assertEqual(await self.client.command("NOOP"), ["* 4 EXISTS", "* 3 RECENT", "OK Done"])
+
     async def test_no_changes_are_reported_after_the_goodbye(self):
         await self.world.mailbox().mark("inbox", [2], unread=False)
         self.assertEqual(await self.client.command("LOGOUT"), ["* BYE Logging out", "OK Done"])
+
+    async def test_search_tells_that_messages_were_deleted_meanwhile(self):
+        await self.world.mailbox().delete("inbox", [1])
+        found, status = await self.client.command("SEARCH ALL")
+        self.assertEqual((found, status[:18]), ("* SEARCH 2 3", "OK [EXPUNGEISSUED]"))
 
     async def test_sort_and_thread_keep_the_message_numbers(self):
         await self.world.mailbox().delete("inbox", [1])
@@ -181,7 +193,9 @@ class SelectedTests(SessionTestCase):
             await self.client.command(command)
         answer = await self.client.command("EXPUNGE")
         modseq = await self.highest_modseq()
-        self.assertEqual(answer, ["* VANISHED 2", f"OK [HIGHESTMODSEQ {modseq}] Done"])
+        self.assertEqual(
+            answer, ["* VANISHED 2", "* 2 RECENT", f"OK [HIGHESTMODSEQ {modseq}] Done"]
+        )
 
     async def test_resynchronisation_covers_only_known_messages(self):
         await self.client.command("ENABLE QRESYNC")

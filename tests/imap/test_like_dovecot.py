@@ -71,16 +71,14 @@ def _comparable_response(command, response):
             return ["COPYUID", *uids]
         case ["FLAGS", flags] | ["OK", "PERMANENTFLAGS", flags]:
             return [response[-2], sorted(flags)]
-        case [_, "RECENT"] | ["OK", "HIGHESTMODSEQ", _] | ["OK"]:
-            # Which session sees a message as recent is undefined (RFC 3501, 2.3.2). Dovecot sends
-            # HIGHESTMODSEQ only after CONDSTORE was enabled.
-            return None
+        case ["OK", "HIGHESTMODSEQ", _] | ["OK"]:
+            return None  # Dovecot sends HIGHESTMODSEQ only after CONDSTORE was enabled.
     return _without_numbers(response)
 
 
 def _comparable_item(name, value):
     if name == "FLAGS":
-        return sorted(set(value) - {"\\Recent"})
+        return sorted(value)
     if name in ("BODY", "BODYSTRUCTURE"):
         return repr(value).lower()
     # For a part that does not exist, Dovecot sends "" and we send NIL.

@@ -379,7 +379,7 @@ class MessageTests(SessionTestCase):
             patched.restore()
             self.assertEqual(answer, ["OK Done"], name)
             self.assertEqual((await client.command("FETCH 3 UID"))[0], "* 3 FETCH (UID 3)")
-        self.assertEqual(await client.command("NOOP"), ["* 1 EXPUNGE", "OK Done"])
+        self.assertEqual(await client.command("NOOP"), ["* 1 EXPUNGE", "* 2 RECENT", "OK Done"])
 
     async def test_idle(self) -> None:
         client = await self.world.client()
@@ -393,6 +393,7 @@ class MessageTests(SessionTestCase):
         self.assertIn("\\Seen", await client.line())
         await self.world.mailbox().delete("inbox", [1])
         self.assertEqual(await client.line(), "* 1 EXPUNGE")
+        self.assertEqual(await client.line(), "* 0 RECENT")
         client.sendLine(b"DONE")
         self.assertEqual(await client.line(), "x OK Done")
 

@@ -217,7 +217,7 @@ class MailboxTests(TestCase):
         """Otherwise mail programs would look for changes after each visit."""
         await self.deliver("1")
         before = await self.box.folder("inbox")
-        await self.box.set_listed(before)
+        await self.box.set_listed(before.folder.id, before.last_uid)
         after = await self.box.folder("inbox")
         self.assertEqual((after.listed_uid, after.modseq), (1, before.modseq))
 

@@ -59,7 +59,6 @@ from penncloud.services.mail.mailbox_cells import (
     uid_of,
 )
 from penncloud.services.mail.mailbox_reader import (
-    FolderStatus,
     MailboxReader,
     MessageFlags,
     batches,
@@ -160,11 +159,17 @@ class Mailbox(MailboxReader):
         """Rename a folder and the folders in it. Raises NoSuchFolder, BadFolder."""
         await self._change_folders(lambda folders: rename_folder(folders, folder_id, name))
 
-    async def set_listed(self, status: FolderStatus) -> None:
-        """Record that a mail program has listed all messages of a folder."""
-        if status.last_uid > status.listed_uid:
-            listed = b"%d" % status.last_uid
-            await self._table.put(self._row, counter_column(status.folder.id, "listed-uid"), listed)
+    @retry_on_conflict
+    async def set_listed(self, folder_id: str, uid: int) -> int:
+        """Record that a mail program has listed a folder up to this UID. Return the previous one."""
+        column = counter_column(folder_id, "listed-uid")
+        cell = await self._table.get(self._row, column)
+        previous = 0 if cell is None else int(cell.value)
+        if uid > previous:
+            await self._table.put_if_version(
+                self._row, column, cell.version if cell else 0, b"%d" % uid
+            )
+        return previous
 
     async def subscribe(self, folder_id: str, *, is_subscribed: bool) -> None:
         """Set whether mail programs show the folder. Raises NoSuchFolder."""
