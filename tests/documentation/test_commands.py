@@ -45,17 +45,19 @@ EXECUTED_BY = {
     r"(python -m scripts\.ec2 --cluster \S+ )?(plan|launch|destroy|(deploy|upgrade) --wheel( \S+)?)": (
         "tests.ec2.test_ec2.DeployTests.test_commands"
     ),
+    r"restic -r \S+ init": "tests.interop.suite_rclone.RcloneTests.test_restic",
     r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks",
     r"scripts/torture( .*)?": "tests.processes.test_torture.TortureTests.test_short_run",
 }
 NOT_EXECUTED = {
     r"apt install .*": "needs the network",
     r"pip install -e '\.\[bench\]'": "needs the network, because no test uses these packages",
-    r"scripts/test( .*)?|\.ci/run": "runs these tests",
+    r"scripts/test( .*)?|scripts/interop|\.ci/run": "runs these tests",
     r"scripts/check-install": "downloads Debian and runs tests",
     r"wapiti .*": "scans for a minute, and Debian 12 does not have version 3.2",
     r"kill -9|nc -N|scripts/ec2": "only names a program",
     r"add header|no action|rewrite subject|soft reject": "not a command: an action of rspamd",
+    r"(pet )?\(?cat OR dog\)?|pet \(cat OR dog\)|label:a label:b": "not a command: a search",
     r"appendfsync always|async logs": "not a command",
 }
 
