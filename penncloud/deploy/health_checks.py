@@ -275,8 +275,11 @@ def check_public_certificate(
     """Check the certificate for `acme_names`, and whether its renewal works."""
     remaining_days = (certificate.expires_at - now) / 86400 if certificate else 0.0
     text = f"valid for {remaining_days:.0f} days" if certificate else "there is none yet"
+    level: Level = "ok" if certificate else "warn"
+    if remaining_days < 0:
+        level, text = "bad", f"expired {-remaining_days:.1f} days ago"
     if renewal is None or not renewal.error:
-        return Finding("ok" if certificate else "warn", "public certificate", text)
-    level: Level = "warn" if remaining_days * 86400 > _CERTIFICATE_WARN_S else "bad"
-    advice = "correct the DNS record or the firewall; the next attempt is made automatically"
+        return Finding(level, "public certificate", text)
+    level = "warn" if remaining_days * 86400 > _CERTIFICATE_WARN_S else "bad"
+    advice = f"{renewal.remedy}; the next attempt is made automatically"
     return Finding(level, "public certificate", f"{text}; not renewed: {renewal.error}", advice)

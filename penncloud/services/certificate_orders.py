@@ -7,32 +7,78 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
-from typing import Final
+from typing import Any, Final
 
 from acme import challenges, crypto_util, errors, messages
 from acme.client import ClientNetwork, ClientV2
+from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
-from josepy.errors import Error as EncodingError
+from josepy.json_util import field
 from josepy.jwa import ES256
 from josepy.jwk import JWK
-from requests import RequestException
+from requests import Response
+from twisted.internet.defer import CancelledError
 from twisted.internet.task import deferLater
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.resources import version
+from penncloud.services.certificate_windows import (
+    REQUEST_TIMEOUT_S,
+    certificate_id,
+    parse_retry_after,
+    user_agent,
+)
 
-_REQUEST_TIMEOUT_S: Final = 20
 # Maximum time for the authority to verify the host names, and to issue the certificate.
 _STEP_TIMEOUT_S: Final = 90.0
 # Poll such a step for `_POLL_S` at a time, and release the thread for `_POLL_PAUSE_S` in between.
 _POLL_S: Final = 3.0
 _POLL_PAUSE_S: Final = 1.0
+_MAX_ERROR_CHARACTERS: Final = 2000
 
 
 class OrderFailed(PennCloudError):
-    """The certificate authority did not issue a certificate."""
+    """The certificate authority did not issue a certificate.
+
+    error_type: see `RenewalState.remedy`.
+    retry_after_s: the pause that the authority has asked for.
+    """
+
+    def __init__(self, text: str, error_type: str = "", retry_after_s: float = 0.0) -> None:
+        super().__init__(text[:_MAX_ERROR_CHARACTERS])
+        self.error_type = error_type
+        self.retry_after_s = retry_after_s
+
+
+class _ReplacingOrder(messages.NewOrder):
+    replaces: str = field("replaces")
+
+
+class _Network(ClientNetwork):
+    """Adds what the library lacks: the field `replaces` of orders, and Retry-After of errors."""
+
+    def __init__(self, account_key: str) -> None:
+        key = JWK.load(account_key.encode())
+        super().__init__(key, alg=ES256, user_agent=user_agent(), timeout=REQUEST_TIMEOUT_S)
+        self.replaces = ""
+        self.retry_after = ""
+        self.session.hooks["response"].append(self._received)
+
+    def _received(self, response: Response, **_: Any) -> None:
+        self.retry_after = "" if response.ok else response.headers.get("Retry-After", "")
+
+    def post(self, url: str, content: Any, **options: Any) -> Response:
+        if self.replaces and isinstance(content, messages.NewOrder):
+            order = _ReplacingOrder(identifiers=content.identifiers, replaces=self.replaces)
+            try:
+                return super().post(url, order, **options)
+            except (errors.ConflictError, messages.Error):
+                # RFC 9773, 5: the certificate is already replaced (409), for example after an interrupted
+                # order or a restore, or it belongs to another account. An ordinary order still works.
+                if self.retry_after:
+                    raise
+        return super().post(url, content, **options)
 
 
 def generate_key() -> str:
@@ -50,16 +96,21 @@ async def order_certificate(
     key: str,
     names: Sequence[str],
     publish: Callable[[Mapping[str, str]], Awaitable[object]],
+    replaced_chain: str = "",
 ) -> str:
     """Return a certificate for `key` and host `names`, with its chain, in PEM format. Raises OrderFailed.
 
     authority: URL of its directory.
     account_key: identifies the account, which is created if it does not exist.
     publish: makes the responses to challenges available, by token.
+    replaced_chain: the certificate of this authority that is renewed.
     """
     run = environment.run_in_thread
+    network = _Network(account_key)
     try:
-        client = await run(_log_in, authority, account_key, email)
+        client = await run(_log_in, network, authority, email)
+        if getattr(client.directory, "renewalInfo", None):  # RFC 9773, 5
+            network.replaces = certificate_id(replaced_chain)
         order = await run(client.new_order, crypto_util.make_csr(key.encode(), list(names)))
         # The authority may remember that a name was verified.
         pending = [one for one in order.authorizations if one.body.status != messages.STATUS_VALID]
@@ -71,13 +122,33 @@ async def order_certificate(
         order = await _complete(environment, client.poll_authorizations, order)
         order = await run(client.begin_finalization, order)
         order = await _complete(environment, client.poll_finalization, order)
-    except errors.ValidationError as error:
-        raise OrderFailed("; ".join(map(_describe, error.failed_authzrs))) from error
-    except messages.Error as error:
-        raise OrderFailed(f"{authority}: {error.detail or error}") from error
-    except (errors.Error, EncodingError, RequestException, ValueError) as error:
-        raise OrderFailed(f"{authority}: {_root_cause(error)}") from error
-    return str(order.fullchain_pem)
+        chain = str(order.fullchain_pem)
+        x509.load_pem_x509_certificate(chain.encode())
+    except (PennCloudError, CancelledError):
+        raise
+    except Exception as error:  # The library fails in many ways if a response is unexpected.
+        retry_after_s = parse_retry_after(network.retry_after, environment.now()) or 0.0
+        raise OrderFailed(*_explain(authority, error), retry_after_s) from error
+    return chain
+
+
+def _explain(authority: str, error: Exception) -> tuple[str, str]:
+    """Return the text and the type of an error."""
+    if isinstance(error, errors.ValidationError):
+        failed = error.failed_authzrs
+        problems = [one.error for each in failed for one in each.body.challenges if one.error]
+        return "; ".join(map(_describe, failed)), _type(problems[0]) if problems else ""
+    problem = error.error if isinstance(error, errors.IssuanceError) else error
+    if isinstance(problem, messages.Error):
+        details = [one.detail or str(one) for one in (problem, *(problem.subproblems or ()))]
+        return f"{authority}: {'; '.join(details)}", _type(problem)
+    if isinstance(error, errors.TimeoutError):
+        return f"{authority}: the order was not completed in time", ""
+    return f"{authority}: {_root_cause(error)}", "unavailable"
+
+
+def _type(problem: messages.Error) -> str:
+    return str(problem.typ).rpartition(":")[2][:40]
 
 
 def _root_cause(error: BaseException) -> str:
@@ -87,11 +158,7 @@ def _root_cause(error: BaseException) -> str:
     return getattr(error, "strerror", None) or str(error) or type(error).__name__
 
 
-def _log_in(authority: str, account_key: str, email: str) -> ClientV2:
-    key = JWK.load(account_key.encode())
-    network = ClientNetwork(
-        key, alg=ES256, user_agent=f"PennCloud/{version()}", timeout=_REQUEST_TIMEOUT_S
-    )
+def _log_in(network: ClientNetwork, authority: str, email: str) -> ClientV2:
     client = ClientV2(ClientV2.get_directory(authority, network), network)
     account = messages.NewRegistration.from_data(email=email or None, terms_of_service_agreed=True)
     try:

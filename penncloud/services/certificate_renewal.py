@@ -5,7 +5,7 @@ All frontends check it periodically. The one that changes `RenewalState` first o
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
 import msgspec
@@ -17,6 +17,7 @@ from twisted.logger import Logger
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.certificate_schedule import is_due, update_schedule
 from penncloud.services.certificates import (
     ACCOUNT,
     CHALLENGES,
@@ -30,34 +31,44 @@ from penncloud.services.certificates import (
 )
 from penncloud.store.table import Conflict, Table
 
-# Certificates are renewed this long before they expire, or after two thirds of a shorter lifetime.
-RENEW_BEFORE_S: Final = 30 * 86400.0
 # Time after which another server orders a certificate if the first one has died.
 _ORDER_S: Final = 600.0
 # Pauses after failures, which double. Let's Encrypt allows five failures per hour.
 _MIN_PAUSE_S: Final = 900.0
 _MAX_PAUSE_S: Final = 12 * 3600.0
+# A pause is at most this part of the lifetime, so that a short-lived certificate gets enough attempts.
+_MAX_PAUSE_PART: Final = 1 / 48
+# Limit of a pause that the authority asks for.
+_MAX_RETRY_AFTER_S: Final = 86400.0
 # Minimum time between two certificates, in case that servers are configured differently.
 _SUCCESS_PAUSE_S: Final = 3600.0
 _CHECK_INTERVAL_S: Final = 60.0
 
 
-def is_due(certificate: PublicCertificate | None, cluster: Cluster, now: float) -> bool:
-    """Return whether the cloud needs another certificate than this one."""
-    if certificate is None or certificate.authority != cluster.acme_url:
-        return True
-    lifetime_s = certificate.expires_at - certificate.issued_at
-    renew_at = certificate.expires_at - min(RENEW_BEFORE_S, lifetime_s / 3)
-    return now >= renew_at or not set(public_names(cluster)) <= set(certificate.names)
+def _pause_s(failures: int, certificate: PublicCertificate | None) -> float:
+    """Return the pause after a number of failed orders."""
+    longest_s = _MAX_PAUSE_S
+    if certificate is not None:
+        longest_s = min(longest_s, certificate.lifetime_s * _MAX_PAUSE_PART)
+    return max(_MIN_PAUSE_S, min(_MIN_PAUSE_S * 2.0 ** min(failures - 1, 10), longest_s))
 
 
 class CertificateRenewal:
+    """`report` is called after each periodic check, to tell the administrators about failures."""
+
     log = Logger()
 
-    def __init__(self, environment: Environment, table: Table, cluster: Cluster) -> None:
+    def __init__(
+        self,
+        environment: Environment,
+        table: Table,
+        cluster: Cluster,
+        report: Callable[[], Awaitable[None]] | None = None,
+    ) -> None:
         self._environment = environment
         self._table = table
         self._cluster = cluster
+        self._report = report
         self._running: Deferred[None] | None = None
 
     def start(self) -> None:
@@ -76,10 +87,20 @@ class CertificateRenewal:
         while True:
             # The authority needs the load balancer, which may start later than this server.
             await deferLater(self._environment.reactor, _CHECK_INTERVAL_S)
-            try:
-                await self.renew()
-            except PennCloudError as error:
-                self.log.warn("cannot renew the certificate: {error}", error=str(error))
+            await self._attempt("cannot renew the certificate", self.renew)
+            if self._report is not None:
+                await self._attempt("cannot report on the certificate", self._report)
+
+    async def _attempt(self, problem: str, step: Callable[[], Awaitable[object]]) -> None:
+        """Run a step and log its errors. No error may end the checks: the certificate would expire."""
+        try:
+            await step()
+        except CancelledError:
+            raise
+        except PennCloudError as error:
+            self.log.warn("{problem}: {error}", problem=problem, error=str(error))
+        except Exception:  # noqa: BLE001
+            self.log.failure(problem)
 
     async def renew(self, *, ignore_pause: bool = False) -> bool:
         """Order a certificate if it is due. Return whether the certificate in use is up to date.
@@ -88,7 +109,10 @@ class CertificateRenewal:
         `ignore_pause` is true. Raises OrderFailed, Unavailable.
         """
         environment, table = self._environment, self._table
-        if not is_due(await read_certificate(table), self._cluster, environment.now()):
+        present, schedule = await read_certificate(table), None
+        if present is not None and present.authority == self._cluster.acme_url:
+            schedule = await update_schedule(environment, table, present)
+        if not is_due(present, self._cluster, environment.now(), schedule):
             return True
         cell = await table.get(ROW, RENEWAL)
         before = (
@@ -105,24 +129,29 @@ class CertificateRenewal:
         except Conflict:
             return False
         try:
-            certificate = await self._order()
+            certificate = await self._order(present)
         except PennCloudError as error:
             failures = before.failures + 1
-            pause_s = min(_MIN_PAUSE_S * 2 ** (failures - 1), _MAX_PAUSE_S)
-            await self._finish(
-                RenewalState(environment.now() + pause_s, False, failures, str(error))
-            )
+            # Only OrderFailed has these attributes.
+            error_type = getattr(error, "error_type", "")
+            retry_after_s = min(getattr(error, "retry_after_s", 0.0), _MAX_RETRY_AFTER_S)
+            next_at = environment.now() + max(_pause_s(failures, present), retry_after_s)
+            await self._finish(RenewalState(next_at, False, failures, str(error), error_type))
             raise
         await table.put(ROW, CURRENT, msgspec.json.encode(certificate))
         await self._finish(RenewalState(environment.now() + _SUCCESS_PAUSE_S))
         self.log.info("got a certificate for {names}", names=", ".join(certificate.names))
         return True
 
-    async def _order(self) -> PublicCertificate:
+    async def _order(self, present: PublicCertificate | None) -> PublicCertificate:
         # Other servers and most frontends never need this code.
         from penncloud.services.certificate_orders import generate_key, order_certificate
 
         cluster, names, key = self._cluster, public_names(self._cluster), generate_key()
+        replaced_chain = ""
+        # RFC 9773, 5: a certificate replaces one with which it has a name in common.
+        if present and present.authority == cluster.acme_url and set(names) & set(present.names):
+            replaced_chain = present.chain
         chain = await order_certificate(
             self._environment,
             authority=cluster.acme_url,
@@ -131,6 +160,7 @@ class CertificateRenewal:
             key=key,
             names=names,
             publish=self._publish,
+            replaced_chain=replaced_chain,
         )
         certificate = x509.load_pem_x509_certificate(chain.encode())
         return PublicCertificate(

@@ -3,6 +3,8 @@
     row certificate
       current      JSON `PublicCertificate`: the certificate in use, with its key
       renewal      JSON `RenewalState`: when the next one can be ordered, and the last error
+      schedule     JSON: when the authority wants it to be renewed, see `certificate_schedule`
+      warning      JSON: the latest mail to the administrators, see `certificate_warnings`
       challenges   JSON object: responses to the challenges of the certificate authority
       account      PEM, key of the account at the authority
 
@@ -13,6 +15,7 @@ frontend can respond, because the responses are in the store.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from hashlib import sha256
 from typing import Final
 
 import msgspec
@@ -32,6 +35,8 @@ from penncloud.store.table import Table
 ROW: Final = b"certificate"
 CURRENT: Final = b"current"
 RENEWAL: Final = b"renewal"
+SCHEDULE: Final = b"schedule"
+WARNING: Final = b"warning"
 CHALLENGES: Final = b"challenges"
 ACCOUNT: Final = b"account"
 
@@ -42,6 +47,25 @@ _FIRST_UPDATE_INTERVAL_S: Final = 5.0
 _MIN_UPDATE_INTERVAL_S: Final = 0.1
 # Without an answer in this time, a server accepts clients with its self-signed certificate.
 MAX_STARTUP_WAIT_S: Final = 15.0
+
+# What administrators can do, by the type of the error (RFC 8555, 6.7).
+_DEFAULT_REMEDY: Final = (
+    "check that the DNS records (A and AAAA) of all names lead to the load balancer, and that its"
+    " ports 80 and 443 can be reached from the internet"
+)
+_REMEDIES: Final = {
+    "dns": "correct the DNS records of the name, or remove it from acme_names in [cluster]",
+    "caa": "allow the certificate authority in the CAA record of the domain",
+    "rateLimited": "wait until the limit of the certificate authority ends",
+    "rejectedIdentifier": "correct the name in acme_names in [cluster]",
+    "invalidContact": "correct acme_email in [cluster]",
+    "unsupportedContact": "correct acme_email in [cluster]",
+    "externalAccountRequired": "set acme_url in [cluster] to an authority that needs no account",
+    "userActionRequired": "follow the instructions of the certificate authority",
+    "serverInternal": "wait until the certificate authority works again",
+    # Our own type: there was no valid response.
+    "unavailable": "check acme_url in [cluster], and that the frontends can connect to it",
+}
 
 
 class PublicCertificate(msgspec.Struct, frozen=True):
@@ -54,6 +78,14 @@ class PublicCertificate(msgspec.Struct, frozen=True):
     chain: str
     key: str
 
+    @property
+    def lifetime_s(self) -> float:
+        return self.expires_at - self.issued_at
+
+    @property
+    def fingerprint(self) -> str:
+        return sha256(self.chain.encode()).hexdigest()
+
 
 class RenewalState(msgspec.Struct, frozen=True):
     """`is_ordering`: a server is ordering a certificate. Another one can take over at `next_at`."""
@@ -62,6 +94,12 @@ class RenewalState(msgspec.Struct, frozen=True):
     is_ordering: bool = False
     failures: int = 0  # since the last success
     error: str = ""
+    error_type: str = ""
+
+    @property
+    def remedy(self) -> str:
+        """What an administrator can do about the error."""
+        return _REMEDIES.get(self.error_type, _DEFAULT_REMEDY)
 
 
 def public_names(cluster: Cluster) -> list[str]:

@@ -20,15 +20,20 @@ from penncloud.platform.config import Cluster, Http, Role, parse_address
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.metrics import Family
-from penncloud.rpc.registration import MailStatus, Worker, identity
+from penncloud.rpc.registration import MailStatus, Worker, identity, new_incarnation
 from penncloud.services.accounts import ADMIN, Accounts, BadName, NameTaken
 from penncloud.services.certificate_renewal import CertificateRenewal
+from penncloud.services.certificate_warnings import CertificateWarnings
 from penncloud.services.cleanup import PeriodicCleanup
 from penncloud.services.files import Files
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.bulk_changes import BulkChanges
+from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_reader import MailboxReader
+from penncloud.services.mail.notices import Notices
+from penncloud.services.mail.outbox import Outbox
+from penncloud.services.mail.queue import Queue
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.passwords import DEFAULT_PASSWORD, BadPassword
@@ -97,7 +102,9 @@ class HttpNode:
             self._accounts.names,
             [files.clean_up, self.clean_up_mail, self.update_mail_index],
         )
-        self._certificate_renewal = CertificateRenewal(environment, backend.table, cluster)
+        self._certificate_renewal = CertificateRenewal(
+            environment, backend.table, cluster, self._certificate_warnings().check
+        )
         self._registration: ServerRegistration | None = None
         self._ensuring_admin: Deferred[None] | None = None
 
@@ -160,6 +167,21 @@ class HttpNode:
     def _use_coordinators(self, addresses: Sequence[str]) -> None:
         self._backend.use_coordinators(addresses)
         self._server.use_coordinators(addresses)
+
+    def _certificate_warnings(self) -> CertificateWarnings:
+        table, environment, cluster = self._backend.table, self._environment, self._cluster
+        delivery = LocalDelivery(
+            table,
+            self._bodies,
+            environment,
+            self._accounts,
+            cluster.domain,
+            other_domains=cluster.other_domains,
+        )
+        queue = Queue(table, environment, self._role.id, new_incarnation(environment))
+        outbox = Outbox(environment, self._bodies, delivery, queue)
+        notices = Notices(environment, outbox, cluster.domain)
+        return CertificateWarnings(environment, table, cluster, self._accounts, notices)
 
     async def clean_up_mail(self, name: str) -> None:
         """Complete interrupted changes of an account's mailbox, and delete old marks."""

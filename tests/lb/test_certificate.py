@@ -30,7 +30,7 @@ from tests.web.frontend import start_frontend
 NAMES = ["cloud.example.org", "mail.example.org"]
 
 
-class PublicCertificateTests(TestCase):
+class PebbleTestCase(TestCase):
     """A load balancer, a frontend, and a real certificate authority."""
 
     if MISSING:
@@ -58,6 +58,8 @@ class PublicCertificateTests(TestCase):
         self.addCleanup(lambda: Deferred.fromCoroutine(node.stop()))
         return node
 
+
+class PublicCertificateTests(PebbleTestCase):
     async def test_order(self) -> None:
         """One server orders the certificate. The load balancer uses it without a restart."""
         balancer = await self.start_balancer()

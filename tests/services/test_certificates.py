@@ -3,7 +3,7 @@ from __future__ import annotations
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster
-from penncloud.services.certificate_renewal import is_due
+from penncloud.services.certificate_schedule import is_due
 from penncloud.services.certificates import PublicCertificate
 
 DAY_S = 86400.0

@@ -1,0 +1,188 @@
+"""Tells the administrators by mail that the public certificate cannot be renewed.
+
+They get a message after the first failure, a few reminders until the certificate has expired, and a message
+when there is a new one. The frontend that changes `_Mailing` first sends it. If it dies, another one
+continues with the remaining addresses, so at most one address gets the message twice.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import Final
+
+import msgspec
+from attrs import define
+from msgspec.structs import replace
+from twisted.logger import Logger
+
+from penncloud.platform.config import Cluster
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.accounts import Accounts
+from penncloud.services.certificate_schedule import is_due, read_schedule, renewal_time
+from penncloud.services.certificates import (
+    ROW,
+    WARNING,
+    PublicCertificate,
+    RenewalState,
+    read_certificate,
+    read_renewal_state,
+)
+from penncloud.services.mail.notices import Notices
+from penncloud.store.table import Conflict, Table
+
+# Reminders are sent this many days before the certificate expires.
+_REMINDER_DAYS: Final = (14, 7, 3, 1, 0)
+# Time after which another attempt is made to send an incomplete mailing.
+_SENDING_S: Final = 600.0
+
+_WARNING: Final = """PennCloud could not get a new certificate for {names}.
+
+{consequence}
+
+Cause: {error}
+
+What to do: {remedy}.
+{explanation}
+The next attempt is made at {next_at}. You will get a message when an attempt succeeds. \
+The command "penncloud doctor" shows the present state.
+"""
+_CONSEQUENCE: Final = "browsers and mail programs show warnings or refuse to connect."
+
+
+class _Mailing(msgspec.Struct, frozen=True):
+    """The latest message about a certificate. `urgency` is 0 if it says that there is a new one."""
+
+    certificate: str = ""  # its fingerprint; "" if the cloud has none
+    urgency: int = 0
+    sent_to: tuple[str, ...] = ()
+    retry_at: float | None = None  # Unix time; None if the mailing is complete
+
+
+@define
+class CertificateWarnings:
+    _environment: Environment
+    _table: Table
+    _cluster: Cluster
+    _accounts: Accounts
+    _notices: Notices
+    _log = Logger()
+
+    async def check(self) -> None:
+        """Send a message if one is due. Raises Unavailable."""
+        table, now = self._table, self._environment.now()
+        # Read this first, so that a server with outdated facts cannot change it.
+        cell = await table.get(ROW, WARNING)
+        last = _Mailing() if cell is None else msgspec.json.decode(cell.value, type=_Mailing)
+        state = await read_renewal_state(table) or RenewalState()
+        is_sending = last.retry_at is not None
+        if state.is_ordering or not (state.error or last.urgency or is_sending):
+            return
+        if last.retry_at is not None and now < last.retry_at:
+            return
+        certificate = await read_certificate(table)
+        schedule = (await read_schedule(table, certificate))[0] if certificate else None
+        fingerprint = certificate.fingerprint if certificate else ""
+        is_same = last.certificate == fingerprint
+        if state.error and is_due(certificate, self._cluster, now, schedule):
+            urgency = 1
+            if certificate is not None:
+                times = [certificate.expires_at - days * 86400 for days in _REMINDER_DAYS]
+                urgency += sum(
+                    now >= time for time in (renewal_time(certificate, schedule), *times)
+                )
+            if is_same and urgency <= last.urgency:
+                if not is_sending:
+                    return
+                urgency = last.urgency
+            explanation_url = schedule.explanation_url if schedule else ""
+            subject, text = _warning(self._cluster, certificate, state, explanation_url, now)
+        elif certificate is not None and (not is_same if last.urgency else is_sending):
+            urgency = 0
+            subject, text = _all_clear(certificate)
+        else:
+            return
+        sent_to = last.sent_to if is_same and urgency == last.urgency else ()
+        mailing = _Mailing(fingerprint, urgency, sent_to, now + _SENDING_S)
+        try:
+            await self._send(mailing, cell.version if cell else 0, subject, text)
+        except Conflict:
+            return  # Another server sends it.
+
+    async def _send(self, mailing: _Mailing, version: int, subject: str, text: str) -> None:
+        async def save(mailing: _Mailing, version: int) -> int:
+            value = msgspec.json.encode(mailing)
+            return await self._table.put_if_version(ROW, WARNING, version, value)
+
+        version = await save(mailing, version)
+        addresses = await self._addresses()
+        is_complete = bool(addresses)
+        for address in addresses:
+            if address in mailing.sent_to:
+                continue
+            try:
+                await self._notices.send(address, subject, text)
+            except PennCloudError as error:
+                self._log.warn("no mail to {address}: {error}", address=address, error=str(error))
+                if error.retryable:
+                    is_complete = False
+                    continue
+            mailing = replace(mailing, sent_to=(*mailing.sent_to, address))
+            version = await save(mailing, version)
+        if is_complete:
+            await save(replace(mailing, retry_at=None), version)
+
+    async def _addresses(self) -> list[str]:
+        """Return all addresses of the administrators. Their mail programs may refuse our certificate."""
+        administrators = await self._accounts.administrators()
+        found = [f"{each.name}@{self._cluster.domain}" for each in administrators]
+        found += [each.recovery_address for each in administrators]
+        found += map(str.strip, self._cluster.acme_email.split(","))
+        return list({address.lower(): address for address in found if address}.values())
+
+
+def _warning(
+    cluster: Cluster,
+    certificate: PublicCertificate | None,
+    state: RenewalState,
+    explanation_url: str,
+    now: float,
+) -> tuple[str, str]:
+    """Return the subject and the text of a warning."""
+    name = cluster.acme_names[0]
+    if certificate is None:
+        subject = f"There is no certificate for {name} yet"
+        consequence = f"Until there is one, {_CONSEQUENCE}"
+    elif now >= certificate.expires_at:
+        subject = f"The certificate for {name} has expired"
+        consequence = (
+            f"The present one expired at {_time(certificate.expires_at)}. Now {_CONSEQUENCE}"
+        )
+    else:
+        end = _time(certificate.expires_at)
+        subject = f"The certificate for {name} cannot be renewed and expires at {end}"
+        consequence = f"The present one expires at {end}. After that, {_CONSEQUENCE}"
+    explanation = (
+        "\nThe authority may revoke the present certificate earlier."
+        f" It explains the time for the renewal at {explanation_url}\n"
+    )
+    return subject, _WARNING.format(
+        names=", ".join(cluster.acme_names),
+        consequence=consequence,
+        error=state.error,
+        remedy=state.remedy,
+        explanation=explanation if explanation_url else "",
+        next_at=_time(max(state.next_at, now)),
+    )
+
+
+def _all_clear(certificate: PublicCertificate) -> tuple[str, str]:
+    return (
+        f"There is a new certificate for {certificate.names[0]}",
+        f"PennCloud has got a new certificate for {', '.join(certificate.names)}."
+        f" It is valid until {_time(certificate.expires_at)}. You do not have to do anything.\n",
+    )
+
+
+def _time(unix_s: float) -> str:
+    return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%d %H:%M UTC")
