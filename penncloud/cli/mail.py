@@ -202,7 +202,7 @@ def _run_dns(arguments: argparse.Namespace) -> int:
     domain = arguments.domain or get_cluster(arguments).domain
 
     async def show(table: Table, environment: Environment) -> int:
-        dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver))
+        dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver, is_public=True))
         keys = DkimKeys(table, environment, dns, domain)
         hostname = arguments.hostname or smtp.hostname or keys.domain
         checks = await RecordChecker(dns, keys, hostname, service_urls(arguments)).check()
@@ -217,7 +217,7 @@ def _run_rotate(arguments: argparse.Namespace) -> int:
     domain = arguments.domain or get_cluster(arguments).domain
 
     async def rotate(table: Table, environment: Environment) -> int:
-        dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver))
+        dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver, is_public=True))
         keys = DkimKeys(table, environment, dns, domain)
         try:
             key = await keys.rotate()

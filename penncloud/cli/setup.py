@@ -346,7 +346,7 @@ async def _check(table: Table, environment: Environment, arguments: argparse.Nam
     """Check the DNS records, and order a certificate if the cloud has none. Return the exit code."""
     cluster, smtp = read_cluster(Layout.at(arguments.data)), smtp_section(arguments)
     [hostname, *_] = cluster.acme_names
-    dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver))
+    dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver, is_public=True))
     keys = DkimKeys(table, environment, dns, cluster.domain)
     checker = RecordChecker(dns, keys, smtp.hostname or hostname, service_urls(arguments))
     checks = await checker.check()

@@ -2,22 +2,36 @@
 
 from __future__ import annotations
 
+import re
 from ipaddress import IPv4Address, IPv6Address, ip_address
+from pathlib import Path
 from typing import Any, Final
 
+from twisted.internet.defer import Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
-from twisted.internet.error import ConnectError
-from twisted.names import cache, client, dns, hosts
-from twisted.names.error import DNSNameError, DomainError, ResolverError
-from twisted.names.resolve import ResolverChain
+from twisted.internet.interfaces import IResolutionReceiver
+from twisted.names import dns
+from twisted.names.error import DNSNameError, DNSServerError, DomainError
+from zope.interface import implementer
 
 from penncloud.platform.config import parse_address
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.resolver import Resolver
 
-# Timeouts of the first and the repeated queries, in seconds.
-QUERY_TIMEOUTS_S: Final = (2, 5, 8)
 MAX_NAME_CHARS: Final = 253
 MAX_LABEL_CHARS: Final = 63
+
+RESOLV_CONF: Final = Path("/etc/resolv.conf")
+# systemd-resolved listens at this address, and lists the servers that it asks in this file.
+RESOLVED_ADDRESS: Final = "127.0.0.53"
+RESOLVED_CONF: Final = Path("/run/systemd/resolve/resolv.conf")
+DNS_PORT: Final = 53
+# Names of one IP address that are checked.
+_MAX_NAMES: Final = 10
+# As in the C library.
+_MAX_SERVERS: Final = 3
+# The C library waits 5 s for a silent name server, for each search domain.
+_HOST_TIMEOUT_S: Final = 60.0
 
 # Methods of IResolver.
 _METHODS: Final = {
@@ -38,24 +52,89 @@ class NoSuchName(LookupFailed):
     """The name does not exist."""
 
 
-def configured_resolver(reactor: Any, server: str = "") -> Any:
+def configured_resolver(reactor: Any, server: str = "", *, is_public: bool = False) -> Resolver:
     """Return a resolver that asks `server` (HOST:PORT), or the system's name servers if it is empty.
 
-    Raises ConfigurationError.
+    `is_public` is for checks of what others see. It bypasses systemd-resolved, which has its own answers
+    for the names in the hosts file and for the machine's name. Raises ConfigurationError.
     """
-    if server:
-        return client.Resolver(servers=[parse_address(server)], reactor=reactor)
-    return ResolverChain(
-        [
-            hosts.Resolver(),
-            cache.CacheResolver(reactor=reactor),
-            client.Resolver(resolv="/etc/resolv.conf", reactor=reactor),
-        ]
-    )
+    host, port = parse_address(server) if server else ("", DNS_PORT)
+
+    async def find_servers() -> list[tuple[str, int]]:
+        if not host:
+            return [(each, port) for each in _system_name_servers(is_public=is_public)]
+        try:
+            return [(each, port) for each in await host_addresses(reactor, host)][:_MAX_SERVERS]
+        except LookupFailed as error:
+            raise DNSServerError(str(error)) from error
+
+    return Resolver(reactor, find_servers)
+
+
+def _system_name_servers(*, is_public: bool) -> list[str]:
+    servers = _name_servers_in(RESOLV_CONF)
+    if is_public and RESOLVED_ADDRESS in servers:
+        servers = _name_servers_in(RESOLVED_CONF) or servers
+    return servers[:_MAX_SERVERS] or ["127.0.0.1"]  # the default of resolv.conf(5)
+
+
+def _name_servers_in(path: Path) -> list[str]:
+    """Return the name servers in a resolv.conf. Like the C library, ignore what is not valid."""
+    try:
+        text = path.read_text("ascii", "replace")
+    except OSError:
+        return []
+    found = re.findall(r"^[ \t]*nameserver[ \t]+([^\s#;]+)", text, re.M)
+    return [each for each in dict.fromkeys(found) if _is_ip_address(each)]
+
+
+def _is_ip_address(text: str) -> bool:
+    try:
+        ip_address(text)
+    except ValueError:
+        return False
+    return True
+
+
+async def host_addresses(reactor: Any, host: str) -> list[str]:
+    """Return the IP addresses of a host that the administrator has named. Raises LookupFailed.
+
+    The system looks the name up as for any other program, with its hosts file and search domains.
+    """
+    if _is_ip_address(host):
+        return [host]
+    if not is_valid_name(host):
+        raise NoSuchName(f"{host} is not a valid name")
+    receiver = _AddressReceiver()
+    reactor.nameResolver.resolveHostName(receiver, host)
+    try:
+        await receiver.complete.addTimeout(_HOST_TIMEOUT_S, reactor)
+    except DeferredTimeout as error:
+        raise LookupFailed(f"DNS lookup of {host} failed") from error
+    if not receiver.addresses:
+        raise LookupFailed(f"This machine finds no address for {host}")
+    return list(dict.fromkeys(receiver.addresses))
+
+
+@implementer(IResolutionReceiver)
+class _AddressReceiver:
+    def __init__(self) -> None:
+        self.addresses: list[str] = []
+        self.complete: Deferred[None] = Deferred()
+
+    def resolutionBegan(self, resolutionInProgress: Any) -> None:
+        """Do nothing: the system's lookups cannot be cancelled."""
+
+    def addressResolved(self, address: Any) -> None:
+        self.addresses.append(address.host)
+
+    def resolutionComplete(self) -> None:
+        if not self.complete.called:
+            self.complete.callback(None)
 
 
 class DnsClient:
-    """Looks up records with a resolver of `twisted.names`, which can be replaced.
+    """Looks up records with an IResolver of Twisted, which can be replaced.
 
     `lookup` raises NoSuchName; the other methods return an empty list then. All of them raise LookupFailed.
     """
@@ -69,10 +148,10 @@ class DnsClient:
             raise NoSuchName(f"{name} is not a valid name")
         try:
             look_up = getattr(self.resolver, _METHODS[record_type])
-            answers, _, _ = await look_up(name, timeout=QUERY_TIMEOUTS_S)
+            answers, _, _ = await look_up(name)
         except DNSNameError as error:
             raise NoSuchName(f"{name} does not exist") from error
-        except (DomainError, ResolverError, DeferredTimeout, ConnectError, OSError) as error:
+        except DomainError as error:
             raise LookupFailed(f"DNS lookup of {name} failed") from error
         return [answer.payload for answer in answers if answer.type == record_type]
 
@@ -106,6 +185,21 @@ class DnsClient:
         """Return the names of an IP address (PTR records)."""
         records = await self._find(ip_address(address).reverse_pointer, dns.PTR)
         return [_host(record.name) for record in records]
+
+    async def confirmed_name(self, address: str) -> str:
+        """Return a name of an IP address that resolves to this address (RFC 8601, 3), or ""."""
+        wanted = ip_address(address)
+        look_up = self.ipv4_addresses if wanted.version == 4 else self.ipv6_addresses
+        failure = None
+        for name in (await self.names(address))[:_MAX_NAMES]:
+            try:
+                if wanted in await look_up(name):
+                    return name
+            except LookupFailed as error:
+                failure = error
+        if failure is not None:
+            raise failure
+        return ""
 
 
 def is_valid_name(name: str) -> bool:

@@ -43,6 +43,8 @@ def create_server(options: RoleOptions) -> RoleServer:
         backend = connect_backend(environment, cluster, role)
         proxy_token = environment.entropy(16).hex()
         count = worker_count(role.workers)
+        resolver = options.other_section("smtp").resolver
+        dns = DnsClient(configured_resolver(environment.reactor, resolver))
         request_server: RequestServer
         if count:
             command = [sys.executable, "-m", WORKER_MODULE, str(os.getpid()), cluster.reactor]
@@ -54,6 +56,7 @@ def create_server(options: RoleOptions) -> RoleServer:
                 count=count,
                 command=[*command, role.id, *filter(None, [options["config"]])],
                 proxy_token=proxy_token,
+                resolver=resolver,
             )
         else:
             request_server = SiteServer(
@@ -63,7 +66,7 @@ def create_server(options: RoleOptions) -> RoleServer:
                 backend,
                 registry,
                 proxy_token=proxy_token,
-                dns=DnsClient(configured_resolver(environment.reactor)),
+                dns=dns,
             )
         node = HttpNode(
             environment,

@@ -60,7 +60,7 @@ class Worker:
             self._backend,
             self._registry,
             proxy_token=configuration.proxy_token,
-            dns=DnsClient(configured_resolver(reactor)),
+            dns=DnsClient(configured_resolver(reactor, configuration.resolver)),
         )
         self._reports = LoopingCall(self._report)
 

@@ -79,6 +79,7 @@ class WorkerConfiguration(msgspec.Struct, frozen=True):
     cluster: Cluster
     role: Http
     proxy_token: str
+    resolver: str = ""
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -183,6 +184,7 @@ class WorkerPool:
 
     reactor: has IReactorTime, IReactorTCP and IReactorProcess.
     command: program and arguments of a worker.
+    resolver: the key of this name in [smtp].
     """
 
     def __init__(
@@ -195,6 +197,7 @@ class WorkerPool:
         count: int,
         command: Sequence[str],
         proxy_token: str = "",
+        resolver: str = "",
     ) -> None:
         self._reactor = reactor
         self._cluster = cluster
@@ -202,6 +205,7 @@ class WorkerPool:
         self._count = count
         self._command = command
         self._proxy_token = proxy_token
+        self._resolver = resolver
         self._listening: IListeningPort | None = None
         self._workers: list[_Worker] = []
         self._renewal = DeferredLock()
@@ -324,7 +328,9 @@ class WorkerPool:
 
     def _add(self, number: int, role: Http) -> _Worker:
         worker = _Worker(number)
-        configuration = WorkerConfiguration(number, self._cluster, role, self._proxy_token)
+        configuration = WorkerConfiguration(
+            number, self._cluster, role, self._proxy_token, self._resolver
+        )
         policy = RestartPolicy(_MIN_RESTART_S, _MAX_RESTART_S, _STEADY_S, role.drain_s + GRACE_S)
 
         def launch(ended: Callable[[ProcessExit], None]) -> ChildProcess:

@@ -116,8 +116,8 @@ class RoutingTests(RelayCase):
         server = self.serve("127.0.0.2")
         self.zone.a["y.org"] = ["127.0.0.2"]
         config: dict[str, Any] = {"private_mx_networks": [], "address_literals": True}
-        self.zone.mx["z.org"] = [(10, "x.org"), (20, "y.org")]
-        self.zone.a["x.org"] = ["10.0.0.1"]
+        self.zone.mx["z.org"] = [(10, "private.org"), (20, "y.org")]
+        self.zone.a["private.org"] = ["127.0.0.3"]
         for domain in ("y.org", "z.org", "[127.0.0.2]"):
             replies = await self.send(domain, transaction_to("a@y.org"), **config)
             self.assertEqual(self.codes(replies), {"a@y.org": (550, "5.4.4")})
