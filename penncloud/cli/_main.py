@@ -10,6 +10,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Final
 
+from penncloud.cli import _old_names
 from penncloud.cli._command import DONE, FAILED, UNAVAILABLE, USAGE
 from penncloud.deploy.agent_client import AgentUnreachable
 from penncloud.deploy.layout import Layout
@@ -65,6 +66,7 @@ def parser(command: str = "") -> argparse.ArgumentParser:
     commands = top.add_subparsers(metavar="COMMAND", required=True)
     for name in [command] if command in _MODULES else _MODULES:
         import_module(f"penncloud.cli.{name}").add_to(commands)
+    _old_names.add_to(commands)
     return top
 
 
@@ -90,6 +92,7 @@ def _run_parser(top: argparse.ArgumentParser, arguments: Sequence[str]) -> int:
     except SystemExit as exit_:
         return exit_.code if isinstance(exit_.code, int) else USAGE
     try:
+        _old_names.check(parsed)
         code: int = parsed.run(parsed)
     except (Unavailable, AgentUnreachable) as error:
         return _fail(_explain_unavailable(error, parsed), UNAVAILABLE)

@@ -79,6 +79,7 @@ def as_document(view: ClusterView) -> dict[str, object]:
                 "id": tablet.id,
                 "range": [tablet.lo, tablet.hi],
                 "epoch": tablet.epoch,
+                "cfg": tablet.epoch,  # The name in version 0.1.
                 "primary": tablet.primary,
                 "members": tablet.members,
                 "learners": tablet.learners,

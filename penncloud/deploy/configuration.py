@@ -13,26 +13,38 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import parse_qs, urlsplit
 
+import msgspec
 from attrs import frozen
 
 from penncloud.deploy.layout import Layout, replace_file
 from penncloud.deploy.topology import ROLES, Server, Topology
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import (
-    REMOVED_KEYS,
     SECRET_KEYS,
     SECTIONS,
     Agent,
     Cluster,
     Http,
+    Section,
+    check_value,
     cluster_section,
+    current_sections,
     plain_value,
     read_file,
+    read_sections,
     section,
 )
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.old_keys import (
+    OLD_KEYS,
+    check_secret_file,
+    replace_old_keys,
+    successor_keys,
+    successors,
+    without_old_keys,
+)
 from penncloud.platform.resources import worker_count
-from penncloud.platform.toml_files import read_toml
+from penncloud.platform.toml_files import read_toml, warn
 from penncloud.rpc.endpoints import address_text
 
 Document = dict[str, dict[str, Any]]
@@ -74,6 +86,9 @@ def parse_setting(text: str) -> Setting:
             f"--set {text}: expected SECTION.KEY=VALUE, where SECTION is one of {', '.join(SECTIONS)}"
         )
     key = key.strip()
+    if key in OLD_KEYS.get(section_name, {}):
+        old_key = (key, OLD_KEYS[section_name][key])
+        kind = msgspec.defstruct("OldSection", [old_key], bases=(Section,), kw_only=True)
     return Setting(section_name, key, _parse_value(kind, key, value.strip(), f"--set {text}"))
 
 
@@ -99,6 +114,8 @@ def _parse_value(kind: type[Any], key: str, text: str, context: str) -> Any:
         except ConfigurationError as error:
             errors.append(error)
         else:
+            if problem := check_value(key, candidate):
+                raise ConfigurationError(f"{context}: {problem}")
             return plain_value(key, candidate, context)
     raise errors[0]
 
@@ -126,15 +143,51 @@ def _toml_value(value: Any) -> str:
 
 
 def remove_obsolete_keys(layout: Layout) -> None:
-    """Remove keys that no longer exist from the files that an earlier version has generated."""
-    for path in layout.etc.glob("*-*.toml"):
-        document = read_toml(str(path))
-        current = {
-            name: {k: v for k, v in values.items() if k not in REMOVED_KEYS.get(name, {})}
-            for name, values in document.items()
-        }
-        if current != document:
-            replace_file(path, to_toml(current).encode(), 0o600)
+    """Replace the keys of earlier releases in the generated files. Raises ConfigurationError.
+
+    A successor can belong in the files of other servers than the old key.
+    """
+    files = {path: read_sections(path) for path in sorted(layout.etc.glob("*-*.toml"))}
+    merged: Document = {}
+    for document in files.values():
+        for name, values in document.items():
+            merged[name] = values | merged.get(name, {})
+    if merged == without_old_keys(merged):
+        return
+    # Version 0.1 set this key in every cloud, so it is not a choice of the administrator.
+    if merged.get("cluster", {}).pop("secret_file", "") and not merged["cluster"].get("tls_dir"):
+        warn(
+            f"{layout.etc}: without TLS, other users of this machine can connect to the servers,"
+            " because secret_file is no longer used: start with `--tls on`"
+        )
+    current = replace_old_keys(merged, f"{layout.etc}: ")
+    for name, key in successor_keys(merged):
+        for path, document in files.items():
+            if name in ("cluster", path.stem.rpartition("-")[0]):
+                document.setdefault(name, {}).setdefault(key, current[name][key])
+    # The old keys are removed last, so that a crash loses no value.
+    for convert in (dict, without_old_keys):
+        for path, document in files.items():
+            replace_file(path, to_toml(convert(document)).encode(), 0o600)
+
+
+def _current_settings(settings: Sequence[Setting], topology: Topology) -> list[Setting]:
+    """Return the settings with successors instead of the keys of earlier releases."""
+    given: Document = {}
+    for setting in settings:
+        given.setdefault(setting.section, {})[setting.key] = setting.value
+    check_secret_file(given.get("cluster", {}).get("secret_file"), topology.tls, "--tls off")
+    given["lb"] = {"host": topology.host, "advertise": topology.advertise} | given.get("lb", {})
+    return [
+        Setting(name, key, value)
+        for name, values in successors(given, "--set ").items()
+        for key, value in values.items()
+    ] + [each for each in settings if each.key not in OLD_KEYS.get(each.section, {})]
+
+
+def _read_current_keys(path: Path) -> Document:
+    """Read a generated file, which `remove_obsolete_keys` may not have converted yet."""
+    return current_sections(without_old_keys(read_sections(path)), f"{path}: ")
 
 
 def remove_admin_password(layout: Layout) -> None:
@@ -184,7 +237,7 @@ def read_cluster(layout: Layout) -> Cluster:
         is_new = not path.exists()
     except PermissionError as error:
         raise ConfigurationError(f"{path}: {error.strerror}") from error
-    return Cluster() if is_new else cluster_section(read_file(str(path)), f"{path}: ")
+    return Cluster() if is_new else cluster_section(_read_current_keys(path), f"{path}: ")
 
 
 def write_configuration(layout: Layout, topology: Topology, settings: Sequence[Setting]) -> None:
@@ -192,6 +245,7 @@ def write_configuration(layout: Layout, topology: Topology, settings: Sequence[S
 
     Raises ConfigurationError if a setting is invalid or follows from the topology.
     """
+    settings = _current_settings(settings, topology)
     derived = {"agent-1": ("agent", _agent_keys(topology))}
     # Mail servers come first, because frontends on standby have a copy of their settings.
     for server in sorted(topology.servers, key=lambda server: server.role != "smtp"):
@@ -319,7 +373,7 @@ def current_value(layout: Layout, settings: Sequence[Setting], role: str, key: s
         if (setting.section, setting.key) == (role, key):
             return setting.value
     path = layout.configuration("agent-1" if role == "cluster" else f"{role}-1")
-    return read_file(str(path)).get(role, {}).get(key) if path.exists() else None
+    return _read_current_keys(path).get(role, {}).get(key) if path.exists() else None
 
 
 def public_url(layout: Layout, topology: Topology, settings: Sequence[Setting] = ()) -> str:

@@ -8,14 +8,16 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Annotated, Any, Final, Literal, TypeVar, get_args, get_origin
 
 import msgspec
 
 from penncloud.platform.addresses import internal_host
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.old_keys import check_secret_file, replace_old_keys
 from penncloud.platform.sizes import GB, BadSize, parse_quota, parse_size
-from penncloud.platform.toml_files import check_text, read_toml
+from penncloud.platform.toml_files import check_text, read_toml, warn
 
 # Address of the servers for mail programs, such as imaps://cloud.example.org:993.
 _MAIL_URL: Final = r"^({}s?://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+)(:[0-9]{{1,5}})?/?)?$"
@@ -218,46 +220,42 @@ SECTIONS: Mapping[str, type[Section]] = {
     "agent": Agent,
 }
 
-# Keys of earlier versions, with what replaces them. `penncloud up` removes them from the files that it
-# generated.
-REMOVED_KEYS: Mapping[str, Mapping[str, str]] = {
-    "cluster": {"secret_file": "internal connections are protected by tls_dir"},
-    "http": {
-        "cookie_domain": "browsers need only the load balancer's address",
-        "mail_config": "set smtp_standby, and the keys of [smtp] in the same file",
-        "trusted_proxies": "set trusted_proxies in [lb]",
-    },
-    "smtp": {
-        "max_message_bytes": "set max_message_bytes in [cluster]",
-        "standby": "set smtp_standby in [http]",
-    },
-    "storage": {
-        "aside_bytes": "damaged tablets are deleted when another server has sent a copy",
-        "damaged_files_bytes": "damaged tablets are deleted when another server has sent a copy",
-    },
-}
-
 # These are no command line options, because all users of a machine can read those.
 SECRET_KEYS = frozenset({"admin_password", "smart_host_password"})
 
 
 def read_file(path: str) -> dict[str, Any]:
     """Return the sections of a file, without defaults. Raises ConfigurationError."""
+    return current_sections(read_sections(path), f"{path}: ")
+
+
+def read_sections(path: str | Path) -> dict[str, Any]:
+    """Return the sections of a file with unchecked keys. Raises ConfigurationError."""
     document = read_toml(path)
     for name, values in document.items():
         if name not in SECTIONS:
             accepted = ", ".join(f"[{known}]" for known in SECTIONS)
             raise ConfigurationError(f"{path}: unknown section [{name}]; known are {accepted}")
-        section(SECTIONS[name], values, f"{path}: [{name}]")
+        if not isinstance(values, dict):
+            raise ConfigurationError(f"{path}: {name} must be a section: write [{name}]")
     return document
+
+
+def current_sections(document: Mapping[str, Any], where: str) -> dict[str, Any]:
+    """Return validated sections, in which keys of earlier releases are replaced. Raises as `section`."""
+    cluster = document.get("cluster", {})
+    check_secret_file(cluster.get("secret_file"), bool(cluster.get("tls_dir")), f"{where}[cluster]")
+    current = replace_old_keys(document, where)
+    for name, values in current.items():
+        section(SECTIONS[name], values, f"{where}[{name}]")
+        for key, value in values.items():
+            if problem := _check_meaning(key, value):
+                warn(f"{where}[{name}]: {problem}")
+    return current
 
 
 def section(kind: type[_S], values: Any, where: str) -> _S:
     """Return a validated section. Raises ConfigurationError with a message that begins with `where`."""
-    for name, removed in REMOVED_KEYS.items():
-        for key in removed if SECTIONS[name] is kind and isinstance(values, dict) else ():
-            if key in values:
-                raise ConfigurationError(f"{where}: {key} no longer exists: {removed[key]}")
     if kind is Cluster and "store" in values:
         raise ConfigurationError(f"{where}: unknown key `store`: use the section [store]")
     if isinstance(values, dict):
@@ -277,17 +275,6 @@ def section(kind: type[_S], values: Any, where: str) -> _S:
 
 def plain_value(key: str, value: Any, where: str) -> Any:
     """Return the value of a key, with a size such as "2 GB" as a number. Raises as `section`."""
-    for text in value if isinstance(value, list) else [value]:
-        if isinstance(text, str) and not is_size(key) and (problem := check_text(key, text)):
-            raise ConfigurationError(f"{where}: {problem}")
-        if (
-            key in ("domain", "other_domains")
-            and isinstance(text, str)
-            and re.search(r"[\s,;@/]", text)
-        ):
-            raise ConfigurationError(
-                f"{where}: {key}: “{text}” is not one domain such as example.org"
-            )
     try:
         if isinstance(value, str) and key == "quota_gb":
             return 0 if value.strip() == "0" else (parse_quota(value) or 0) / GB
@@ -295,9 +282,26 @@ def plain_value(key: str, value: Any, where: str) -> Any:
             return round(parse_size(value))
     except BadSize as error:
         raise ConfigurationError(f"{where}: {key}: {error}") from error
-    if key == "quota_gb" and isinstance(value, int | float) and not 0 <= value < math.inf:
+    if key == "quota_gb" and isinstance(value, int | float) and not math.isfinite(value):
         raise ConfigurationError(f"{where}: quota_gb must be a number of GB, or 0 for no limit")
     return value
+
+
+def check_value(key: str, value: Any) -> str:
+    """Return why a value of the right type is probably a mistake, or ""."""
+    texts = [] if is_size(key) else value if isinstance(value, list) else [value]
+    problems = (check_text(key, text) for text in texts if isinstance(text, str))
+    return next(filter(None, problems), "") or _check_meaning(key, value)
+
+
+def _check_meaning(key: str, value: Any) -> str:
+    if key == "quota_gb" and isinstance(value, int | float) and value < 0:
+        return "quota_gb must be a number of GB, or 0 for no limit"
+    if key in ("domain", "other_domains"):
+        for text in value if isinstance(value, list) else [value]:
+            if re.search(r"[\s,;@/]", text):
+                return f"{key}: “{text}” is not one domain such as example.org"
+    return ""
 
 
 def is_size(key: str) -> bool:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+import sys
 import tomllib
 from collections.abc import Iterator
+from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final
 
@@ -28,7 +30,10 @@ _MISTAKES: Final = {
 
 
 def read_toml(path: str | Path) -> dict[str, Any]:
-    """Return the content of a TOML file in UTF-8, UTF-16 or Windows-1252. Raises ConfigurationError."""
+    """Return the content of a TOML file in UTF-8, UTF-16 or Windows-1252. Raises ConfigurationError.
+
+    A doubtful character inside a value is only a warning, because earlier releases started with such files.
+    """
     try:
         text, is_legacy = decode_typed(Path(path).read_bytes())
         document = tomllib.loads(text)
@@ -39,16 +44,25 @@ def read_toml(path: str | Path) -> dict[str, Any]:
     except tomllib.TOMLDecodeError as error:
         raise ConfigurationError(f"{path}: not valid TOML: {_explain(error, text)}") from error
     for key, value in _texts("", document):
+        is_unreadable = is_legacy and is_misread(value)
         problem = check_text(key, value)
-        if not problem and is_legacy and is_misread(value):
-            problem = f"{key} is in an unknown encoding; save the file as UTF-8"
-        if problem:
+        if is_unreadable or problem:
             position = re.search(rf"(?m)^[^#\n]*{re.escape(value)}", text)
             line = (
                 "" if position is None else f" line {text.count(chr(10), 0, position.end()) + 1}:"
             )
-            raise ConfigurationError(f"{path}:{line} {problem}")
+            if is_unreadable:
+                raise ConfigurationError(
+                    f"{path}:{line} {key} is in an unknown encoding; save the file as UTF-8"
+                )
+            warn(f"{path}:{line} {problem}")
     return document
+
+
+@lru_cache(maxsize=256)
+def warn(text: str) -> None:
+    """Print a warning about the configuration. It is printed once, although files are read many times."""
+    print(f"penncloud: warning: {text}", file=sys.stderr, flush=True)
 
 
 def check_text(key: str, value: str) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from typing import Any, cast, get_type_hints
+from typing import Any, cast, get_origin, get_type_hints
 
 import msgspec
 from twisted.python import usage
@@ -14,13 +14,18 @@ from penncloud.platform.config import (
     SECTIONS,
     Cluster,
     Role,
+    Store,
+    check_value,
+    current_sections,
     is_size,
     plain_value,
-    read_file,
+    read_sections,
     section,
 )
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.old_keys import OLD_KEYS
 from penncloud.platform.process import choose_reactor
+from penncloud.platform.toml_files import warn
 
 
 class RoleOptions(usage.Options):
@@ -59,11 +64,11 @@ class RoleOptions(usage.Options):
 
     def read(self) -> tuple[Cluster, Role]:
         """Read the file, and apply the options. Raises ConfigurationError, UsageError."""
-        document = read_file(self["config"]) if self["config"] else {}
-        store = self._section(document, "store", prefix="store-")
-        cluster = self._section(document, "cluster", prefix="cluster-")
+        document = self._document()
+        store = section(Store, document["store"], "[store]")
+        cluster = section(Cluster, document["cluster"], "[cluster]")
         cluster = msgspec.structs.replace(cluster, store=store)
-        role = cast(Role, self._section(document, self.name))
+        role = cast(Role, section(SECTIONS[self.name], document[self.name], f"[{self.name}]"))
         if not role.id:
             raise ConfigurationError(f"[{self.name}]: id: missing, for example --id {self.name}-1")
         if not cluster.coordinators and (not store.url or self.name in ("coordinator", "storage")):
@@ -74,39 +79,67 @@ class RoleOptions(usage.Options):
 
     def other_section(self, name: str) -> Any:
         """Return the section of another role in the same file, with defaults for missing keys."""
-        document = read_file(self["config"]) if self["config"] else {}
-        return section(SECTIONS[name], document.get(name, {}), f"[{name}]")
+        return section(SECTIONS[name], self._document().get(name, {}), f"[{name}]")
 
-    def _section(self, document: dict[str, Any], name: str, prefix: str = "") -> Any:
-        kind = SECTIONS[name]
-        hints = get_type_hints(kind)
-        values = dict(document.get(name, {}))
-        for key in _keys(kind):
+    def _document(self) -> dict[str, Any]:
+        """Return the sections of the file, with the values of the options."""
+        document = read_sections(self["config"]) if self["config"] else {}
+        for name, prefix in _prefixes(self.name).items():
+            document[name] = document.get(name, {}) | self._given(name, prefix)
+        # Version 0.1 read the settings of a frontend's mail server from the file that this key names.
+        mail_config = document["http"].get("mail_config") if self.name == "http" else ""
+        if mail_config and isinstance(mail_config, str) and "smtp_standby" not in document["http"]:
+            document["smtp"] = read_sections(mail_config).get("smtp")
+            if document["smtp"] is None:
+                raise ConfigurationError(f"mail_config: {mail_config} has no section [smtp]")
+        return current_sections(document, f"{self['config']}: " if self["config"] else "")
+
+    def _given(self, name: str, prefix: str) -> dict[str, Any]:
+        """Return the keys of a section that options set."""
+        hints = get_type_hints(SECTIONS[name]) | dict(OLD_KEYS.get(name, {}))
+        values = {}
+        for key in [*_keys(SECTIONS[name]), *_old_keys(name)]:
             option = prefix + key.replace("_", "-")
             text = self[option]
             if text is None:
                 continue
-            is_list = isinstance(getattr(kind(), key), list)
-            given: Any = re.findall(r"[^\s,;]+", text) if is_list else text
-            if is_size(key) and not re.fullmatch(r"-?[0-9]+", text):
-                given = plain_value(key, text, f"--{option}")
+            given: Any = re.findall(r"[^\s,;]+", text) if get_origin(hints[key]) is list else text
+            if is_size(key):
+                is_number = re.fullmatch(r"-?[0-9]+", text)
+                given = int(text) if is_number else plain_value(key, text, f"--{option}")
             try:
                 values[key] = msgspec.convert(given, hints[key], strict=False)
             except msgspec.ValidationError as error:
                 raise usage.UsageError(f"--{option} {text}: {error}") from error
-        return section(kind, values, f"[{name}]")
+            if key in SECRET_KEYS:
+                warn(f"--{option}: other users can read the command line; set {key} in the file")
+            elif problem := check_value(key, values[key]):
+                warn(f"--{option}: {problem}")
+        return values
 
 
 def role_options(name: str) -> type[RoleOptions]:
     """Return the class with the options of a role."""
     rows: list[list[Any]] = [["config", "c", None, f"TOML file with [cluster] and [{name}]"]]
-    for section_name, prefix in ((name, ""), ("cluster", "cluster-"), ("store", "store-")):
+    for section_name, prefix in _prefixes(name).items():
         defaults = SECTIONS[section_name]()
         for key in _keys(SECTIONS[section_name]):
             default = getattr(defaults, key)
             hint = "" if default in ("", []) else f"[default: {default}]"
             rows.append([prefix + key.replace("_", "-"), None, None, hint])
+        for key in _old_keys(section_name):
+            rows.append([prefix + key.replace("_", "-"), None, None, "see docs/compatibility.md"])
     return type("Options", (RoleOptions,), {"name": name, "optParameters": rows})
+
+
+def _prefixes(role: str) -> dict[str, str]:
+    """Return the prefixes of a role's options by section."""
+    return {role: "", "cluster": "cluster-", "store": "store-"}
+
+
+def _old_keys(name: str) -> list[str]:
+    """Return the keys of a section that were options only in earlier releases."""
+    return [*OLD_KEYS.get(name, {}), *["admin_password"] * (name == "http")]
 
 
 def _keys(kind: type[msgspec.Struct]) -> list[str]:

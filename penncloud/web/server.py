@@ -42,6 +42,7 @@ from penncloud.web import (
     mail_apps,
     mail_queue,
     nextcloud,
+    old_routes,
     recovery,
     two_factor,
     users,
@@ -69,6 +70,7 @@ FEATURES = (
     users,
     addresses,
     mail_queue,
+    old_routes,
 )
 
 

@@ -11,17 +11,15 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.deploy import configuration
 from penncloud.deploy.configuration import (
     Setting,
-    is_single,
     parse_setting,
     public_url,
     read_topology,
-    remove_obsolete_keys,
     to_toml,
     write_configuration,
 )
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import Options, plan_topology
-from penncloud.platform.config import REMOVED_KEYS, Cluster, Http, Storage, read_file, section
+from penncloud.platform.config import Cluster, Http, Storage, read_file, section
 from penncloud.platform.errors import ConfigurationError
 from tests.deploy.test_topology import all_free
 
@@ -171,23 +169,6 @@ class ConfigurationTests(SynchronousTestCase):
         self.assertEqual(parse_setting("http.host_names=a.org, b.org").value, ["a.org", "b.org"])
         self.assertEqual(parse_setting('http.host_names=["a.org"]').value, ["a.org"])
         self.assertEqual(parse_setting("cluster.domain=12345678").value, "12345678")
-
-    def test_removed_keys(self) -> None:
-        """Obsolete keys are removed from generated files. Elsewhere, an error names the replacement."""
-        write_configuration(self.layout, self.topology, [])
-        for section_name, removed in REMOVED_KEYS.items():
-            server = {"cluster": "storage"}.get(section_name, section_name)
-            path = self.layout.configuration(f"{server}-1")
-            expected = read_file(str(path))
-            for key, replacement in removed.items():
-                document = {**expected, section_name: {**expected[section_name], key: "x"}}
-                path.write_text(to_toml(document))
-                with self.assertRaises(ConfigurationError) as caught:
-                    read_file(str(path))
-                self.assertIn(replacement, str(caught.exception))
-                self.assertFalse(is_single(self.layout))
-                remove_obsolete_keys(self.layout)
-                self.assertEqual(read_file(str(path)), expected)
 
     def test_smtp_standby(self) -> None:
         """Frontends on standby have a copy of the mail server's settings."""

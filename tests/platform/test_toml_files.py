@@ -1,7 +1,9 @@
 """Configuration files, settings and stdin as editors, shells and word processors write them."""
 
+import contextlib
 import io
 import sys
+import tomllib
 from pathlib import Path
 
 from hypothesis import given, settings
@@ -44,13 +46,9 @@ class FileTests(SynchronousTestCase):
         for line, expected in {
             "domain = “a.test”": "curly quote",
             'domain = "a.test”': "curly quote",
-            'domain = "“a.test”"': "curly quote",
             'domain\xa0= "a.test"': "non-breaking space",
-            'domain = "a.test\xa0"': "non-breaking space",
             "\xa0": "non-breaking space",
-            'domain = "a\u2013b.test"': "long dash",
             "quota_gb = \u22121": "long dash",
-            'coordinators = ["a:1", "\u200bb:1"]': "zero width space",
             "\ufeff[http]": "byte order mark",
             "quota_gb \uff1d 1": "replace it with =",
         }.items():
@@ -59,13 +57,25 @@ class FileTests(SynchronousTestCase):
                 self.assertIn("line 3", problem)
                 self.assertIn(expected, problem)
 
+    def test_doubtful_values_that_earlier_releases_accepted_are_read_with_a_warning(self):
+        for line, expected in {
+            'domain = "“a.test”"': "line 2: domain contains a curly quote",
+            'domain = "a.test\xa0"': "line 2: domain contains a non-breaking space",
+            'domain = "a\u2013b.test"': "line 2: domain contains a long dash",
+            'coordinators = ["a:1", "\u200bb:1"]': "zero width space",
+            'other_domains = ["a.test, b.test"]': "not one domain",
+            "quota_gb = -1": "0 for no limit",
+        }.items():
+            with contextlib.redirect_stderr(io.StringIO()) as output:
+                self.assertEqual(self.read(f"[cluster]\n{line}"), {"cluster": tomllib.loads(line)})
+            self.assertIn(expected, output.getvalue())
+
     def test_common_mistakes_get_advice(self):
         for line, expected in {
             "quota_gb = 1,5": "with a point",
             "quota_gb = 2 GB": '"2 GB"',
             "quota_gb = inf": "0 for no limit",
             "domain = a.test": "straight quotes",
-            'other_domains = ["a.test, b.test"]': "not one domain",
             'tls_dir = "C:\\Users"': "single quotes",
             "domain: 1": "write =",
         }.items():

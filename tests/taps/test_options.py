@@ -24,6 +24,6 @@ class OptionsTests(SynchronousTestCase):
         self.assertEqual((options.role.admin_password, options.role.port), ("correct horse", 8099))
         self.patch(sys, "stderr", StringIO())
         with self.assertRaises(SystemExit):
-            role_options("http")().parseOptions(
-                ["--config", str(path), "--admin-password", "battery staple"]
+            role_options("smtp")().parseOptions(
+                ["--config", str(path), "--id", "smtp-1", "--smart-host-password", "battery staple"]
             )

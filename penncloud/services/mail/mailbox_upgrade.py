@@ -8,6 +8,8 @@ Version 0.2 had two lists of messages:
     thread/THREAD/BOX+POSITION
     counted                          empty; `used` is the size of all messages
 
+Links to messages contained the position, so the conversion writes `converted/BOX/POSITION` with the id.
+
 Each mutation moves some messages to the new format, on condition that no other server has moved them.
 `format` is written at the end, so an interrupted conversion is continued.
 """
@@ -28,7 +30,9 @@ from penncloud.services.mail.mailbox_cells import (
     Entry,
     ReferenceKind,
     add_message,
+    at_prefix,
     change_counters,
+    uid_of,
 )
 from penncloud.services.quotas import add_to_used
 from penncloud.store.table import (
@@ -66,6 +70,29 @@ async def upgrade(table: Table, row: bytes, now: float) -> None:
         return  # Another server has just done the same.
 
 
+async def find_converted(
+    table: Table, row: bytes, box: ReferenceKind, position: str, now: float
+) -> tuple[str, int] | None:
+    """Return the folder and UID of the message that had this position in version 0.2.
+
+    Returns None if it has been deleted, or if version 0.3 has converted the mailbox, which kept no positions.
+    """
+    await upgrade(table, row, now)
+    converted = await table.get(row, _converted_column(box, position.encode()))
+    if converted is None:
+        return None
+    prefix = at_prefix(converted.value.decode(), box) + b"/"
+    # A copy in the original folder comes first.
+    for start in (prefix + box.encode() + b"/", prefix):
+        for cell in (await table.scan(row, start, prefix_stop(start), limit=1)).cells:
+            return cell.col.removeprefix(prefix).partition(b"/")[0].decode(), uid_of(cell)
+    return None
+
+
+def _converted_column(box: ReferenceKind, position: bytes) -> bytes:
+    return b"converted/%b/%b" % (box.encode(), position)
+
+
 @retry_on_conflict
 async def _convert(table: Table, row: bytes, box: ReferenceKind, is_counted: bool) -> bool:
     """Convert the oldest messages of a box. Return False if it is empty."""
@@ -92,6 +119,7 @@ async def _convert(table: Table, row: bytes, box: ReferenceKind, is_counted: boo
             DeleteCell(b"unread/" + position),
             DeleteCell(b"at/%b/%b%b" % (entry.id.encode(), letter, position)),
             DeleteCell(b"thread/%b/%b%b" % (entry.thread.encode(), letter, position)),
+            PutCell(_converted_column(box, position), entry.id.encode()),
             *add_message(box, entry, flags),
         ]
     operations += change_counters(box, len(positions), len(unread))

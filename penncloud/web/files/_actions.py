@@ -245,7 +245,8 @@ class Actions:
         if not arguments.items:
             raise WebError(400, "Select files or folders first.")
         action = request.form().text("do", "")
-        if action not in {"share", "rename", "move", "copy"}:
+        # Only the pages of earlier releases send "delete".
+        if action not in {"share", "rename", "move", "copy", "delete"}:
             raise WebError(400, "Unknown action.")
         if action in {"share", "rename"} and len(arguments.items) > 1:
             raise WebError(400, "Select only one file or folder.")

@@ -1,0 +1,142 @@
+"""Routes of earlier releases. See docs/compatibility.md.
+
+In 0.1 and 0.2, the address of a message had its position, 16 hexadecimal digits, instead of its UID.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from attrs import frozen
+from werkzeug.routing import BaseConverter
+
+from penncloud.services.admin import Administration, StoppedServers
+from penncloud.services.mail.folders import INBOX, TRASH
+from penncloud.services.mail.mailbox import Mailbox
+from penncloud.services.mail.mailbox_cells import MAX_UID, SEEN
+from penncloud.services.mail.mailbox_reader import NoSuchEntry, mailbox_row
+from penncloud.services.mail.mailbox_upgrade import find_converted
+from penncloud.web.application import Application, json_response, see_other
+from penncloud.web.context import WebContext
+from penncloud.web.errors import WebError
+from penncloud.web.forms import parse_number
+from penncloud.web.request import WebRequest
+
+_POSITION: Final = "[0-9a-f]{16}"
+# One form deletes at most the messages of one page.
+_MAX_DELETED: Final = 50
+_SERVER_KEYS: Final = (
+    *("id", "role", "address", "pid", "state", "enabled"),
+    *("seen_s", "actions", "mail", "workers"),
+)
+
+
+class _Box(BaseConverter):
+    regex = "inbox|sent"
+    # Tried before the other routes, which would take a position without letters for a UID.
+    weight = 1
+
+
+class _Position(BaseConverter):
+    regex = _POSITION
+
+
+def mount(app: Application, context: WebContext) -> None:
+    app.url_map.converters.update(box=_Box, position=_Position)
+    administration = Administration(
+        context.environment,
+        context.directory,
+        context.control,
+        context.audit,
+        StoppedServers(context.table),
+        context.config.id,
+    )
+    pages = _OldPages(context, administration)
+    app.route("/admin/servers.json", access="admin")(pages.servers)
+    for page in ("", "/html", "/raw", "/reply", "/forward", "/attachments/<int:number>"):
+        app.route(f"/mail/<box:box>/<position:message>{page}")(pages.redirect)
+    app.route("/mail/<box:box>/<message>/mark", methods=["POST"])(pages.mark)
+    app.route("/mail/<box:box>/<message>/delete", methods=["POST"])(pages.delete)
+    app.route("/mail/delete", methods=["POST"])(pages.delete_many)
+
+
+@frozen
+class _OldPages:
+    _context: WebContext
+    _administration: Administration
+
+    async def servers(self, request: WebRequest) -> bytes:
+        overview = await self._administration.overview()
+        freshness = f"Stale: {overview.age_s:.0f} seconds old." if overview.stale else "Live."
+        servers = [{key: getattr(one, key) for key in _SERVER_KEYS} for one in overview.servers]
+        return json_response(
+            request, {"freshness": freshness, "stale": overview.stale, "servers": servers}
+        )
+
+    async def redirect(self, request: WebRequest, box: str, message: str, number: int = 0) -> bytes:
+        """Lead to the same page of a message at its present address, or else to its folder."""
+        found = await self._find(request, box, message)
+        if found is None:
+            return see_other(request, _box_path(box))
+        page = request.path.decode("ascii", "replace").partition(message)[2]
+        return see_other(request, f"/mail/{found[0]}/{found[1]}{page}")
+
+    async def mark(self, request: WebRequest, box: str, message: str) -> bytes:
+        folder_id, uid = await self._require(request, box, message)
+        as_unread = request.form().text("as", "") == "unread"
+        if box == INBOX:
+            await self._mailbox(request).change_flags(
+                folder_id, [uid], lambda old: old - {SEEN} if as_unread else old | {SEEN}
+            )
+        return see_other(request, "/mail" if as_unread else f"/mail/{folder_id}/{uid}")
+
+    async def delete(self, request: WebRequest, box: str, message: str) -> bytes:
+        await self._move_to_trash(request, *await self._require(request, box, message))
+        return see_other(request, _box_path(box))
+
+    async def delete_many(self, request: WebRequest) -> bytes:
+        """Delete the messages in the fields `stamp` (0.1) and `uid` (0.2). Unknown ones are ignored."""
+        form = request.form()
+        box = "sent" if form.text("box", "") == "sent" else INBOX
+        messages = [*form.all("stamp"), *form.all("uid")]
+        if len(messages) > _MAX_DELETED or not all(map(_is_valid, messages)):
+            raise WebError(400, "Invalid selection.")
+        for message in messages:
+            if found := await self._find(request, box, message):
+                await self._move_to_trash(request, *found)
+        return see_other(request, _box_path(box))
+
+    async def _move_to_trash(self, request: WebRequest, folder_id: str, uid: int) -> None:
+        if folder_id != TRASH:
+            await self._mailbox(request).move(folder_id, [uid], TRASH)
+
+    async def _require(self, request: WebRequest, box: str, message: str) -> tuple[str, int]:
+        found = await self._find(request, box, message) if _is_valid(message) else None
+        if found is None:
+            raise WebError(404, "There is no message at this address. Look for it in its folder.")
+        return found
+
+    async def _find(self, request: WebRequest, box: str, message: str) -> tuple[str, int] | None:
+        """Return the folder and UID of a message. A script that reads today's pages sends a UID."""
+        if re.fullmatch(_POSITION, message):
+            row, now = mailbox_row(request.login.name), self._context.environment.now()
+            kind: Final = "sent" if box == "sent" else "inbox"
+            return await find_converted(self._context.table, row, kind, message, now)
+        try:
+            await self._mailbox(request).folder(box)  # Converts an old mailbox.
+            await self._mailbox(request).get(box, int(message))
+        except NoSuchEntry:
+            return None
+        return box, int(message)
+
+    def _mailbox(self, request: WebRequest) -> Mailbox:
+        return self._context.local_delivery.mailbox(request.login.name)
+
+
+def _is_valid(message: str) -> bool:
+    return bool(re.fullmatch(_POSITION, message)) or 0 < (parse_number(message) or 0) <= MAX_UID
+
+
+def _box_path(box: str) -> str:
+    return "/mail" if box == INBOX else f"/mail/{box}"

@@ -1,0 +1,91 @@
+"""Commands, options and metrics of earlier releases."""
+
+import contextlib
+import io
+import os
+from pathlib import Path
+
+from prometheus_client import CollectorRegistry, Counter, Gauge
+
+from penncloud.cli import _main, _old_names, status
+from penncloud.platform.metrics import exposition
+from penncloud.store.client.directory import ClusterView, TabletInfo
+from tests.compatibility.test_old_keys import WarningCase
+
+
+class OptionTests(WarningCase):
+    def parse(self, line):
+        return _main.parser(line.split()[0]).parse_args(line.split())
+
+    def test_within_sets_the_timeout_unless_that_is_given(self):
+        for command, new in (
+            ("up", "timeout"),
+            ("node add", "wait-timeout"),
+            ("node drain a", "wait-timeout"),
+        ):
+            for options, expected in (
+                ("--within 5", 5),
+                (f"--within 5 --{new} 7", 7),
+                (f"--{new} 120 --within 5", 120),
+            ):
+                parsed = self.parse(f"{command} {options}")
+                self.assertEqual(getattr(parsed, new.replace("-", "_")), expected)
+        self.assertEqual(self.parse("node add --within 5").timeout, 15)
+
+    def test_a_secret_file_needs_tls(self):
+        command = ["status", "--coordinators=127.0.0.1:1", "--secret-file=secret"]
+        self.assertEqual(_main.run(command), 2)
+        self.assertWarned("--secret-file without --tls-dir")
+
+    def test_a_secret_file_is_ignored_with_a_warning(self):
+        self.patch(status, "with_directory", lambda arguments, command: 0)
+        command = ["status", "--coordinators=127.0.0.1:1", "--secret-file=secret", "--tls-dir=tls"]
+        self.assertEqual(_main.run(command), 0)
+        self.assertWarned("--secret-file is ignored")
+
+    def test_help_does_not_show_old_names(self):
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            for command in ([], ["up"], ["node", "add"]):
+                _main.run([*command, "--help"])
+        self.assertNotRegex(output.getvalue(), "simulate|torture|--within|--secret-file")
+
+    def test_status_has_the_epoch_under_its_old_name(self):
+        view = ClusterView([], [], [TabletInfo(0, 0, 2**32, 7, "a", ["a"], {}, "ok")])
+        (tablet,) = status.as_document(view)["tablets"]
+        self.assertEqual((tablet["cfg"], tablet["epoch"]), (7, 7))
+
+    def test_metrics_have_the_values_of_their_successors(self):
+        registry = CollectorRegistry()
+        Gauge("penncloud_storage_uninitialized_replicas", "", registry=registry).set(2)
+        Counter("penncloud_storage_splits", "", registry=registry).inc(3)
+        lines = exposition(registry, {}).splitlines()
+        self.assertIn(b"penncloud_storage_blank_replicas 2.0", lines)
+        self.assertIn(b"penncloud_storage_cuts_total 3.0", lines)
+
+
+class ScriptTests(WarningCase):
+    def command_of(self, line):
+        """Return the command line that a command runs in this checkout."""
+        commands = []
+        self.patch(os, "execv", lambda path, command: commands.append(command))
+        _main.run(line.split())
+        ((script, *arguments),) = commands
+        self.assertEqual(Path(script).name, line.split()[0])
+        self.assertTrue(os.access(script, os.X_OK))
+        return arguments
+
+    def test_simulate_runs_the_script(self):
+        arguments = self.command_of("simulate --seeds 3 --from 5 --trace")
+        self.assertEqual(arguments, ["--trace", "--seeds=3", "--from=5"])
+
+    def test_torture_runs_the_script_with_its_names_and_absolute_paths(self):
+        self.assertEqual(
+            self.command_of("torture --members 2 --data d"),
+            [f"--data={Path.cwd()}/d", f"--report={Path.cwd()}/torture.svg", "--clients=2"],
+        )
+
+    def test_an_installation_names_the_script(self):
+        self.patch(_old_names, "_CHECKOUT", Path(self.mktemp()))
+        for name in ("simulate", "torture"):
+            self.assertEqual(_main.run([name, "--minutes=1"]), 2)
+            self.assertWarned(f"run scripts/{name} in a checkout")
