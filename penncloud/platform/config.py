@@ -140,6 +140,7 @@ class Http(Role, frozen=True, kw_only=True):
 
 class Smtp(Role, frozen=True, kw_only=True):
     port: int = 2500
+    extra_port: int = 0
     submission_port: int = 0
     submissions_port: int = 0
     proxy_port: int = 0
@@ -185,6 +186,7 @@ class Lb(Role, frozen=True, kw_only=True):
     tls_cert: str = ""
     tls_key: str = ""
     clear_port: int = 0
+    plain_port: int = 0
     mode: Literal["proxy", "redirect"] = "proxy"
     trusted_proxies: list[str] = msgspec.field(default_factory=list)
     imap_port: int = 0
