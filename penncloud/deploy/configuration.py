@@ -258,6 +258,8 @@ def write_configuration(layout: Layout, topology: Topology, settings: Sequence[S
             others["http"] = {"smtp_standby": True}
         elif smtp_standby and role == "http":
             others["smtp"] = read_file(str(layout.configuration("smtp-1")))["smtp"]
+        elif role == "http" and (resolver := current_value(layout, settings, "smtp", "resolver")):
+            others["smtp"] = {"resolver": resolver}  # for the check of recipients' domains
         sections = {"cluster": _cluster_keys(layout, topology), "store": {}, role: keys}
         _write(
             layout.configuration(node_id),
