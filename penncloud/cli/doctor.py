@@ -24,6 +24,7 @@ from zope.interface import implementer
 
 from penncloud.cli._cluster import add_cluster_options, get_cluster, get_credentials
 from penncloud.cli._command import DONE, FAILED, add_command, format_table, run_command
+from penncloud.cli.mail import record_checker, smtp_section
 from penncloud.deploy import health_checks
 from penncloud.deploy.health_checks import UNREACHABLE_ADVICE, Finding, ServerReport
 from penncloud.deploy.layout import Layout
@@ -34,11 +35,13 @@ from penncloud.platform.resources import version
 from penncloud.rpc.endpoints import address_text, client_endpoint, internal_endpoint
 from penncloud.services.accounts import ADMIN, Accounts
 from penncloud.services.certificates import read_certificate, read_renewal_state
+from penncloud.services.mail.dns_records import RecordChecker
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.table import Unavailable
 
 _TIMEOUT_S: Final = 5.0
+_DNS_TIMEOUT_S: Final = 15.0
 _SYNC_COUNT: Final = 5
 
 
@@ -48,7 +51,8 @@ def add_to(commands: Any) -> None:
         "doctor",
         "find problems and suggest solutions",
         run,
-        details="Checks the cluster (servers, tablets, clocks, versions) and this host (disks,"
+        details="Checks the cluster (servers, tablets, clocks, versions), the DNS records for"
+        " mail, and this host (disks,"
         " certificates). The exit code is 1 if a finding is bad. With --config, the data directories and"
         " certificates in FILE are checked.",
     )
@@ -63,6 +67,10 @@ def run(arguments: argparse.Namespace) -> int:
     async def check(environment: Environment) -> int:
         findings = await _check_cluster(environment, cluster, arguments.timeout)
         findings += await _check_stored_data(environment, cluster)
+        # Only the mail server's configuration has its name. Without a store, there are no DKIM keys.
+        is_mail_host = "smtp" in configuration if arguments.config else not arguments.coordinators
+        if is_mail_host and health_checks.worst_level(findings) != "bad":
+            findings += await _check_mail(environment, arguments, cluster)
         findings += _check_host(environment, arguments, cluster, configuration)
         _print(findings, arguments.json)
         return FAILED if health_checks.worst_level(findings) == "bad" else DONE
@@ -206,6 +214,53 @@ async def _check_stored_data(environment: Environment, cluster: Cluster) -> list
             health_checks.check_public_certificate(certificate, renewal, environment.now())
         )
     return findings
+
+
+async def _check_mail(
+    environment: Environment, arguments: argparse.Namespace, cluster: Cluster
+) -> list[Finding]:
+    """Check what large mail providers require of senders. A domain without a dot is not public."""
+    if "." not in cluster.domain:
+        return []
+    smtp = smtp_section(arguments)
+    findings = []
+    if smtp.relay_tls == "off" and not smtp.smart_host:
+        text = "is sent without encryption, which Gmail refuses"
+        findings.append(Finding("warn", "mail", text, "remove `relay_tls` from [smtp]"))
+    table = connect_table(environment, cluster)
+    table.start()
+    try:
+        for domain in (cluster.domain, *cluster.other_domains):
+            hostname = smtp.hostname or cluster.domain
+            checker = record_checker(table, environment, arguments, domain, hostname)
+            checking = Deferred.fromCoroutine(_check_records(checker, domain))
+            findings += await checking.addTimeout(_DNS_TIMEOUT_S, environment.reactor)
+    except DeferredTimeout:
+        advice = "check the name servers, or `resolver` in [smtp]"
+        findings.append(
+            Finding("warn", "mail", "the DNS records cannot be checked in time", advice)
+        )
+    except Unavailable:
+        pass  # The other findings say why the store cannot be used.
+    finally:
+        await maybeDeferred(table.stop)
+    return findings
+
+
+async def _check_records(checker: RecordChecker, domain: str) -> list[Finding]:
+    problems = [
+        f"{each.type} {each.name} ({each.status})"
+        for each in await checker.check()
+        if each.status != "ok" and each.type != "SRV"
+    ]
+    findings = [
+        Finding("warn", domain, "other servers may refuse mail", each)
+        for each in await checker.advice()
+    ]
+    if problems:
+        advice = f"`penncloud mail dns --domain {domain}` shows the records to add"
+        findings.append(Finding("warn", domain, f"DNS records: {', '.join(problems)}", advice))
+    return findings or [Finding("ok", domain, "has the DNS records for mail")]
 
 
 # -- this host ---------------------------------------------------------------------------------------

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -21,7 +21,7 @@ from penncloud.cli._cluster import (
 )
 from penncloud.cli._command import DONE, FAILED, add_command, add_group, format_table
 from penncloud.deploy.layout import Layout
-from penncloud.platform.config import Http, Smtp, read_file, section
+from penncloud.platform.config import Http, Smtp, parse_address, read_file, section
 from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.services.accounts import NoSuchAccount, find_account
@@ -199,14 +199,16 @@ def _run_reindex(arguments: argparse.Namespace) -> int:
 
 def _run_dns(arguments: argparse.Namespace) -> int:
     smtp = smtp_section(arguments)
-    domain = arguments.domain or get_cluster(arguments).domain
+    cluster = get_cluster(arguments)
+    domain = arguments.domain or cluster.domain
+    # Other domains have the mail server of the main one.
+    default_name = cluster.domain if domain in cluster.other_domains else domain
+    hostname = arguments.hostname or smtp.hostname or default_name
 
     async def show(table: Table, environment: Environment) -> int:
-        dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver, is_public=True))
-        keys = DkimKeys(table, environment, dns, domain)
-        hostname = arguments.hostname or smtp.hostname or keys.domain
-        checks = await RecordChecker(dns, keys, hostname, service_urls(arguments)).check()
-        print(records_as_text(checks))
+        checker = record_checker(table, environment, arguments, domain, hostname)
+        checks = await checker.check()
+        print(records_as_text(checks, await checker.advice()))
         return DONE if all(each.status == "ok" for each in checks) else FAILED
 
     return with_table(arguments, show)
@@ -231,6 +233,21 @@ def _run_rotate(arguments: argparse.Namespace) -> int:
     return with_table(arguments, rotate)
 
 
+def record_checker(
+    table: Table,
+    environment: Environment,
+    arguments: argparse.Namespace,
+    domain: str,
+    hostname: str,
+) -> RecordChecker:
+    """Return the checker of a domain whose mail server is `hostname`. Raises ConfigurationError."""
+    smtp = smtp_section(arguments)
+    dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver, is_public=True))
+    smart_host = parse_address(smtp.smart_host)[0] if smtp.smart_host else ""
+    keys = DkimKeys(table, environment, dns, domain)
+    return RecordChecker(dns, keys, hostname, service_urls(arguments), smart_host)
+
+
 def smtp_section(arguments: argparse.Namespace) -> Smtp:
     """Return this machine's [smtp] section, or the defaults."""
     if arguments.coordinators:
@@ -252,14 +269,15 @@ def service_urls(arguments: argparse.Namespace) -> list[str] | None:
     return [url for url in (http.imap_url, http.submission_url) if url]
 
 
-def records_as_text(checks: list[RecordCheck]) -> str:
-    """Return a line per record, and below it what was found instead."""
+def records_as_text(checks: list[RecordCheck], advice: Sequence[str] = ()) -> str:
+    """Return a line per record, and below it what was found instead. `advice` follows."""
     width = max(len(each.name) for each in checks)
     lines = []
     for each in checks:
         lines.append(f"{each.status:8} {each.type:4} {each.name:{width}}  {each.value}")
         if each.found:
             lines.append(f"{'':8} found: {each.found}")
+    lines += [f"\nAdvice: {each}" for each in advice]
     return "\n".join(lines)
 
 

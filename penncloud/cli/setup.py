@@ -21,7 +21,7 @@ from typing import Any, Final
 
 from penncloud.cli._cluster import with_table
 from penncloud.cli._command import DONE, FAILED, add_command
-from penncloud.cli.mail import records_as_text, service_urls, smtp_section
+from penncloud.cli.mail import record_checker, records_as_text, smtp_section
 from penncloud.cli.user import read_password
 from penncloud.deploy.configuration import (
     current_value,
@@ -43,8 +43,6 @@ from penncloud.services.accounts import ADMIN, Accounts, NameTaken, check_not_fo
 from penncloud.services.certificate_orders import OrderFailed
 from penncloud.services.certificate_renewal import CertificateRenewal
 from penncloud.services.mail.addresses import BadAddress, ascii_domain
-from penncloud.services.mail.dkim_keys import DkimKeys
-from penncloud.services.mail.dns_records import RecordChecker
 from penncloud.services.passwords import BadPassword, check_password
 from penncloud.services.user_names import user_name
 from penncloud.store.table import Table
@@ -347,10 +345,13 @@ async def _check(table: Table, environment: Environment, arguments: argparse.Nam
     cluster, smtp = read_cluster(Layout.at(arguments.data)), smtp_section(arguments)
     [hostname, *_] = cluster.acme_names
     dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver, is_public=True))
-    keys = DkimKeys(table, environment, dns, cluster.domain)
-    checker = RecordChecker(dns, keys, smtp.hostname or hostname, service_urls(arguments))
+    checker = record_checker(
+        table, environment, arguments, cluster.domain, smtp.hostname or hostname
+    )
     checks = await checker.check()
-    print(f"\nDNS records of {cluster.domain}:\n{records_as_text(checks)}\n")
+    print(
+        f"\nDNS records of {cluster.domain}:\n{records_as_text(checks, await checker.advice())}\n"
+    )
     try:
         has_address = await dns.ipv4_addresses(hostname) or await dns.ipv6_addresses(hostname)
     except LookupFailed:

@@ -161,6 +161,14 @@ class DnsClient:
         except NoSuchName:
             return []
 
+    async def exists(self, name: str) -> bool:
+        """Return whether a name has records of any type, or names below it (RFC 8020)."""
+        try:
+            await self.lookup(name, dns.A)
+        except NoSuchName:
+            return False
+        return True
+
     async def texts(self, name: str) -> list[str]:
         """Return the TXT records. Bytes that are not ASCII become surrogates."""
         records = await self._find(name, dns.TXT)

@@ -10,11 +10,11 @@ from email.utils import formatdate
 from typing import Any, Final
 
 from attrs import evolve, frozen
-from twisted.internet.defer import Deferred, DeferredLock
+from twisted.internet.defer import Deferred, DeferredLock, TimeoutError
 from twisted.logger import Logger
 
 from penncloud.platform import tracing
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.concurrency import both, gather
@@ -37,6 +37,7 @@ MAX_HEADER_BYTES = 256 * 1024
 
 # Mailboxes forget confirmed deliveries after this time.
 _FORGET_AFTER_S: Final = 1.0
+_CLIENT_NAME_TIMEOUT_S: Final = 10.0
 # Smaller messages are summarized in the reactor's thread, because changing the thread takes longer.
 _MAX_DIRECT_BYTES: Final = 16 * 1024
 
@@ -241,7 +242,8 @@ class IncomingMessage:
 
     async def _scan(self, rspamd: Rspamd) -> SpamVerdict:
         """Ask the spam filter. Raises Refusal if the message is spam."""
-        envelope = self._envelope
+        envelope, delivery = self._envelope, self._delivery
+        users = envelope.users
         return await rspamd.scan(
             bytes(self._head),
             is_complete=len(self._head) == self._writer.size,
@@ -249,7 +251,22 @@ class IncomingMessage:
             helo=envelope.helo,
             sender=str(envelope.sender or ""),
             recipients=[str(each) for each in envelope.recipients],
+            client_name=await self._client_name(),
+            server_name=delivery.hostname,
+            message_id=self.id,
+            mailbox=f"{users[0]}@{delivery.local_delivery.domain}" if len(users) == 1 else "",
         )
+
+    async def _client_name(self) -> str:
+        """Return the client's confirmed name in DNS, or ""."""
+        delivery = self._delivery
+        if not is_public(self._envelope.client):
+            return ""  # rspamd does not judge the names of clients in the private network.
+        finding = Deferred.fromCoroutine(delivery.dns.confirmed_name(self._envelope.client))
+        try:
+            return await finding.addTimeout(_CLIENT_NAME_TIMEOUT_S, delivery.environment.reactor)
+        except (LookupFailed, TimeoutError):
+            return ""
 
     async def _new_entry(self, verdict: SenderVerdict) -> NewEntry:
         """Return the entry for the mailboxes of the recipients."""

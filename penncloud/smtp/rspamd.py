@@ -104,11 +104,18 @@ class Rspamd:
         sender: str,
         recipients: Sequence[str],
         user: str = "",
+        client_name: str = "",
+        server_name: str = "",
+        message_id: str = "",
+        mailbox: str = "",
     ) -> SpamVerdict:
         """Return the verdict on the beginning of a message with this envelope.
 
         `user` is the account that sends the message, if it has logged in; rspamd then omits the checks of
-        other servers. Raises Refusal if rspamd rejects the message. If rspamd fails, the message is accepted.
+        other servers. `client_name` is the client's confirmed name in DNS; rspamd adds points without it.
+        `mailbox` is the address of the only account that receives the message, as it is given to `learn`.
+
+        Raises Refusal if rspamd rejects the message. If rspamd fails, the message is accepted.
         """
         headers = {
             "IP": [client],
@@ -118,8 +125,14 @@ class Rspamd:
         }
         if not is_complete:
             headers["Settings"] = [_INCOMPLETE]
-        if user:
-            headers["User"] = [user]
+        optional = {
+            "User": user,
+            "Hostname": client_name,
+            "MTA-Name": server_name,
+            "Queue-Id": message_id,
+            "Deliver-To": mailbox,
+        }
+        headers |= {name: [value] for name, value in optional.items() if value}
         try:
             reply = await self._check(message, headers)
         except SpamFilterFailed as error:

@@ -33,8 +33,8 @@ from penncloud.services.mail.headers import parse_headers
 
 # Signatures of one message that are verified.
 MAX_SIGNATURES: Final = 6
-# Time for each of the checks, which run concurrently.
-TIMEOUT_S: Final = 5.0
+# Time for each of the checks, which run concurrently. SPF needs at least this much (RFC 7208, 4.6.4).
+TIMEOUT_S: Final = 20.0
 
 _T = TypeVar("_T")
 
@@ -97,6 +97,7 @@ class _PolicyLookup:
 
     policy: dmarc.Policy | None = None
     has_failed: bool = False
+    is_assumed: bool = False  # the policy is our default for a local domain
 
 
 class SenderCheck:
@@ -136,7 +137,6 @@ class SenderCheck:
 
     async def finish(self, client: str, sender: Address | None, helo: str) -> SenderVerdict:
         """Run all checks for a message from the IP address `client`. Failed lookups are results, too."""
-        await self._environment.run_in_thread(dmarc.load_public_suffixes)
         authors = _authors(self._fields)
         from_domain = _domain_of(authors[0]) if len(authors) == 1 else ""
         checking_spf = _start(self._check_spf(client, sender, helo))
@@ -144,7 +144,7 @@ class SenderCheck:
         dkim = await self._check_dkim()
         spf_result = await checking_spf
         lookup = await looking_up
-        result = _dmarc_result(from_domain, lookup, spf_result, dkim)
+        result = await self._check_dmarc(from_domain, lookup, spf_result, dkim)
         # DMARC can verify only one author, so several are treated as junk.
         is_junk = len(authors) > 1
         if lookup.policy is not None and result == "fail":
@@ -188,8 +188,42 @@ class SenderCheck:
             return _PolicyLookup(has_failed=True)
         if policy is None and domain in map(_valid_domain, self._local_domains):
             # Without a policy of its own, a local domain is protected against forged mail, too.
-            policy = dmarc.Policy("quarantine")
+            return _PolicyLookup(dmarc.Policy("quarantine"), is_assumed=True)
         return _PolicyLookup(policy)
+
+    async def _check_dmarc(
+        self, domain: str, lookup: _PolicyLookup, sender: _SpfResult, dkim: Sequence[_DkimResult]
+    ) -> str:
+        """Return the result for Authentication-Results (RFC 9989, 5.3.5).
+
+        Only errors of aligned domains leave it open. A forger can cause errors with any other domain.
+        """
+        if not domain:
+            return "permerror"
+        if lookup.has_failed:
+            return "temperror"
+        policy = lookup.policy
+        if policy is None:
+            return "none"
+        identifiers: list[tuple[str, str, bool]] = [
+            (sender.result, sender.domain, policy.is_spf_strict),
+            *((e.result, e.signature.domain, policy.is_dkim_strict) for e in dkim if e.signature),
+        ]
+
+        async def align(result: str, other: str, is_strict: bool) -> str:
+            if result not in ("pass", "temperror"):
+                return "fail"
+            if lookup.is_assumed:  # Without records, DNS tells no organizational domain.
+                is_related = dmarc.is_within(other, domain) or dmarc.is_within(domain, other)
+                return result if is_related else "fail"
+            aligning = dmarc.is_aligned(self._dns, domain, other, is_strict=is_strict)
+            try:
+                return result if await self._limit_time(aligning) else "fail"
+            except (LookupFailed, TimeoutError):
+                return "temperror"
+
+        results = await gather(align(*each) for each in identifiers)
+        return next((each for each in ("pass", "temperror") if each in results), "fail")
 
     async def _check_dkim(self) -> list[_DkimResult]:
         digests = {name: body_hash.finish() for name, body_hash in self._hashes.items()}
@@ -219,24 +253,6 @@ class SenderCheck:
 
 def _start(coroutine: Coroutine[Any, Any, _T]) -> Deferred[_T]:
     return Deferred.fromCoroutine(coroutine)
-
-
-def _dmarc_result(
-    from_domain: str, lookup: _PolicyLookup, spf_result: _SpfResult, dkim: Sequence[_DkimResult]
-) -> str:
-    """Return the result for Authentication-Results (RFC 7489, 11.2)."""
-    if not from_domain:
-        return "permerror"
-    if lookup.has_failed:
-        return "temperror"
-    if lookup.policy is None:
-        return "none"
-    authorized = spf_result.domain if spf_result.result == "pass" else ""
-    signers = [each.signature.domain for each in dkim if each.signature and each.result == "pass"]
-    if dmarc.is_authentic(lookup.policy, from_domain, spf_domain=authorized, dkim_domains=signers):
-        return "pass"
-    is_uncertain = "temperror" in (spf_result.result, *(each.result for each in dkim))
-    return "temperror" if is_uncertain else "fail"
 
 
 def _authors(fields: Sequence[bytes]) -> list[NamedAddress]:

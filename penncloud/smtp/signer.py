@@ -14,13 +14,15 @@ from penncloud.platform.environment import Environment
 from penncloud.services.mail.addresses import comparable
 from penncloud.services.mail.dkim import BodyDigest, SigningKey, sign
 from penncloud.services.mail.dkim_keys import DkimKeys
+from penncloud.services.mail.headers import parse_headers
 
 _CHECK_INTERVAL_S: Final = 600.0
-_CHECK_TIMEOUT_S: Final = 5.0
+_RETRY_INTERVAL_S: Final = 60.0
+_CHECK_TIMEOUT_S: Final = 10.0
 
 
 class Signer:
-    """Signs messages with the keys of their senders' domains. The first domain signs all other messages."""
+    """Signs messages with the keys of their authors' domains. The first domain signs all other messages."""
 
     log = Logger()
 
@@ -30,8 +32,12 @@ class Signer:
 
     async def sign(self, sender: str, fields: Sequence[bytes], body: BodyDigest) -> bytes:
         """Return the field with the signature. It is empty while no key is in DNS."""
-        domain = self._domains.get(comparable(sender).rpartition("@")[2])
-        key = await (domain or next(iter(self._domains.values()))).current()
+        # Receivers compare the signature's domain with From (RFC 9989, 4.4.1). Receipts have no `sender`.
+        found = (parse_headers(each)[0] for each in fields if each[:4].lower() == b"from")
+        authors = [each.address for headers in found for each in headers.addresses("from", 1)]
+        names = (comparable(each).rpartition("@")[2] for each in (*authors[:1], sender))
+        name = next((each for each in names if each in self._domains), next(iter(self._domains)))
+        key = await self._domains[name].current()
         if key is None:
             return b""
         now = self._environment.now()
@@ -46,6 +52,7 @@ class _DomainKey:
     _keys: DkimKeys
 
     _key: SigningKey | None = field(default=None, init=False)
+    _is_checked: bool = field(default=False, init=False)
     _next_check_s: float = field(default=0.0, init=False)
     _lock: DeferredLock = field(factory=DeferredLock, init=False)
 
@@ -59,8 +66,10 @@ class _DomainKey:
         reactor = self._environment.reactor
         if reactor.seconds() >= self._next_check_s:
             checking = Deferred.fromCoroutine(self._keys.find_published())
+            interval_s = _CHECK_INTERVAL_S
             try:
                 self._key = await checking.addTimeout(_CHECK_TIMEOUT_S, reactor)
+                self._is_checked = True
                 if self._key is None:
                     self.log.warn(
                         "mail is not signed: {domain} has no DKIM record; see `penncloud mail dns`",
@@ -68,5 +77,10 @@ class _DomainKey:
                     )
             except (LookupFailed, TimeoutError) as error:
                 self.log.info("cannot check the DKIM record: {error}", error=str(error))
-            self._next_check_s = reactor.seconds() + _CHECK_INTERVAL_S
+                interval_s = _RETRY_INTERVAL_S
+                if not self._is_checked:
+                    # Large providers refuse unsigned mail. A signature that cannot be verified counts
+                    # as none (RFC 6376, 6.3).
+                    self._key = (await self._keys.all())[-1]
+            self._next_check_s = reactor.seconds() + interval_s
         return self._key

@@ -105,6 +105,30 @@ class RecordCheckerTests(TestCase):
         error = "DNS lookup of _dmarc.x.org failed"
         self.assertEqual(found, [RecordCheck("TXT", "_dmarc.x.org", value, "unknown", error)])
 
+    async def test_advice_for_automatic_replies(self) -> None:
+        self.publish()
+        [advice] = await self.checker.advice()
+        self.assertIn('TXT mail.x.org "v=spf1 a -all"', advice)
+        self.zone.records["mail.x.org"].append(("TXT", "v=spf1 a -all"))
+        self.assertEqual(await self.checker.advice(), [])
+
+    async def test_advice_for_a_private_address(self) -> None:
+        self.zone.records["mail.x.org"] = [("A", "127.0.1.1"), ("TXT", "v=spf1 a -all")]
+        [advice] = await self.checker.advice()
+        self.assertIn("private address 127.0.1.1", advice)
+
+    async def test_advice_for_a_smart_host_that_spf_does_not_permit(self) -> None:
+        for address, spf, count in (
+            ("9.9.9.9", "v=spf1 mx -all", 1),
+            ("9.9.9.9", "v=spf1 mx include:y.org -all", 0),
+            ("10.0.0.1", "v=spf1 mx -all", 0),
+        ):
+            self.publish(spf=spf)
+            self.zone.records["smtp.y.org"] = [("A", address)]
+            checker = RecordChecker(self.dns, self.keys, "mail.x.org", smart_host="smtp.y.org")
+            found = [each for each in await checker.advice() if "through smtp.y.org" in each]
+            self.assertEqual(len(found), count)
+
     async def test_long_texts_are_split(self) -> None:
         """A string in a TXT record has at most 255 characters."""
         values = [each.value for each in await self.checker.check() if "DKIM1" in each.value]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from attrs import evolve
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
@@ -195,6 +196,24 @@ class SenderCheckTests(TestCase):
             self.assertTrue(found.entry.is_external)
             await self.world.local_delivery.mailbox("bob").delete("inbox", [found.uid])
             self.zone.records[name] = records
+
+    async def test_broken_name_server_of_a_forger_does_not_prevent_the_verdict(self) -> None:
+        key = evolve(KEY, domain="y.org")
+        self.zone.records["y.org"] = self.zone.records[key.dns_name] = [("TIMEOUT", "TIMEOUT")]
+        await self.receive(signed(MESSAGE, key), STRANGER, "eve@y.org")
+        _, lines = await self.only("junk")
+        results = [each.split()[0] for each in lines[1:4]]
+        self.assertEqual(results, ["spf=temperror", "dkim=temperror", "dmarc=fail"])
+
+    async def test_forged_message_is_no_junk_while_a_quarantine_is_tested(self) -> None:
+        self.zone.records["_dmarc.x.org"] = [("TXT", "v=DMARC1; p=quarantine; t=y")]
+        await self.receive(MESSAGE, STRANGER)
+        self.assertIn("dmarc=fail", (await self.only("inbox"))[1][3])
+
+    async def test_subdomain_authenticates_a_local_domain_without_policy(self) -> None:
+        self.zone.records["news.penncloud"] = [("TXT", "v=spf1 +all")]
+        await self.receive(b"From: alice@penncloud\r\n\r\nx\r\n", STRANGER, "b@news.penncloud")
+        self.assertIn("dmarc=pass", (await self.only("inbox"))[1][3])
 
     async def test_silent_name_server(self) -> None:
         waiting: Any = self.zone

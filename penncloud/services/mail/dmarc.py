@@ -1,30 +1,34 @@
-"""DMARC (RFC 7489): tells whether the domain in From is genuine, and what it requests for forged mail.
+"""DMARC (RFC 9989): tells whether the domain in From is genuine, and what it requests for forged mail.
 
 A message passes if SPF or DKIM has authenticated a domain that is aligned with the domain in From: both have
-the same organizational domain, or are equal if the policy is strict. The organizational domain is one label
-longer than the public suffix, for example example.co.uk.
+the same organizational domain, or are equal if the policy is strict. The organizational domain is found in
+DNS. Usually it is the shortest name above a domain that has a DMARC record.
 """
 
 from __future__ import annotations
 
-import functools
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Final, Literal
 
 from attrs import evolve, frozen
-from publicsuffixlist import PublicSuffixList
 
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns import DnsClient, LookupFailed
 
 Request = Literal["none", "quarantine", "reject"]
+
+# Names that are looked up for one domain (RFC 9989, 4.10).
+MAX_WALK_NAMES: Final = 8
 
 _REQUESTS: Final[Mapping[str, Request]] = {
     "none": "none",
     "quarantine": "quarantine",
     "reject": "reject",
 }
-_VERSION = re.compile(r"v\s*=\s*DMARC1\s*(?:;|$)")
+_VERSION = re.compile(r"[vV]\s*=\s*DMARC1\s*(?:;|$)")
+_REPORT_URI = re.compile(r"(?:^|,)\s*[a-z][a-z0-9+.\-]*:[^\s,]")
+
+_Tags = Mapping[str, str]
 
 
 @frozen
@@ -38,64 +42,90 @@ class Policy:
 
 
 async def find_policy(dns: DnsClient, domain: str) -> Policy | None:
-    """Return the policy for a domain in the From field, if it has one. Raises LookupFailed."""
-    records = await _records(dns, domain)
-    organization = organizational_domain(domain)
-    if not records and organization != domain:
-        records = await _records(dns, organization)
-    else:
-        organization = domain
-    if len(records) != 1:
+    """Return the policy for a domain in From, if it has one (RFC 9989, 4.10.1). Raises LookupFailed."""
+    tags = await _record(dns, domain)
+    if tags is not None:
+        return _policy(tags, "p")
+    records = await _walk(dns, domain)
+    if not records:
         return None
-    return _parse(records[0], is_subdomain=organization != domain)
+    # If the organizational domain has no record, the last one is that of its public suffix.
+    tags = records.get(_organization(domain, records), list(records.values())[-1])
+    if "np" in tags and not await dns.exists(domain):
+        return _policy(tags, "np")
+    return _policy(tags, "sp" if "sp" in tags else "p")
 
 
-async def _records(dns: DnsClient, domain: str) -> list[str]:
-    return [text for text in await dns.texts(f"_dmarc.{domain}") if _VERSION.match(text)]
-
-
-def _parse(record: str, *, is_subdomain: bool) -> Policy | None:
-    """Return the policy of a valid record. Unknown tags and invalid optional ones are ignored."""
-    pairs = (item.partition("=") for item in record.split(";"))
-    tags = {name.strip().lower(): value.strip().lower() for name, _, value in pairs}
-    request = _REQUESTS.get(tags.get("p", ""))
-    if is_subdomain and "sp" in tags:
-        request = _REQUESTS.get(tags["sp"])
-    if request is None:
-        # A domain that asks for reports has a policy (RFC 7489, 6.6.3).
-        if not tags.get("rua", "").startswith("mailto:"):
-            return None
-        request = "none"
-    policy = Policy(request, tags.get("adkim") == "s", tags.get("aspf") == "s")
-    if re.fullmatch(r"[0-9]{1,2}", tags.get("pct", "")):
-        policy = evolve(policy, percent=int(tags["pct"]))
-    return policy
-
-
-def is_authentic(
-    policy: Policy, domain: str, *, spf_domain: str, dkim_domains: Iterable[str]
-) -> bool:
-    """Return whether a domain in From is aligned with one of the authenticated domains.
-
-    `spf_domain` is empty if SPF has not passed. `dkim_domains` are those of the valid signatures.
-    """
-    return _is_aligned(domain, spf_domain, is_strict=policy.is_spf_strict) or any(
-        _is_aligned(domain, each, is_strict=policy.is_dkim_strict) for each in dkim_domains
+async def is_aligned(dns: DnsClient, domain: str, other: str, *, is_strict: bool) -> bool:
+    """Return whether `other` authenticates a domain in From (RFC 9989, 4.10.2). Raises LookupFailed."""
+    if is_strict or domain == other or domain.split(".")[-2:] != other.split(".")[-2:]:
+        return domain == other
+    organization = await organizational_domain(dns, domain)
+    # The name servers of strangers are not asked, because their failure would prevent a verdict.
+    return is_within(other, organization) and organization == await organizational_domain(
+        dns, other
     )
 
 
-def _is_aligned(domain: str, other: str, *, is_strict: bool) -> bool:
-    if is_strict or not other:
-        return domain == other
-    return organizational_domain(domain) == organizational_domain(other)
+def is_within(domain: str, parent: str) -> bool:
+    """Return whether `domain` is `parent` or one of its subdomains."""
+    return domain == parent or domain.endswith(f".{parent}")
 
 
-def organizational_domain(domain: str) -> str:
-    """Return the organizational domain, or `domain` itself if it is a public suffix."""
-    return load_public_suffixes().privatesuffix(domain) or domain
+async def organizational_domain(dns: DnsClient, domain: str) -> str:
+    """Raises LookupFailed."""
+    return _organization(domain, await _walk(dns, domain))
 
 
-@functools.cache
-def load_public_suffixes() -> PublicSuffixList:
-    """Return the public suffix list (https://publicsuffix.org). Loading it takes a tenth of a second."""
-    return PublicSuffixList()
+def _organization(domain: str, records: Mapping[str, _Tags]) -> str:
+    name = next(reversed(list(records)), domain)
+    if name != domain and records[name].get("psd") == "y":
+        # The name is a public suffix, such as gov.uk. Each name below it has another owner.
+        return ".".join(domain.split(".")[-name.count(".") - 2 :])
+    return name
+
+
+async def _walk(dns: DnsClient, domain: str) -> dict[str, _Tags]:
+    """Return the records of a domain and of the names above it, in this order (RFC 9989, 4.10)."""
+    labels = domain.split(".")
+    lengths = range(min(len(labels), MAX_WALK_NAMES) - 1, 0, -1)
+    records: dict[str, _Tags] = {}
+    for name in (domain, *(".".join(labels[-length:]) for length in lengths)):
+        try:
+            tags = await _record(dns, name)
+        except LookupFailed:
+            if "." in name or not records:
+                raise
+            break  # The record of a top-level domain does not replace those below it.
+        if tags is not None:
+            records[name] = tags
+            if tags.get("psd") in ("y", "n"):
+                break
+    return records
+
+
+async def _record(dns: DnsClient, domain: str) -> _Tags | None:
+    """Return the tags of a domain's record. Several records count as none (RFC 9989, 4.10)."""
+    records = [text for text in await dns.texts(f"_dmarc.{domain}") if _VERSION.match(text)]
+    if len(records) != 1:
+        return None
+    pairs = (item.partition("=") for item in records[0].split(";"))
+    return {name.strip().lower(): value.strip().lower() for name, _, value in pairs}
+
+
+def _policy(tags: _Tags, tag: str) -> Policy | None:
+    """Return the policy whose request is in `tag`. Unknown tags and other invalid ones are ignored."""
+    if tags.get("p") in _REQUESTS and all(tags.get(n, "none") in _REQUESTS for n in ("sp", "np")):
+        request = _REQUESTS[tags[tag]]
+    elif _REPORT_URI.search(tags.get("rua", "")):
+        request = "none"  # A domain that asks for reports has a policy (RFC 9989, 4.10.1).
+    else:
+        return None
+    if tags.get("t") == "y":
+        # The domain tests its policy, and expects the next milder one (RFC 9989, 4.7).
+        request = "quarantine" if request == "reject" else "none"
+    policy = Policy(request, tags.get("adkim") == "s", tags.get("aspf") == "s")
+    # RFC 9989 has dropped this tag of RFC 7489, but domains that publish it rely on it.
+    if re.fullmatch(r"[0-9]{1,2}", tags.get("pct", "")):
+        policy = evolve(policy, percent=int(tags["pct"]))
+    return policy

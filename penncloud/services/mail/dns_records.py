@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Final, Literal
 from urllib.parse import urlsplit
 
@@ -21,6 +22,8 @@ from penncloud.services.mail.spf import check_sender
 SERVICE_PORTS: Final = {"imap": 143, "imaps": 993, "submission": 587, "submissions": 465}
 # A string in a TXT record.
 _STRING_CHARS: Final = 255
+# Terms of an SPF record that name other hosts than the domain's own.
+_OTHER_SENDERS = re.compile(r" \+?(?:include|ip4|ip6|a|mx|exists):| redirect=", re.I)
 
 Status = Literal["ok", "missing", "wrong", "unknown"]
 
@@ -43,7 +46,8 @@ class RecordChecker:
     """Checks the records of the domain of `keys`, whose mail server is `hostname`.
 
     `service_urls` are the addresses for mail programs, such as imaps://cloud.example.org. The default is the
-    mail server with the usual ports for TLS.
+    mail server with the usual ports for TLS. `smart_host` is the name or address of the server that sends all
+    mail, if there is one.
     """
 
     def __init__(
@@ -52,6 +56,7 @@ class RecordChecker:
         keys: DkimKeys,
         hostname: str,
         service_urls: Sequence[str] | None = None,
+        smart_host: str = "",
     ) -> None:
         self._dns = dns
         self._keys = keys
@@ -60,16 +65,14 @@ class RecordChecker:
         if service_urls is None:
             service_urls = [f"imaps://{self._hostname}", f"submissions://{self._hostname}"]
         self._service_urls = service_urls
+        self._smart_host = smart_host
 
     async def check(self) -> list[RecordCheck]:
         """Check all records. Raises Unavailable if the signing keys cannot be read."""
-        addresses: list[IPv4Address | IPv6Address] = []
         try:
-            addresses += await self._dns.ipv4_addresses(self._hostname)
-            addresses += await self._dns.ipv6_addresses(self._hostname)
-            error = ""
+            addresses, error = await self._addresses(self._hostname), ""
         except LookupFailed as failure:
-            error = str(failure)
+            addresses, error = [], str(failure)
         checks = [await self._check_mx()]
         if not addresses:
             value = "public address of the mail server"
@@ -86,6 +89,49 @@ class RecordChecker:
                 port = parts.port or SERVICE_PORTS[parts.scheme]
                 checks.append(await self._check_service(parts.scheme, host, port))
         return checks
+
+    async def advice(self) -> list[str]:
+        """Return further reasons why Gmail, Yahoo or Microsoft may refuse mail, each with its remedy."""
+        try:
+            addresses = await self._addresses(self._hostname)
+            if await self._has_public_smart_host():
+                return await self._smart_host_advice()
+        except LookupFailed:
+            return []  # `check` reports it.
+        advice = [
+            f"{self._hostname} has the private address {each}, which other servers cannot reach."
+            " If DNS has another address for them, set `resolver` in [smtp] to a public name server."
+            for each in addresses
+            if not each.is_global
+        ]
+        # Automatic replies have no envelope sender, so SPF checks the server's name (RFC 7208, 2.4).
+        results = [await check_sender(self._dns, str(a), "", self._hostname) for a in addresses]
+        if self._hostname != self._domain and set(results) - {"pass", "temperror"}:
+            advice.append(
+                f'Add the record TXT {self._hostname} "v=spf1 a -all", so that automatic replies pass SPF.'
+            )
+        return advice
+
+    async def _smart_host_advice(self) -> list[str]:
+        """Only the provider knows its sending addresses. So this notices only a record without others."""
+        policies = [each for each in await self._dns.texts(self._domain) if _is_spf(each)]
+        if any(_OTHER_SENDERS.search(each) for each in policies):
+            return []
+        return [
+            f"Mail is sent through {self._smart_host}, but the SPF record of {self._domain} does not permit"
+            ' that. Add the term that the provider names, as in "v=spf1 mx include:PROVIDER -all".'
+        ]
+
+    async def _has_public_smart_host(self) -> bool:
+        """A smart host in the private network probably sends from the mail server's public address."""
+        try:
+            return ip_address(self._smart_host).is_global
+        except ValueError:
+            found = await self._addresses(self._smart_host) if "." in self._smart_host else []
+            return any(each.is_global for each in found)
+
+    async def _addresses(self, host: str) -> list[IPv4Address | IPv6Address]:
+        return [*await self._dns.ipv4_addresses(host), *await self._dns.ipv6_addresses(host)]
 
     async def _check_mx(self) -> RecordCheck:
         record = "MX", self._domain, f"10 {self._hostname}."
@@ -109,7 +155,7 @@ class RecordChecker:
             texts = await self._dns.texts(self._domain)
         except LookupFailed as error:
             return RecordCheck(*record, "unknown", str(error))
-        policies = [text for text in texts if text.lower().startswith("v=spf1")]
+        policies = [text for text in texts if _is_spf(text)]
         if not policies:
             return RecordCheck(*record, "missing")
         sender = f"postmaster@{self._domain}"
@@ -147,6 +193,10 @@ class RecordChecker:
             return RecordCheck(*record, "unknown", str(error))
         found = [f"{found_port} {found_host}" for found_host, found_port in services]
         return _compare(record, f"{port} {host}", found)
+
+
+def _is_spf(text: str) -> bool:
+    return text.lower().startswith("v=spf1")
 
 
 def _compare(record: tuple[str, str, str], expected: str, found: list[str]) -> RecordCheck:

@@ -86,6 +86,7 @@ class _Evaluation:
         self._lookups = 0
         self._void_lookups = 0
         self._names: list[str] | None = None
+        self._has_no_name = False
 
     async def run(self, domain: str) -> Result:
         try:
@@ -132,25 +133,35 @@ class _Evaluation:
                     raise _EvaluationFailed("permerror")
                 return result == "pass"
             case "exists":
-                return bool(await self._resolve(target, is_ipv6=False))
+                addresses = await self._resolve(target, is_ipv6=False)
+                self._count_void(addresses)
+                return bool(addresses)
             case "a":
-                return self._is_in(await self._resolve_client_family(target), mechanism)
+                addresses = await self._resolve_client_family(target)
+                self._count_void(addresses)
+                return self._is_in(addresses, mechanism)
             case "mx":
                 return await self._matches_mx(target, mechanism)
             case _:
-                return bool(_select_name(await self._validated_names(), target))
+                names = await self._validated_names()
+                if self._has_no_name:
+                    self._count_void(())
+                return bool(_select_name(names, target))
 
     async def _matches_mx(self, domain: str, mechanism: _Mechanism) -> bool:
         try:
             servers = await self._dns.mail_servers(domain)
         except LookupFailed as error:
             raise _EvaluationFailed("temperror") from error
-        self._count_void(servers)
         if len(servers) > MAX_HOSTS:
             raise _EvaluationFailed("permerror")
+        addresses: list[IPv4Address | IPv6Address] = []
         for _, host in servers:
-            if self._is_in(await self._resolve_client_family(host), mechanism):
+            found = await self._resolve_client_family(host)
+            if self._is_in(found, mechanism):
                 return True
+            addresses += found
+        self._count_void(addresses)
         return False
 
     def _is_in(self, addresses: Sequence[IPv4Address | IPv6Address], mechanism: _Mechanism) -> bool:
@@ -170,31 +181,23 @@ class _Evaluation:
             names = await self._dns.names(str(self._client))
         except LookupFailed:
             return []
-        self._count_void(names)
+        self._has_no_name = not names
         return names[:MAX_HOSTS]
 
     async def _has(self, name: str) -> bool:
         try:
             return self._client in await self._resolve_client_family(name)
-        except _EvaluationFailed as error:
-            if error.result == "permerror":
-                raise
+        except _EvaluationFailed:
             return False
 
     async def _resolve_client_family(self, name: str) -> Sequence[IPv4Address | IPv6Address]:
         return await self._resolve(name, is_ipv6=self._client.version == 6)
 
     async def _resolve(self, name: str, *, is_ipv6: bool) -> Sequence[IPv4Address | IPv6Address]:
-        found: Sequence[IPv4Address | IPv6Address]
         try:
-            if is_ipv6:
-                found = await self._dns.ipv6_addresses(name)
-            else:
-                found = await self._dns.ipv4_addresses(name)
+            return await (self._dns.ipv6_addresses if is_ipv6 else self._dns.ipv4_addresses)(name)
         except LookupFailed as error:
             raise _EvaluationFailed("temperror") from error
-        self._count_void(found)
-        return found
 
     def _count_lookup(self) -> None:
         self._lookups += 1
@@ -202,6 +205,7 @@ class _Evaluation:
             raise _EvaluationFailed("permerror")
 
     def _count_void(self, records: Sequence[object]) -> None:
+        """Call this once for a term, with all that it has found: the limit is for terms (RFC 7208, 4.6.4)."""
         self._void_lookups += not records
         if self._void_lookups > MAX_VOID_LOOKUPS:
             raise _EvaluationFailed("permerror")
