@@ -141,7 +141,7 @@ async def _request(home: Home, base: list[str], step: str, content: bytes) -> No
         case "COPY":
             await home.copy(first, last.folder, last.name, overwrite=exists)
         case _:
-            (await home.delete([first])).single()
+            await home.delete_replaced(first)
 
 
 class ProgramTests(SavingCase):
@@ -237,6 +237,7 @@ class UnrelatedFileTests(SavingCase):
             self.setUp()
             self.run_as("ann", f"PUT x.tmp; MOVE a.doc {name}; MOVE x.tmp a.doc")
             self.assertEqual(self.linked(), b"old")
+            self.world.time += SAVING_S + 1
             self.run_as("ann", f"DELETE {name}")
             self.fails(self.world.files.open_link(self.token), NoSuchLink)
 

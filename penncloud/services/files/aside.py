@@ -52,7 +52,7 @@ class Aside:
         """
         old = self.entry
         backup = msgspec.structs.replace(
-            old, id=backup_id, has_versions=False, backup=Backup(old.id, now)
+            old, id=backup_id, has_versions=False, backup=Backup(old.id, now), renamed=None
         )
         file = msgspec.structs.replace(new, id=old.id, created=old.created, has_versions=True)
         return file, [if_unchanged(old), *put_entry(backup), self.forget()]

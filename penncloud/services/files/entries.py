@@ -32,6 +32,14 @@ class Backup(msgspec.Struct, frozen=True):
     replaced: float  # Unix seconds
 
 
+class Renaming(msgspec.Struct, frozen=True):
+    """The previous name of a file in the same folder, and who changed it."""
+
+    name: str
+    actor: str
+    time: float  # Unix seconds
+
+
 class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     """A file or folder as it was read.
 
@@ -56,6 +64,7 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     created: float | None = None  # Unix seconds; None if it was stored by version 0.3 or earlier
     uploaded: float | None = None  # when the content of a file was stored; None likewise
     backup: Backup | None = None
+    renamed: Renaming | None = None  # it may have been a step of saving, see `saving`
     awaits_folder: bool = False  # restored while its folder was deleted, or created for that
 
     @property

@@ -27,6 +27,7 @@ from penncloud.services.files.entries import (
     IntoItself,
     NameTaken,
     NoSuchEntry,
+    Renaming,
     SharedEntry,
     TooDeep,
     TooManyProperties,
@@ -184,6 +185,20 @@ class FileTree(SavingTree):
     async def delete(self, items: Sequence[Item]) -> BatchResult:
         """Move files and folders to the trash. Errors of single items are in the result."""
         return await self._in_batches(items, None, self._delete_batch)
+
+    @retry_on_conflict
+    async def merge_with_successor(self, item: Item) -> bool:
+        """Give a file the name and content of its `successor`. Return whether it has one.
+
+        Raises NoSuchEntry, Changed.
+        """
+        tree_version = await self.version()
+        folder, file = await self.find_item(item)
+        successor = await self.successor(file)
+        if successor is None or not file.is_own_file:
+            return False
+        await self._merge(folder, file, successor, tree_version)
+        return True
 
     @retry_on_conflict
     async def change(
@@ -352,7 +367,9 @@ class FileTree(SavingTree):
                 result.trash_ids.append(trashed.id)
             if not entry.is_folder and _is_set_aside(source, entry, target, new.name):
                 operations += mark_aside(entry, new, self.actor, self.now())
-            new = msgspec.structs.replace(new, backup=None)
+            is_renamed = not entry.is_folder and source.id == target.id
+            renamed = Renaming(entry.name, self.actor, self.now()) if is_renamed else None
+            new = msgspec.structs.replace(new, backup=None, renamed=renamed)
             moved.append(new)
             operations += [
                 if_unchanged(entry),

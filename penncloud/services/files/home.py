@@ -132,7 +132,7 @@ class Home:
         self._user = user
         self._own = files.tree(user)
         self._places = Places(self._own, files.tree)
-        self._transfers = Transfers(self._places)
+        self._transfers = Transfers(self._places, files.shares)
 
     @property
     def trash(self) -> Trash:
@@ -459,6 +459,15 @@ class Home:
             return place.seen_result(await place.tree.delete(same_folder))
 
         return await self._places.by_folder(items, delete)
+
+    async def delete_replaced(self, item: Item) -> None:
+        """Delete an entry for a program, which may do that as the last step of saving a file.
+
+        If the user has just renamed a file with shares or versions, and a new one has its previous name, they
+        become one file.
+        """
+        if not await self._transfers.merge_with_successor(item):
+            (await self.delete([item])).single()
 
     async def restore(self, trash_id: str) -> Entry:
         """Restore a deleted entry, also one that the user has deleted in a shared folder."""

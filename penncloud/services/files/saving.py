@@ -9,7 +9,11 @@ import msgspec
 from penncloud.services.files.aside import SAVING_S, find_aside
 from penncloud.services.files.entries import Entry, Folder
 from penncloud.services.files.folder_sizes import add_to_sizes
-from penncloud.services.files.temporary_names import is_backup_name, is_temporary_folder
+from penncloud.services.files.temporary_names import (
+    is_backup_name,
+    is_temporary,
+    is_temporary_folder,
+)
 from penncloud.services.files.trash import move_to_trash
 from penncloud.services.files.tree import (
     TREE,
@@ -35,6 +39,49 @@ class SavingTree(UploadTree):
     The methods raise Conflict if the entries or the cell `tree` have changed since the caller read them.
     """
 
+    def previous_name(self, file: Entry) -> str | None:
+        """Return the name that a file had, if the actor has just renamed it."""
+        renamed = file.renamed
+        if renamed is None or renamed.actor != self.actor or self.now() - renamed.time > SAVING_S:
+            return None
+        return renamed.name
+
+    async def successor(self, file: Entry) -> Entry | None:
+        """Return the newly written file that has the `previous_name` of this one."""
+        name = self.previous_name(file)
+        if name is None or is_temporary((), name, file.name):
+            return None
+        found = await self.find(file.folder, name)
+        if found is None or not found.is_own_file or found.id == file.id:
+            return None
+        return found if self.now() - (found.uploaded or 0) <= SAVING_S else None
+
+    async def _merge(
+        self, folder: Folder, file: Entry, successor: Entry, tree_version: int
+    ) -> None:
+        """Give `file` the name and content of another one in its folder. Its own becomes a version."""
+        now = self.now()
+        new = msgspec.structs.replace(
+            successor,
+            id=file.id,
+            created=file.created,
+            has_versions=True,
+            backup=None,
+            renamed=None,
+        )
+        operations = [
+            IfVersion(TREE, tree_version),
+            if_unchanged(file),
+            delete_entry(file),
+            *await self._replace_operations(file, file.size > 0),
+            *await self._end_file(folder, successor),
+            *put_entry(new),
+            add_to_recent(new, now),
+            *add_to_sizes((folder, -file.size), now=now),
+            *add_to_used(0),
+        ]
+        await self.table.mutate(self.row, operations)
+
     async def _move_content(
         self,
         folders: tuple[Folder, Folder],
@@ -51,7 +98,9 @@ class SavingTree(UploadTree):
         if not file.is_own_file:
             return None
         now = self.now()
-        new = msgspec.structs.replace(file, folder=target.id, name=name, backup=None, uploaded=now)
+        new = msgspec.structs.replace(
+            file, folder=target.id, name=name, backup=None, renamed=None, uploaded=now
+        )
         sizes = [(source, -file.size), (target, file.size)]
         if existing is None:
             aside = await find_aside(self, target.id, name, self.actor, now)

@@ -7,11 +7,11 @@ stored elsewhere.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.services.files.aside import SAVING_S, find_aside
 from penncloud.services.files.copying import Copier
@@ -28,6 +28,7 @@ from penncloud.services.files.entries import (
 )
 from penncloud.services.files.file_tree import BatchResult, Item
 from penncloud.services.files.places import Place, Places
+from penncloud.services.files.shares import Shares
 from penncloud.services.files.temporary_names import is_temporary, is_temporary_folder
 from penncloud.services.quotas import QuotaExceeded
 
@@ -42,6 +43,7 @@ class Transfers:
     """Moves and copies of one user. See `Home` for the methods."""
 
     _places: Places
+    _shares_of: Callable[[str], Shares]
 
     async def move(
         self, items: Sequence[Item], target_id: str, new_name: str | None, overwrite: bool
@@ -78,6 +80,28 @@ class Transfers:
                 original, destination.folder, destination.name, overwrite=overwrite
             )
         return place.seen_at(copy, target_id, name)
+
+    async def merge_with_successor(self, item: Item) -> bool:
+        """If a new file has the name that this one just had, make them one file. Return whether they are."""
+        place = await self._places.place(item.folder, to_edit=True)
+        original = evolve(item, folder=place.folder_id)
+        entry = await place.tree.find(original.folder, original.name)
+        if entry is None or (successor := await place.tree.successor(entry)) is None:
+            return False
+        if not entry.owner:
+            # A person can take the same steps, and then expects the file in the trash.
+            shares = self._shares_of(place.tree.user)
+            if not entry.has_versions and entry.id not in await shares.shared_ids():
+                return False
+            with place.errors_as_seen():
+                return await place.tree.merge_with_successor(original)
+        try:
+            await self._places.locate(item)
+        except NoSuchEntry:
+            return False  # The share has ended.
+        await self._move(place, Item(ROOT, successor.name), place, entry.name, overwrite=True)
+        await place.tree.rename(Item(ROOT, entry.name), successor.name)
+        return True
 
     async def put_back(self, name: str) -> bool:
         """Give a shared file in the root its name back if it was just set aside, and return whether it was.
@@ -159,7 +183,7 @@ class Transfers:
         tree = target.tree
         for trashed in (await tree.trash.entries(limit=_MAX_DELETED)).entries:
             old = trashed.entry
-            if (old.folder, old.name) != (target.folder_id, name):
+            if old.folder != target.folder_id or name not in (old.name, tree.previous_name(old)):
                 continue
             if source.tree.row == tree.row:
                 is_older = file.version < trashed.version
@@ -173,6 +197,7 @@ class Transfers:
             # Another request can restore it or take the name at the same time.
             with suppress(NoSuchEntry, NameTaken):
                 await tree.trash.restore(trashed.id, needs_name=True)
+                await tree.rename(Item(old.folder, old.name), name)
                 return True
         return False
 

@@ -18,7 +18,7 @@ async def delete(call: Call) -> bytes:
     if entry.is_folder and call.depth("infinity") != "infinity":
         raise WebError(400, "A folder can only be deleted with its contents (Depth: infinity).")
     await call.check_locks(call.path, changes_folder=True, is_tree=True)
-    (await call.home.delete([call.item(entry)])).single()
+    await call.home.delete_replaced(call.item(entry))
     await call.remove_locks(call.path)
     return call.respond(204)
 

@@ -1,0 +1,20 @@
+"""Saving through other names, as WebDAV clients do it."""
+
+from __future__ import annotations
+
+from penncloud.services.files import Files
+from tests.web.dav.client import DavCase
+
+
+class SavingTests(DavCase):
+    async def test_link_shows_the_file_that_has_replaced_a_renamed_and_deleted_one(self):
+        context = self.frontend.context
+        files = Files(self.table, context.environment)
+        await self.check(201, "PUT", "/dav/vault.kdbx", b"old")
+        link = await files.shares("ann").create_link(await files.home("ann").lookup(["vault.kdbx"]))
+        await self.check(201, "PUT", "/dav/new.kdbx", b"new")
+        await self.check(201, "MOVE", "/dav/vault.kdbx", destination="/dav/previous.kdbx")
+        await self.check(201, "MOVE", "/dav/new.kdbx", destination="/dav/vault.kdbx")
+        await self.check(204, "DELETE", "/dav/previous.kdbx")
+        await self.check(404, "GET", "/dav/previous.kdbx")
+        self.assertEqual((await self.check(200, "GET", f"/s/{link.token}?download=1")).body, b"new")
