@@ -135,7 +135,13 @@ function replaceRows(list, newList) {
   const focused = document.activeElement;
   const focusedRow = focused?.closest(".message-row");
   const focusedPage = list.contains(focused) ? focused.rel : "";
-  list.replaceChildren(...newList.childNodes);
+  const head = focused?.closest("#list .head");
+  const newHead = newList.querySelector(".head");
+  if (head && newHead) {
+    replaceAround(head, newHead, list);
+  } else {
+    list.replaceChildren(...newList.childNodes);
+  }
   for (const row of rows()) {
     const { pathname } = linkOf(row);
     checkboxOf(row).checked = selected.has(pathname);
@@ -145,6 +151,16 @@ function replaceRows(list, newList) {
   }
   if (focusedPage) {
     list.querySelector(`.pages [rel="${focusedPage}"]`)?.focus();
+  }
+}
+
+/** Replace the contents of `root` except `kept`, which would lose the focus and close its open menu. */
+function replaceAround(kept, counterpart, root) {
+  for (; kept !== root; kept = kept.parentNode, counterpart = counterpart.parentNode) {
+    [...kept.parentNode.childNodes].filter((node) => node !== kept).forEach((node) => node.remove());
+    const nodes = [...counterpart.parentNode.childNodes];
+    kept.before(...nodes.slice(0, nodes.indexOf(counterpart)));
+    kept.after(...nodes.slice(nodes.indexOf(counterpart) + 1));
   }
 }
 

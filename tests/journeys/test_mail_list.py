@@ -116,6 +116,10 @@ class MailListJourney(MailCase):
         page.keyboard.press("j")
         page.keyboard.press("v")
         expect(page.locator("#list").get_by_label("Move to")).to_be_focused()
+        # It keeps the focus when the list is loaded again.
+        self.deliver("valentin@penncloud", ["Four"])
+        expect(self.line(page, "Four")).to_be_visible()
+        expect(page.locator("#list").get_by_label("Move to")).to_be_focused()
 
     def test_new_mail_does_not_interrupt_a_drag(self) -> None:
         """The list is loaded again between the press of the mouse button and the first movement."""
