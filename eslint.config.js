@@ -16,7 +16,7 @@ export default [
       ".venv*/",
       "_trial_temp*/",
       "build/",
-      "**/vendor/",
+      "static/vendor/",
       ...exempt.match(/\S+/g).map((name) => `static/js/${name}.js`),
     ],
   },

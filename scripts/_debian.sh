@@ -27,7 +27,7 @@ clean_debian() {
     _pip=()
     if [ -e /etc/ssl/certs/ca-certificates.crt ]; then
         cp -L /etc/ssl/certs/ca-certificates.crt "$place/root/trusted-here.crt"
-        _pip=(PIP_CERT=/trusted-here.crt)
+        _pip=(PIP_CERT=/trusted-here.crt NODE_EXTRA_CA_CERTS=/trusted-here.crt)
     fi
     [ -z "${PIP_INDEX_URL:-}" ] || _pip+=("PIP_INDEX_URL=$PIP_INDEX_URL")
 }

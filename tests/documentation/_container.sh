@@ -24,7 +24,7 @@ printf '[global]\nno-index = yes\nno-build-isolation = no\n' >/etc/pip.conf # "n
 mkdir ~/penncloud
 cd ~/penncloud
 cp -a /opt/checkout/{bench,docs,etc,penncloud,scripts,static,tests,twisted} .
-cp -a /opt/checkout/{LICENSE,MANIFEST.in,README.md,pyproject.toml,setup.py} .
+cp -a /opt/checkout/{LICENSE,MANIFEST.in,README.md,package.json,package-lock.json,pyproject.toml,setup.py} .
 
 # Background jobs would keep the output open.
 trap 'kill $(jobs -p) 2>/dev/null || true' EXIT

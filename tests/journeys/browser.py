@@ -138,7 +138,7 @@ class Visitor:
 
 
 def _axe_source() -> str:
-    return (Path(__file__).parent / "vendor" / "axe.min.js").read_text("utf-8")
+    return (Path(__file__).parents[2] / "node_modules/axe-core/axe.min.js").read_text("utf-8")
 
 
 class Chromium:

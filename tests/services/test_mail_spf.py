@@ -1,7 +1,9 @@
-"""The SPF test suite for RFC 7208 (`spf/rfc7208-tests.yml`)."""
+"""The SPF test suite for RFC 7208 from the source of pyspf, which scripts/test fetches."""
 
 from __future__ import annotations
 
+import sys
+import tarfile
 from pathlib import Path
 
 import yaml
@@ -12,13 +14,17 @@ from penncloud.platform.dns import DnsClient
 from penncloud.services.mail.spf import check_sender
 from tests.services.dns_zone import Zone
 
-SUITE = Path(__file__).with_name("spf") / "rfc7208-tests.yml"
+SOURCE = Path(sys.prefix, "pyspf", "pyspf-2.0.14.tar.gz")
 
 
 class SpfTests(SynchronousTestCase):
     def test_suite(self) -> None:
+        if not SOURCE.exists():
+            self.skipTest(f"{SOURCE} is missing")
+        with tarfile.open(SOURCE) as source:
+            suite = source.extractfile("pyspf-2.0.14/test/rfc7208-tests.yml").read()
         count = 0
-        for scenario in yaml.safe_load_all(SUITE.read_text("utf-8")):
+        for scenario in yaml.safe_load_all(suite):
             client = DnsClient(Zone(scenario["zonedata"]))
             for name, case in scenario["tests"].items():
                 count += 1

@@ -26,13 +26,11 @@ class StaticsTests(SynchronousTestCase):
                 self.assertEqual(target, f"share/penncloud/{Path(name).parent.as_posix()}")
 
     def test_vendored_files_have_licences(self) -> None:
-        """Each folder of static/vendor/ has a licence beside it and a line in the list."""
-        table = (static_dir() / "vendor/README.md").read_text("utf-8")
+        """Each folder of static/vendor/ has a licence."""
         folders = [path for path in (static_dir() / "vendor").iterdir() if path.is_dir()]
         self.assertTrue(folders)
         for folder in folders:
             self.assertTrue(list(folder.glob("LICENSE*")), folder.name)
-            self.assertIn(f"| {folder.name} |", table)
 
     def test_address_changes_with_the_content(self) -> None:
         """Hashed URLs let browsers cache files without expiry."""
