@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from attrs import evolve
+
+from penncloud.services.files import ROOT, Files
 from tests.web.dav.client import DavCase
 
 
@@ -14,3 +17,16 @@ class TextDownloadTests(DavCase):
             answer = await self.check(200, "GET", f"/files/{codec}.txt?view=1")
             self.assertEqual(answer.header("content-type"), f"text/plain; charset={charset}")
             self.assertEqual(answer.body, content)
+
+    async def test_encoding_is_guessed_in_a_thread(self):
+        results = []
+
+        async def run_in_thread(function, *arguments, **keywords):
+            results.append(function(*arguments, **keywords))
+            return results[-1]
+
+        environment = evolve(self.frontend.context.environment, run_in_thread=run_in_thread)
+        home = Files(self.table, environment).home("ann")
+        file = await home.create_file(ROOT, "a.txt", "Grüße aus Köln".encode("cp1252"))
+        self.assertEqual([await home.charset(file)], results)
+        self.assertEqual(results, ["windows-1252"])

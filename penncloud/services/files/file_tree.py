@@ -15,6 +15,7 @@ import msgspec
 from attrs import field, frozen
 
 from penncloud.services.blobs import BlobRef, BlobWriter
+from penncloud.services.charsets import browser_charset
 from penncloud.services.concurrency import retry_on_conflict
 from penncloud.services.files.aside import delete_old_marks, mark_aside
 from penncloud.services.files.entries import (
@@ -73,6 +74,8 @@ from penncloud.store.wire.limits import MAX_MUTATIONS
 # Operations of a mutation that moves or deletes: at most so many for each item, and for all together.
 _OPERATIONS_PER_ITEM: Final = 19
 _OTHER_OPERATIONS: Final = 8
+# The encoding of a text is guessed from its beginning.
+_SAMPLE_BYTES: Final = 64 * 1024
 
 
 @frozen
@@ -242,6 +245,15 @@ class FileTree(SavingTree):
     ) -> AsyncGenerator[bytes, None]:
         """Yield the content of a file, see `Blobs.read`."""
         return self._blobs.read(entry.blob, offset, length)
+
+    async def charset(self, text: Entry) -> str:
+        """Guess the charset of a text file, as it is named in the header Content-Type."""
+        length = min(text.size, _SAMPLE_BYTES)
+        head = b"".join([piece async for piece in self.read(text, 0, length)])
+        # The first guess loads statistical models.
+        return await self._environment.run_in_thread(
+            browser_charset, head, is_cut=length < text.size
+        )
 
     async def versions(self, file: Entry) -> list[FileVersion]:
         """Return the earlier contents of a file, oldest first. Read one with `read(version.of(file))`."""

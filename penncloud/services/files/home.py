@@ -258,6 +258,9 @@ class Home:
         """Yield the content of a file, see `Blobs.read`."""
         return self._own.read(entry, offset, length)
 
+    async def charset(self, text: Entry) -> str:
+        return await self._own.charset(text)
+
     async def versions(self, file: Entry) -> Sequence[FileVersion]:
         """Return the earlier contents of a file, oldest first."""
         place, _ = await self._places.locate(Item(file.folder, file.name))

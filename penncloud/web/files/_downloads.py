@@ -13,7 +13,6 @@ from urllib.parse import quote
 from attrs import frozen
 from twisted.web.http import datetimeToString
 
-from penncloud.services.charsets import browser_charset
 from penncloud.services.files import Entry, FileTree, Home
 from penncloud.services.media_types import media_type
 from penncloud.web.errors import WebError
@@ -26,8 +25,6 @@ _SANDBOX: Final = (
     "sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'"
 )
 _ONE_RANGE: Final = re.compile(r"bytes=[ ,]*([0-9]{0,39})-([0-9]{0,39})[ ,]*", re.IGNORECASE)
-# The encoding of a text is guessed from its beginning.
-_SAMPLE_BYTES: Final = 64 * 1024
 # Allowed besides letters and digits (RFC 8187, attr-char).
 _ATTR_CHARS: Final = "!#$&+-.^_`|~"
 
@@ -49,7 +46,7 @@ async def send_content(
         request.finish()
         return
     if view and entry.size and (inline_type(entry.name) or "").startswith("text/plain"):
-        request.setHeader("content-type", f"text/plain; charset={await _charset(home, entry)}")
+        request.setHeader("content-type", f"text/plain; charset={await home.charset(entry)}")
     requested = _requested_range(request, entry, etag)
     if requested is None:
         requested = Range(0, entry.size)
@@ -67,12 +64,6 @@ async def send_content(
         async for piece in pieces:
             await request.send(piece)
     request.finish()
-
-
-async def _charset(home: Home | FileTree, entry: Entry) -> str:
-    length = min(entry.size, _SAMPLE_BYTES)
-    head = b"".join([piece async for piece in home.read(entry, 0, length)])
-    return browser_charset(head, is_cut=length < entry.size)
 
 
 def _set_headers(request: WebRequest, entry: Entry, etag: str, view: bool) -> None:
