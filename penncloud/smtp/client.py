@@ -147,6 +147,7 @@ class ClientSession(smtp.ESMTPClient):
 
     delimiter = b"\n"  # Some servers leave out the CR.
     debug = False
+    __setattr__ = object.__setattr__  # Twisted's is slow, and only warns of a deprecated name.
     transport: Any
     timeout: Any
     callLater: Any

@@ -235,8 +235,6 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
     def dataReceived(self, data: bytes) -> None:
         if self.is_closing:
             return
-        if not self.is_busy:
-            self.resetTimeout()
         LineReceiver.dataReceived(self, data)  # ESMTP's own receiver cannot pause
         is_idle = not self.is_busy and bool(self.line_mode)
         self._server.connections.set_silent(self, is_idle)
@@ -245,9 +243,6 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         elif self.line_mode and len(self._buffer) > MAX_COMMAND_BYTES and b"\n" not in self._buffer:
             self.clearLineBuffer()
             self._is_line_too_long = True
-
-    def lineReceived(self, line: bytes) -> None:
-        self._run(self._handle_line(line))
 
     def rawDataReceived(self, data: bytes) -> None:
         message = self.delivery
@@ -283,16 +278,23 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
             if self.paused:
                 self.resumeProducing()
 
-    async def _handle_line(self, line: bytes) -> None:
+    def lineReceived(self, line: bytes) -> None:
         if self.delivery is not None:
             self.delivery.confirm()
         try:
             super().lineReceived(self._check_line(line))
-            rest, self._rest_of_command = self._rest_of_command, None
+        except Refusal as refusal:
+            self.mode = COMMAND
+            self._refuse(refusal)
+        rest, self._rest_of_command = self._rest_of_command, None
+        if rest is not None or self._flow.is_paused:
+            self._run(self._complete_command(line, rest))
+
+    async def _complete_command(self, line: bytes, rest: Awaitable[Any] | None) -> None:
+        try:
             if rest is not None:
                 await rest
         except PennCloudError as error:
-            self.mode = COMMAND
             self._refuse(error)
             if line.upper().split()[:1] == [b"DATA"] and self._buffer:
                 # The client did not wait for the reply. Do not execute its message as commands.
@@ -392,10 +394,9 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
             raise Refusal(502, "5.5.1", "Command not implemented")
         if not self._can_log_in:
             raise Refusal(538, "5.7.11", "Use STARTTLS to log in")
-        if not rest:
-            raise Refusal(504, "5.5.4", "Use AUTH PLAIN or AUTH LOGIN")
         self.portal = self  # see `login`
-        super().ext_AUTH(rest.removesuffix(b" ="))  # an empty response (RFC 4954, 4)
+        # "=" is an empty response (RFC 4954, 4). Twisted fails if the mechanism is missing.
+        super().ext_AUTH(rest.removesuffix(b" =") or b"NONE")
 
     def state_AUTH(self, response: bytes | None) -> None:
         try:
@@ -422,7 +423,7 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         return IMessageDelivery, Reception(delivery, self._server.max_message_bytes), None
 
     def _ebAuthenticated(self, reason: Failure) -> Failure:
-        return reason  # `_handle_line` replies with the cause
+        return reason  # `_complete_command` replies with the cause
 
     # -- transaction --------------------------------------------------------------------------------
 
@@ -431,11 +432,11 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
             raise Refusal(503, "5.5.1", "Nested MAIL command")
         if self.delivery is None:
             raise Refusal(530, "5.7.0", "Authentication required")
-        self._from = await self.validateFrom(self._helo, parse_mail(rest))
+        self._from = await self.delivery.validateFrom(self._helo, parse_mail(rest))
         self._reply(250, "2.1.0 Sender accepted")
 
     async def do_RCPT(self, rest: bytes) -> None:
-        if self._from is None:
+        if self._from is None or self.delivery is None:
             raise Refusal(503, "5.5.1", "Send MAIL first")
         limit = self._server.config.max_recipients
         if self._submission is not None:
@@ -443,7 +444,7 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         if len(self._to) >= limit:
             raise Refusal(452, "4.5.3", "Too many recipients, send them separately")
         recipient = parse_rcpt(rest)
-        self._to.append((recipient, await self.validateTo(recipient)))
+        self._to.append((recipient, await self.delivery.validateTo(recipient)))
         self._reply(250, "2.1.5 Recipient accepted")
 
     async def do_DATA(self, rest: bytes) -> None:
