@@ -14,6 +14,7 @@ from penncloud.platform.disk import Disk
 from penncloud.platform.errors import ConfigurationError, DiskError
 from penncloud.store.lsm.block import reference_of, version_of
 from penncloud.store.lsm.cache import BlockCache
+from penncloud.store.lsm.entry import PutReference
 from penncloud.store.lsm.errors import NewerFormat, StoreDamaged, TableDamaged, TabletDamaged
 from penncloud.store.lsm.keys import HASH_SPACE, hash_key, pack, unpack
 from penncloud.store.lsm.manifest import Manifest, TableRef, decode_manifest
@@ -160,6 +161,7 @@ def verify(disk: Disk) -> Report:
         for tablet, tail in log.replay.tails.items():
             if tail.damaged:
                 report.problems.append(f"tablet {tablet}: {tail.damaged}")
+            _verify_logged_values(disk, tablet, tail, report)
     except (StoreDamaged, NewerFormat, DiskError) as error:
         report.problems.append(str(error))
     _verify_manifest(disk, manifest, report)
@@ -172,6 +174,19 @@ def verify(disk: Disk) -> Report:
         for ref, version in versions.items():
             _verify_table(disk, values, ref, version, report)
     return report
+
+
+def _verify_logged_values(disk: Disk, tablet: int, tail: TabletTail, report: Report) -> None:
+    """Verify the large values of the entries that are not yet in tables. Report each file once."""
+    problems: dict[str, str] = {}
+    with closing(ValueReader(disk, VALUES)) as values:
+        for effect in (each for pending in tail.entries for each in pending.entry.effects):
+            if isinstance(effect, PutReference):
+                try:
+                    values.read(effect.reference)
+                except TableDamaged as error:
+                    problems.setdefault(error.path, f"tablet {tablet}: {error}")
+    report.problems += problems.values()
 
 
 def _verify_manifest(disk: Disk, manifest: Manifest, report: Report) -> None:

@@ -75,6 +75,25 @@ class ToolTests(SynchronousTestCase):
             self.disk.flip_bit(path, 20 * 8)
         self.assertEqual(tool.verify(self.disk).problems, [])
 
+    def test_verify_reads_values_to_which_only_the_log_refers(self) -> None:
+        """That includes a replaced value, which other replicas may still need."""
+        machine = Machine()
+        machine.open()
+        machine.run(machine.engine.create_tablet(1, 0, HASH_SPACE))
+        for version in (1, 2):
+            machine.write(1, version, put("row", "c", "x" * machine.options.large_value_bytes))
+        disk = machine.disk
+        self.assertEqual(tool.verify(disk).problems, [])
+        paths = [f"{VALUES}/{name}" for name in disk.listdir(VALUES)]
+        for path, bit in (paths[0], 0), (paths[-1], disk.size_bytes(paths[-1]) * 8 - 1):
+            disk.flip_bit(path, bit)
+            [problem] = tool.verify(disk).problems
+            self.assertIn(path, problem)
+            disk.flip_bit(path, bit)
+        disk.remove(paths[0])
+        [problem] = tool.verify(disk).problems
+        self.assertIn("missing", problem)
+
     def test_value_files_are_closed(self) -> None:
         """`verify` and `dump` do not need more descriptors if there are more tables."""
         machine = Machine()
