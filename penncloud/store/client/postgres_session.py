@@ -15,6 +15,9 @@ With synchronous replication, a commit can return although the standby has not c
 sends a warning. Such a mutation is repeated, too. The repetition finds its result and commits again. When the
 standby has confirmed that, it has both commits.
 
+A connection pooler such as PgBouncer can give each transaction another connection to the server. Behind a
+pooler, no statements are prepared, and settings are made for each transaction.
+
 Only SQL that CockroachDB and YugabyteDB support is used.
 """
 
@@ -61,8 +64,8 @@ _CONNECTION_OPTIONS: Final[Mapping[str, Any]] = {
 }
 _SETTINGS: Final = (
     # If a client is lost in a transaction, its locks are released after this time.
-    "set idle_in_transaction_session_timeout = '10s'",
-    "set statement_timeout = '60s'",
+    "idle_in_transaction_session_timeout = '10s'",
+    "statement_timeout = '60s'",
 )
 _SCHEMA: Final = (
     "create table if not exists shards (id int primary key, version bigint not null)",
@@ -165,6 +168,7 @@ class Session:
             psycopg.OperationalError,
             psycopg.InterfaceError,
             errors.ReadOnlySqlTransaction,
+            errors.IdleInTransactionSessionTimeout,
         ) as error:
             self.close()
             raise Retry(_message(error)) from error
@@ -208,7 +212,7 @@ class Session:
     ) -> Reply:
         """Execute a mutation that only writes cells, without a round trip before the commit."""
         with connection.pipeline():
-            connection.execute("begin")
+            begin(connection)
             done = connection.execute(
                 _WRITE_VALUES,
                 {
@@ -229,8 +233,8 @@ class Session:
     ) -> Reply:
         shard, row = shard_of(mutation.row), mutation.row
         columns = _columns_to_read(mutation)
-        with connection.pipeline():
-            connection.execute("begin")
+        with connection.pipeline() as pipeline:
+            begin(connection)
             locked = connection.execute(_LOCK_SHARD, (shard,))
             earlier = cells = None
             if is_repeated:
@@ -238,6 +242,8 @@ class Session:
             if columns:
                 cells = connection.cursor(binary=True)
                 cells.execute(_GET_CELLS, (shard, row, columns))
+            # The server counts a transaction as idle only after a synchronization point.
+            pipeline.sync()
             [[version]] = locked.fetchall()
             results = earlier.fetchall() if earlier is not None else []
             if results:
@@ -283,20 +289,54 @@ class Session:
 def open_connection(url: str) -> Connection:
     """Connect to the primary. Create the tables if they are missing."""
     connection: Connection = psycopg.connect(url, autocommit=True, **_CONNECTION_OPTIONS)
-    for setting in _SETTINGS:
-        connection.execute(setting)
     try:
-        connection.execute(_CLEANUP)
-    except errors.UndefinedTable:
-        _create_schema(connection)
+        _configure(connection)
+        try:
+            connection.execute(_CLEANUP)
+        except errors.UndefinedTable:
+            _create_schema(connection)
+    except BaseException:
+        connection.close()
+        raise
     return connection
+
+
+def _configure(connection: Connection) -> None:
+    # A pooler announces a process id of its own, because it has to receive the requests to cancel queries.
+    [[pid]] = connection.execute("select pg_backend_pid()").fetchall()
+    if pid != connection.info.backend_pid:
+        connection.prepare_threshold = None
+        return
+    for setting in _SETTINGS:
+        connection.execute(f"set {setting}")
+
+
+def begin(connection: Connection, statement: str = "begin") -> None:
+    """Begin a transaction with the time limits in `_SETTINGS`."""
+    connection.execute(statement)
+    _limit_transaction(connection)
+
+
+def _limit_transaction(connection: Connection) -> None:
+    is_pooled = connection.prepare_threshold is None
+    if is_pooled:
+        for setting in _SETTINGS:
+            connection.execute(f"set local {setting}")
 
 
 def _create_schema(connection: Connection) -> None:
     try:
         with connection.transaction():
+            _limit_transaction(connection)
             for statement in _SCHEMA:
                 connection.execute(statement)
+    except errors.InsufficientPrivilege as error:
+        # Since PostgreSQL 15, other users may not create tables in the schema `public`.
+        raise StorageFailed(
+            error.sqlstate or "SQL",
+            f"cannot create the tables: {error.diag.message_primary};"
+            f" the user {connection.info.user} must own the database",
+        ) from error
     except (errors.UniqueViolation, errors.DuplicateObject, errors.DuplicateTable) as error:
         raise Retry("another connection creates the tables") from error
 

@@ -12,6 +12,7 @@ from penncloud.store.client.postgres_session import (
     GET,
     SHARDS,
     Connection,
+    begin,
     open_connection,
     scan_cells,
 )
@@ -72,8 +73,8 @@ class PostgresSnapshot:
 
 def _take(url: str, epoch: int) -> tuple[Connection, list[TabletSnapshot]]:
     connection = open_connection(url)
-    connection.execute("set idle_in_transaction_session_timeout = 0")
-    connection.execute("begin isolation level repeatable read read only")
+    begin(connection, "begin isolation level repeatable read read only")
+    connection.execute("set local idle_in_transaction_session_timeout = 0")
     size = HASH_SPACE // SHARDS
     rows = connection.execute("select id, version from shards order by id").fetchall()
     return connection, [

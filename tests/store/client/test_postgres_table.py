@@ -1,42 +1,61 @@
 from __future__ import annotations
 
+from contextlib import ExitStack
 from typing import Any
 from unittest.mock import MagicMock
 
 import psycopg
 from psycopg import errors
 from twisted.internet import reactor
-from twisted.internet.defer import Deferred
+from twisted.internet.defer import Deferred, DeferredQueue, gatherResults
+from twisted.trial.unittest import TestCase
 
 from penncloud.platform.process import real_environment
 from penncloud.store.client import postgres_session
 from penncloud.store.client.postgres_snapshot import PostgresSnapshot
 from penncloud.store.client.postgres_table import PostgresTable
 from penncloud.store.placement.tablets import row_hash
-from penncloud.store.table import AddToCell, AppendCell, PutCell, SubOperation, Unavailable
-from penncloud.store.wire.messages import Put
+from penncloud.store.table import (
+    AddToCell,
+    AppendCell,
+    PutCell,
+    StorageFailed,
+    SubOperation,
+    Unavailable,
+)
+from penncloud.store.wire.messages import Mutate, Put
+from tests.processes import pgbouncer
 from tests.processes.postgres import MISSING, shared_server
 from tests.store import table_contract
 from tests.store.table_contract import raised
+from tests.waiting import PATIENCE_S
 
 COUNT: list[SubOperation] = [AddToCell(b"n", 1), AppendCell(b"m/", b"", counter=b"n")]
 
 
-class PostgresTableTests(table_contract.TableContract):
-    skip = MISSING or None
+class WithDatabase:
+    """Gives a test case a new database."""
 
     def make_table(self) -> PostgresTable:
         self.server = shared_server()
-        self.url = self.server.create_database()
-        self.administrator = psycopg.connect(self.url, autocommit=True)
+        self.direct_url = self.server.create_database()
+        self.url = self.url_for_clients()
+        self.administrator = psycopg.connect(self.direct_url, autocommit=True)
         self.addCleanup(self.administrator.close)
         return self.connect()
+
+    def url_for_clients(self) -> str:
+        return self.direct_url
 
     def connect(self) -> PostgresTable:
         table = PostgresTable(real_environment(reactor), self.url)
         table.start()
         self.addCleanup(lambda: Deferred.fromCoroutine(table.stop()))
         return table
+
+
+class PostgresTableTests(WithDatabase, table_contract.TableContract):
+    skip = MISSING or None
 
     def lose_connections(self) -> None:
         """Close some connections at the server."""
@@ -72,10 +91,30 @@ class PostgresTableTests(table_contract.TableContract):
         for error in errors.UniqueViolation, errors.DuplicateObject, errors.DuplicateTable:
             connection = MagicMock()
             connection.transaction.return_value.__exit__.return_value = False
-            connection.execute.side_effect = [None, None, errors.UndefinedTable(), error()]
+            connection.execute.side_effect = [errors.UndefinedTable(), None, error()]
+            self.patch(postgres_session, "_configure", lambda _: None)
             self.patch(psycopg, "connect", lambda *_, made=connection, **__: made)
             with self.assertRaises(postgres_session.Retry):
                 postgres_session.open_connection("")
+
+    async def test_user_who_does_not_own_the_database_is_told_so(self) -> None:
+        user = self.administrator.info.dbname
+        self.administrator.execute(f"create role {user} login")
+        # The default since PostgreSQL 15.
+        self.administrator.execute("revoke create on schema public from public")
+        self.url = self.direct_url.replace("postgres@", f"{user}@")
+        table = self.connect()
+        error = await raised(StorageFailed, table.get(b"row", b"c"))
+        self.assertIn(f"the user {user} must own the database", str(error))
+        self.administrator.execute(f"alter database {user} owner to {user}")
+        self.assertIsNone(await table.get(b"row", b"c"))
+
+    def test_statements_are_prepared_only_without_a_pooler(self) -> None:
+        with postgres_session.open_connection(self.url) as connection:
+            for _ in range(10):
+                connection.execute(postgres_session.GET, (0, b"row", b"c"))
+            [[prepared]] = connection.execute("select count(*) from pg_prepared_statements")
+        self.assertEqual(prepared, int(self.url == self.direct_url))
 
     async def test_late_commit(self) -> None:
         """A write whose connection broke does not replace newer values when it is executed late."""
@@ -152,6 +191,31 @@ class PostgresTableTests(table_contract.TableContract):
         self.assertEqual(cell.value, b"1")
         await self.table.put(b"row", b"c", b"3")
 
+    async def test_locks_of_a_silent_client_are_released(self) -> None:
+        """The client's mutation can be repeated when it continues."""
+        await self.table.put(b"row", b"n", b"0")
+        settings = ["idle_in_transaction_session_timeout = '50ms'"]
+        impatient = self.patch(postgres_session, "_SETTINGS", settings)
+        session = postgres_session.Session(self.url, lambda: "session")
+        self.addCleanup(session.close)
+        decide = postgres_session.decide
+        self.administrator.execute(f"set lock_timeout = '{PATIENCE_S}s'")
+
+        def wait_for_the_lock(*arguments: Any) -> Any:
+            try:
+                self.administrator.execute("select from shards for update")
+            except errors.LockNotAvailable:
+                self.fail("the lock is not released")
+            return decide(*arguments)
+
+        silent = self.patch(postgres_session, "decide", wait_for_the_lock)
+        mutation = Mutate(b"row", tuple(COUNT))
+        self.assertRaises(postgres_session.Retry, session.mutate, mutation, is_repeated=False)
+        silent.restore()
+        impatient.restore()
+        self.assertEqual(self.administrator.execute("select count(*) from cells").fetchone(), (1,))
+        self.assertEqual(session.mutate(mutation, is_repeated=True).sums, (1,))
+
     async def test_server_restart(self) -> None:
         """Requests wait until the server is available again, and watches continue."""
         changed: list[Deferred[None]] = [Deferred(), Deferred()]
@@ -185,3 +249,40 @@ class PostgresTableTests(table_contract.TableContract):
         self.assertEqual(found, expected)
         tablet = next(t for t in snapshot.tablets if t.lo <= row_hash(b"0") < t.hi)
         self.assertEqual(await snapshot.value(tablet, b"0", b"b"), b"x" * 100)
+
+
+class PgBouncerTests(WithDatabase, TestCase):
+    """Behind PgBouncer in transaction mode. `suite_pgbouncer` runs all other tests there."""
+
+    skip = pgbouncer.MISSING or None
+
+    test_snapshot = PostgresTableTests.test_snapshot
+    test_lost_commit = PostgresTableTests.test_lost_commit
+    test_locks_of_a_silent_client_are_released = (
+        PostgresTableTests.test_locks_of_a_silent_client_are_released
+    )
+
+    def setUp(self) -> None:
+        self.table = self.make_table()
+
+    def url_for_clients(self) -> str:
+        return pgbouncer.pooled(self.direct_url)
+
+    async def test_watch_sees_the_mutations_of_more_clients_than_connections(self) -> None:
+        versions: DeferredQueue[int] = DeferredQueue()
+        self.addCleanup(self.connect().watch(b"row", versions.put).stop)
+        await versions.get()
+        mutations = [Deferred.fromCoroutine(self.table.mutate(b"row", COUNT)) for _ in range(80)]
+        results = await gatherResults(mutations, consumeErrors=True)
+        self.assertEqual(sorted(each.sums[0] for each in results), list(range(1, 81)))
+        while await versions.get() < max(each.version for each in results):
+            pass
+
+    async def test_settings_do_not_reach_other_clients(self) -> None:
+        await self.table.mutate(b"row", COUNT)
+        with ExitStack() as stack:
+            # Each has an open transaction, so together they get all connections of the pool.
+            for _ in range(pgbouncer.POOL_SIZE):
+                other = stack.enter_context(psycopg.connect(self.url))
+                for name in "statement_timeout", "idle_in_transaction_session_timeout":
+                    self.assertEqual(other.execute(f"show {name}").fetchone(), ("0",))
