@@ -108,7 +108,9 @@ async def check_store(environment: Environment, cluster: Cluster) -> None:
         if cluster.store.url:
             await table.get(b"servers", b"-", deadline_s=_CHECK_TIMEOUT_S)
         if cluster.store.blobs:
-            await table.get(BLOB_ROWS + b"-", BLOB_COLUMN, deadline_s=_CHECK_TIMEOUT_S)
+            unused = await table.get(BLOB_ROWS + b"-", BLOB_COLUMN, deadline_s=_CHECK_TIMEOUT_S)
+            if unused is not None:
+                raise ConfigurationError("[store]: blobs: the endpoint is not an S3 server")
     except (Unavailable, StorageFailed) as error:
         raise ConfigurationError(f"[store]: {error}") from error
     finally:

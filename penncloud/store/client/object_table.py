@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any, Final
 from twisted.internet.defer import Deferred, DeferredList, maybeDeferred
 from twisted.python.failure import Failure
 
-from penncloud.store.client.s3 import Bucket, StoredObject
+from penncloud.store.client.s3 import Bucket
+from penncloud.store.client.s3_responses import StoredObject
 from penncloud.store.client.snapshot import CellDeleted, TabletSnapshot
 from penncloud.store.placement.tablets import HASH_SPACE
 from penncloud.store.server.backup_messages import SnapshotCell
@@ -29,6 +30,7 @@ from penncloud.store.table import (
     check_cell_name,
     check_mutation,
 )
+from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
 if TYPE_CHECKING:
     from penncloud.store.client.connect import StoreTable
@@ -104,11 +106,15 @@ def _key(row: bytes) -> str:
     return row.decode("ascii")
 
 
+def _is_cell(stored: StoredObject) -> bool:
+    """Return False for objects of other programs, such as the empty ones that stand for folders."""
+    return stored.key.isascii() and not stored.key.endswith("/") and stored.size <= MAX_VALUE_BYTES
+
+
 class ObjectSnapshot:
     """A snapshot of a table together with the objects in a bucket. Implements `backups.create.Snapshot`.
 
-    Objects that are deleted while the snapshot is read are missing in it. Blobs are deleted some minutes
-    after the last reference to them, so this affects only long backups.
+    Objects that are deleted while the snapshot is read are missing in it.
     """
 
     def __init__(self, snapshot: Any, bucket: Bucket, now: float) -> None:
@@ -125,9 +131,8 @@ class ObjectSnapshot:
             async for page in self._snapshot.cells(tablet, max_value):
                 yield page
             return
-        after, has_more = "", True
-        while has_more:
-            objects, has_more = await self._bucket.list_page(BLOB_ROWS.decode(), after)
+        async for listed in self._bucket.list_objects(BLOB_ROWS.decode()):
+            objects = list(filter(_is_cell, listed))
             for start in range(0, len(objects), _CONCURRENT_READS):
                 group = objects[start : start + _CONCURRENT_READS]
                 reads = [Deferred.fromCoroutine(self._cell(each, max_value)) for each in group]
@@ -136,14 +141,14 @@ class ObjectSnapshot:
                     if isinstance(outcome, Failure):
                         outcome.raiseException()
                 yield [cell for _, cell in outcomes if cell is not None]
-            after = objects[-1].key if objects else after
 
     async def _cell(self, stored: StoredObject, max_value: int) -> SnapshotCell | None:
         """Return the cell, with its value if it is small. Return None if it has been deleted."""
         value = await self._bucket.get(stored.key) if stored.size <= max_value else b""
         if value is None:
             return None
-        return SnapshotCell(stored.key.encode(), BLOB_COLUMN, _VERSION, stored.size, value)
+        size = len(value) if stored.size <= max_value else stored.size
+        return SnapshotCell(stored.key.encode(), BLOB_COLUMN, _VERSION, size, value)
 
     async def value(self, tablet: TabletSnapshot, row: bytes, col: bytes) -> bytes:
         if tablet.id != _TABLET:

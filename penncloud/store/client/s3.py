@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any, Final
+import re
+from collections.abc import AsyncIterator, Callable, Mapping
+from functools import partial
+from typing import Any, Final, TypeVar
 from urllib.parse import parse_qs, quote, urlencode, urlsplit
-from xml.etree import ElementTree
 
 import treq
 from attrs import frozen
@@ -30,6 +31,14 @@ from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.rpc.backoff import Backoff
+from penncloud.store.client.s3_responses import (
+    NOT_S3,
+    ListPage,
+    Response,
+    S3Error,
+    StoredObject,
+    Transient,
+)
 from penncloud.store.table import StorageFailed, StorageFull, Unavailable
 
 DEFAULT_DEADLINE_S: Final = 30.0
@@ -37,7 +46,8 @@ DEFAULT_DEADLINE_S: Final = 30.0
 _ATTEMPT_S: Final = 15.0
 _CONNECT_TIMEOUT_S: Final = 3.0
 _MAX_IDLE_CONNECTIONS: Final = 16
-_FULL: Final = 507
+# Pages of a list can be empty, for example where a bucket with versions has many deleted objects.
+_MAX_EMPTY_PAGES: Final = 10_000
 _CONNECTION_ERRORS: Final = (
     ConnectError,
     ConnectionClosed,
@@ -46,7 +56,12 @@ _CONNECTION_ERRORS: Final = (
     RequestTransmissionFailed,
     ResponseFailed,
 )
-_NAMESPACE: Final = "{http://s3.amazonaws.com/doc/2006-03-01/}"
+# The certificates of AWS cover one label before the name of the endpoint, so it must not have dots.
+_HOST_LABEL: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
+# By the beginning of the region's name.
+_AWS_DOMAINS: Final = {"cn": "amazonaws.com.cn", "eusc": "amazonaws.eu"}
+
+_T = TypeVar("_T")
 
 
 @frozen
@@ -63,21 +78,34 @@ class BucketUrl:
         url = urlsplit(text)
         options = {key: values[-1] for key, values in parse_qs(url.query).items()}
         region, endpoint = options.pop("region", "us-east-1"), options.pop("endpoint", "")
+        if "@" in url.netloc + endpoint:
+            raise ConfigurationError(
+                "the URL of the bucket must not contain credentials:"
+                " set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+            )
         if url.scheme != "s3" or not url.netloc or options:
             raise ConfigurationError(
                 f"{text}: expected s3://BUCKET/PREFIX?region=NAME&endpoint=URL"
             )
-        base = f"https://{url.netloc}.s3.{region}.amazonaws.com"
-        if endpoint:
-            base = f"{endpoint.rstrip('/')}/{url.netloc}"
+        bucket = url.netloc
+        base = f"{_normalize(endpoint)}/{bucket}" if endpoint else _aws_base(bucket, region)
         prefix = url.path.strip("/")
         return cls(base, prefix and prefix + "/", region)
 
 
-@frozen
-class StoredObject:
-    key: str
-    size: int
+def _aws_base(bucket: str, region: str) -> str:
+    host = f"s3.{region}.{_AWS_DOMAINS.get(region.partition('-')[0], 'amazonaws.com')}"
+    if _HOST_LABEL.fullmatch(bucket):
+        return f"https://{bucket}.{host}"
+    return f"https://{host}/{bucket}"
+
+
+def _normalize(endpoint: str) -> str:
+    url = urlsplit(endpoint)
+    if url.scheme not in ("http", "https") or not url.netloc:
+        raise ConfigurationError(f"endpoint={endpoint}: must begin with https:// or http://")
+    # The signature covers the host in lower case.
+    return f"{url.scheme}://{url.netloc.lower()}{url.path.rstrip('/')}"
 
 
 class Bucket:
@@ -104,42 +132,89 @@ class Bucket:
 
     async def get(self, key: str, deadline_s: float | None = None) -> bytes | None:
         """Return the content of an object, or None if it does not exist."""
-        status, content = await self._request("GET", key, deadline_s=deadline_s)
-        return None if status == 404 else content
+
+        def read(response: Response) -> bytes | None:
+            # The content is not examined, because it may look like an error.
+            if response.status == 200:
+                return response.body
+            if self._check(response, allow_missing=True):
+                raise StorageFailed("S3", f"unexpected status {response.status} for {key}")
+            return None
+
+        return await self._request("GET", key, read, deadline_s=deadline_s)
 
     async def put(self, key: str, content: bytes, deadline_s: float | None = None) -> None:
-        await self._request("PUT", key, content, deadline_s=deadline_s)
+        def read(response: Response) -> None:
+            self._check(response)
+            if response.is_html and response.body.strip():
+                raise StorageFailed("S3", NOT_S3)
+
+        await self._request("PUT", key, read, content, deadline_s=deadline_s)
 
     async def delete(self, key: str, deadline_s: float | None = None) -> None:
         """Delete an object. A missing one is no error."""
-        await self._request("DELETE", key, deadline_s=deadline_s)
+        read = partial(self._check, allow_missing=True)
+        await self._request("DELETE", key, read, deadline_s=deadline_s)
 
-    async def list_page(self, prefix: str, after: str) -> tuple[list[StoredObject], bool]:
-        """Return up to 1,000 objects with a prefix, ordered by key, and whether there are more."""
-        query = {"list-type": "2", "prefix": self._url.prefix + prefix}
-        if after:
-            query["start-after"] = self._url.prefix + after
-        _, content = await self._request("GET", None, query=query)
-        root = ElementTree.fromstring(content)
-        found = [
-            StoredObject(
-                each.findtext(f"{_NAMESPACE}Key", "").removeprefix(self._url.prefix),
-                int(each.findtext(f"{_NAMESPACE}Size", "0")),
+    async def list_objects(self, prefix: str) -> AsyncIterator[list[StoredObject]]:
+        """Yield all objects with a prefix, in pages."""
+        prefix = self._url.prefix + prefix
+
+        def read(response: Response) -> ListPage:
+            self._check(response)
+            return ListPage.parse(response, prefix)
+
+        query: Mapping[str, str] | None = {"list-type": "2"}
+        # Queries and last keys of the earlier pages, to notice a server that repeats itself.
+        seen: set[str] = set()
+        previous: set[StoredObject] = set()
+        empty_pages = 0
+        while query is not None:
+            page = await self._request("GET", None, read, query={**query, "prefix": prefix})
+            # Some servers begin a page with the last object of the previous one.
+            new = [each for each in page.objects if each not in previous]
+            marks = {str(page.next_query), *(each.key for each in new[-1:])}
+            empty_pages = 0 if new else empty_pages + 1
+            if marks & seen or empty_pages > _MAX_EMPTY_PAGES:
+                raise StorageFailed("S3", "the list of objects does not advance")
+            seen |= marks
+            if new:
+                previous = set(page.objects)
+                yield [StoredObject(o.key.removeprefix(self._url.prefix), o.size) for o in new]
+            query = page.next_query
+
+    def _check(self, response: Response, *, allow_missing: bool = False) -> bool:
+        """Raise the error in a response. With `allow_missing`, return False for a missing object."""
+        error = S3Error.find(response)
+        if error is None:
+            return True
+        if allow_missing and error.code == "NoSuchKey":
+            return False
+        if error.is_full:
+            raise StorageFull(f"S3: {error}")
+        if error.is_transient:
+            raise Transient(str(error))
+        reason = str(error)
+        if error.region and error.region != self._url.region:
+            reason = (
+                f"the bucket is in the region {error.region}, not {self._url.region}:"
+                f" set region={error.region} in its URL ({error})"
             )
-            for each in root.iter(f"{_NAMESPACE}Contents")
-        ]
-        return found, root.findtext(f"{_NAMESPACE}IsTruncated") == "true"
+        elif 300 <= error.status < 400:
+            reason = f"the bucket has another address: check region and endpoint ({error})"
+        raise StorageFailed("S3", f"{self._url.base}: {reason}")
 
     async def _request(
         self,
         method: str,
         key: str | None,
+        read: Callable[[Response], _T],
         content: bytes = b"",
         *,
         query: Mapping[str, str] = {},
         deadline_s: float | None = None,
-    ) -> tuple[int, bytes]:
-        """Return status and body of a response that is no error, except for a missing object."""
+    ) -> _T:
+        """Return `read(response)`. If that raises Transient, the request is repeated."""
         url = self._url.base + ("/" if key is None else f"/{quote(self._url.prefix + key)}")
         if query:
             url += f"?{urlencode(query, quote_via=quote)}"
@@ -151,28 +226,18 @@ class Bucket:
             remaining_s = deadline - self._reactor.seconds()
             attempt = cancellable(Deferred.fromCoroutine(self._attempt(method, url, content)))
             try:
-                status, body = await attempt.addTimeout(
-                    max(min(remaining_s, _ATTEMPT_S), 0.0), self._reactor
-                )
+                attempt.addTimeout(max(min(remaining_s, _ATTEMPT_S), 0.0), self._reactor)
+                return read(await attempt)
             except DeferredTimeout:
                 reason = reason or "no response"
-            except _CONNECTION_ERRORS as error:
+            except (Transient, *_CONNECTION_ERRORS) as error:
                 reason = str(error) or type(error).__name__
-            else:
-                code = _error_code(body) if status >= 300 else ""
-                if status < 300 or code == "NoSuchKey":
-                    return status, body
-                reason = f"{status} {code}"
-                if status == _FULL:
-                    raise StorageFull(f"S3: {reason}")
-                if status < 500 and status != 429:
-                    raise StorageFailed("S3", f"{method} {url}: {reason}")
             pause_s = backoff.next_s()
             if self._reactor.seconds() + pause_s >= deadline:
                 raise Unavailable(f"S3: {reason} (for {timeout_s:g} s)")
             await deferLater(self._reactor, pause_s)
 
-    async def _attempt(self, method: str, url: str, content: bytes) -> tuple[int, bytes]:
+    async def _attempt(self, method: str, url: str, content: bytes) -> Response:
         # Finding or renewing credentials can block. One request at a time does it, because the number of
         # calls that can wait for a thread is limited.
         async with self._credentials_lock:
@@ -180,8 +245,17 @@ class Bucket:
         request = AWSRequest(method=method, url=url, data=content)
         S3SigV4Auth(credentials, "s3", self._url.region).add_auth(request)
         headers = dict(request.headers.items())
-        response: Any = await self._client.request(method, url, headers=headers, data=content)
-        return response.code, await treq.content(response)
+        # The signature is not valid at another address, and treq would repeat a redirected PUT as a GET.
+        response: Any = await self._client.request(
+            method, url, headers=headers, data=content, allow_redirects=False
+        )
+
+        def field(name: str) -> str:
+            return str(response.headers.getRawHeaders(name, [""])[0])
+
+        is_html = field("content-type").startswith("text/html")
+        body = await treq.content(response)
+        return Response(response.code, body, is_html, field("x-amz-bucket-region"))
 
     def _credentials(self) -> Any:
         try:
@@ -193,11 +267,3 @@ class Bucket:
             return credentials.get_frozen_credentials()
         except BotoCoreError as error:
             raise Unavailable(f"S3: {error}") from error
-
-
-def _error_code(body: bytes) -> str:
-    """Return the code in the body of an error, such as NoSuchKey."""
-    try:
-        return ElementTree.fromstring(body).findtext("Code", "")
-    except ElementTree.ParseError:
-        return ""

@@ -85,12 +85,11 @@ class ObjectTableTests(TestCase):
         await self.table.mutate(b"owner", writer.publish_operations())
         self.assertEqual(b"".join([part async for part in self.blobs.read(ref)]), content)
         self.assertEqual(list(self.rows.rows()), [b"owner", BACKUP_ROW])
-        objects, has_more = await self.bucket.list_page("blob/", "")
+        [objects] = [page async for page in self.bucket.list_objects("blob/")]
         self.assertEqual([each.size for each in objects], [CHUNK_BYTES, CHUNK_BYTES, 100])
-        self.assertFalse(has_more)
 
         await self.blobs.delete_now(ref)
-        self.assertEqual(await self.bucket.list_page("blob/", ""), ([], False))
+        self.assertEqual([page async for page in self.bucket.list_objects("blob/")], [])
         await raised(BlobDamaged, anext(self.blobs.read(ref)))
 
     async def test_many_requests(self) -> None:
