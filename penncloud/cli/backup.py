@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -18,13 +19,18 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.rpc.errors import RpcError
 from penncloud.services.backups import (
+    BackupDamaged,
+    ContentsMissing,
     Manifest,
+    NoSuchBackup,
     Repository,
     Target,
     check_empty,
     create_backup,
+    describe_gaps,
     get_cluster_id,
     restore_backup,
+    verify_backup,
 )
 from penncloud.store.client.connect import (
     StoreTable,
@@ -54,6 +60,11 @@ def add_to(commands: Any) -> None:
     action.add_argument("--list", action="store_true", help="list the backups in DIR")
     action.add_argument("--verify", metavar="NAME", help="verify a backup, or `all`")
     action.add_argument("--remove", metavar="NAME", help="delete a backup")
+    action.add_argument(
+        "--allow-missing",
+        action="store_true",
+        help="make the backup even if the contents of some files or mails are lost",
+    )
     add_cluster_options(backup)
 
     restore = add_command(
@@ -72,6 +83,11 @@ def add_to(commands: Any) -> None:
         "--stop-frontends",
         action="store_true",
         help="stop web frontends and mail servers during the restore, which is required",
+    )
+    restore.add_argument(
+        "--allow-missing",
+        action="store_true",
+        help="restore the backup even if it lacks the contents of some files or mails",
     )
     add_cluster_options(restore)
 
@@ -100,7 +116,9 @@ def run_backup(arguments: argparse.Namespace) -> int:
         table = connect_table(environment, cluster)
         table.start()
         try:
-            manifest = await _backup(environment, cluster, table, repository)
+            manifest = await _backup(
+                environment, cluster, table, repository, arguments.allow_missing
+            )
             _print(
                 f"{manifest.name}: {manifest.cells:,} cells, {manifest.bytes:,} bytes"
                 f" ({manifest.new_bytes:,} bytes new)"
@@ -116,13 +134,26 @@ def run_backup(arguments: argparse.Namespace) -> int:
 
 
 async def _backup(
-    environment: Environment, cluster: Cluster, table: StoreTable, repository: Repository
+    environment: Environment,
+    cluster: Cluster,
+    table: StoreTable,
+    repository: Repository,
+    allow_missing: bool,
 ) -> Manifest:
     cluster_id = await get_cluster_id(table, environment)
+    take = partial(take_snapshot, environment, cluster, table)
     for attempt in range(_ATTEMPTS):
-        snapshot = await take_snapshot(environment, cluster, table)
+        snapshot = await take()
         try:
-            return await create_backup(snapshot, repository, environment, cluster_id, _print)
+            return await create_backup(
+                snapshot,
+                repository,
+                environment,
+                cluster_id,
+                _print,
+                take_snapshot=take,
+                allow_missing=allow_missing,
+            )
         except SnapshotLost as error:
             if attempt == _ATTEMPTS - 1:
                 raise
@@ -143,9 +174,23 @@ def _list(repository: Repository) -> int:
 
 
 def _verify(repository: Repository, selected: str) -> int:
-    for name in repository.names() if selected == "all" else [selected]:
-        found = repository.verify(repository.manifest(name))
-        _print(f"{name}: ok ({found.cells:,} cells, {found.bytes:,} bytes)")
+    names = repository.names() if selected == "all" else [selected]
+    if not names:
+        raise NoSuchBackup(f"{repository.root} contains no complete backup")
+    problems = []
+    for name in names:
+        try:
+            manifest = repository.manifest(name)
+            gaps = verify_backup(repository, manifest)
+        except BackupDamaged as error:
+            problems.append(f"{name} is damaged: {error}")
+            continue
+        if gaps:
+            problems.append(f"{name} is incomplete; {describe_gaps(gaps)}")
+        else:
+            _print(f"{name}: ok ({manifest.cells:,} cells, {manifest.bytes:,} bytes)")
+    if problems:
+        raise BackupDamaged("\n".join(problems))
     return DONE
 
 
@@ -157,6 +202,15 @@ def run_restore(arguments: argparse.Namespace) -> int:
     repository.check()
     manifest = repository.manifest(arguments.name) if arguments.name else repository.latest()
     cluster = get_cluster(arguments)
+    # Before anything is deleted, because the cluster may have the only copy of what the backup lacks.
+    _print(f"Checking {manifest.name}")
+    gaps = verify_backup(repository, manifest)
+    if gaps and not arguments.allow_missing:
+        raise ContentsMissing(
+            gaps, "Nothing was changed. To restore everything else, use --allow-missing."
+        )
+    if gaps:
+        _print(describe_gaps(gaps))
 
     async def run(environment: Environment) -> int:
         directory = connect_directory(environment, cluster, deadline_s=arguments.timeout)

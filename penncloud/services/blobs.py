@@ -449,6 +449,15 @@ def _chunks_between(
         stop -= part.size
 
 
+def chunk_cells(ref: BlobRef) -> Iterator[tuple[bytes, bytes, int]]:
+    """Yield row, column and size of each chunk. Those of a joined blob contain the list of its parts."""
+    if ref.row and ref.size:
+        yield ref.row.encode(), _CONTENT + ref.id.encode(), ref.size
+    for number in range(ref.chunks):
+        remaining = (ref.parts_bytes or ref.size) - number * ref.chunk_bytes
+        yield _chunk_row(ref.id, number), BLOB_COLUMN, min(ref.chunk_bytes, remaining)
+
+
 def _chunk_row(blob_id: str, number: int) -> bytes:
     return BLOB_ROWS + f"{blob_id}/{number}".encode()
 

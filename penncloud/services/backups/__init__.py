@@ -1,10 +1,12 @@
 """Backups: save all cells of the cluster in a directory, and restore them in this or another cluster.
 
 - `repository`: the format of the directory
+- `contents`: check that a backup has the contents of all files and mails
 - `create`: write a backup
 - `restore`: write the cells of a backup into a cluster
 """
 
+from penncloud.services.backups.contents import ContentsMissing, describe_gaps, verify_backup
 from penncloud.services.backups.create import create_backup, get_cluster_id
 from penncloud.services.backups.repository import (
     BackupDamaged,
@@ -23,6 +25,7 @@ from penncloud.services.backups.restore import (
 
 __all__ = [
     "BackupDamaged",
+    "ContentsMissing",
     "Manifest",
     "NoSuchBackup",
     "NotEmpty",
@@ -31,7 +34,9 @@ __all__ = [
     "VerificationFailed",
     "check_empty",
     "create_backup",
+    "describe_gaps",
     "get_cluster_id",
     "get_restore_id",
     "restore_backup",
+    "verify_backup",
 ]

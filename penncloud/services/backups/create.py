@@ -3,21 +3,33 @@
 Only new data are read from the cluster. Within one epoch of a tablet every mutation increases its version, so
 a tablet with the same epoch and version as in the previous backup has not changed. In other tablets, large
 values are read only if the version of their cell has changed.
+
+A bucket has no snapshots, so a file or mail that is deleted during the backup can lack its content. Then the
+backup continues with a new snapshot, and reads only what has changed. If contents are deleted again, it has
+them from the snapshot before. A content that two snapshots in a row lack is lost, and the backup fails.
 """
 
 from __future__ import annotations
 
 import hashlib
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from attrs import frozen
+from attrs import define, field
 
 from penncloud.platform.environment import Environment
+from penncloud.services.backups.contents import (
+    CellName,
+    ContentsMissing,
+    Gap,
+    describe_gaps,
+    find_gaps,
+)
 from penncloud.services.backups.repository import (
     MIN_PACKED_BYTES,
+    BackupDamaged,
     BackupWriter,
     Digest,
     Manifest,
@@ -30,7 +42,7 @@ from penncloud.services.concurrency import gather, retry_on_conflict
 from penncloud.store.client.snapshot import CellDeleted, Snapshot, TabletSnapshot
 from penncloud.store.client.table_directory import ROW as SERVERS
 from penncloud.store.server.backup_messages import SnapshotCell
-from penncloud.store.table import BACKUP_ROW, Table
+from penncloud.store.table import BACKUP_ROW, BLOB_ROWS, Table
 
 # Cell with the random id of the cluster.
 CLUSTER_ID: Final = (BACKUP_ROW, b"id")
@@ -38,6 +50,9 @@ _CLUSTER_ID_BYTES: Final = 16
 # Large values that are read at the same time, of up to 1 MiB each.
 _CONCURRENT_READS: Final = 8
 _MAX_REPORTS: Final = 10
+_MAX_SNAPSHOTS: Final = 5
+# Has the chunks that only the snapshot before had. Its range of rows is empty.
+_DELETED_CHUNKS: Final = SavedTablet(id=-1, lo=0, hi=0, epoch=0, version=0)
 
 
 def is_saved(cell: SnapshotCell) -> bool:
@@ -62,33 +77,45 @@ async def create_backup(
     environment: Environment,
     cluster_id: str,
     report: Callable[[str], None],
+    *,
+    take_snapshot: Callable[[], Awaitable[Snapshot]] | None = None,
+    allow_missing: bool = False,
 ) -> Manifest:
     """Write a backup of a snapshot and return its manifest. `report` receives messages about the progress.
 
-    Raises SnapshotLost, BackupDamaged (for the previous backup) and OSError. Then there is no new backup.
+    `take_snapshot` returns a later snapshot, which is needed if contents are missing in the first. Raises
+    ContentsMissing unless `allow_missing`, SnapshotLost and OSError. Then there is no new backup.
     """
     now = environment.now()
     name = datetime.fromtimestamp(now, UTC).strftime("%Y%m%dT%H%M%SZ")
-    tablets = [SavedTablet(t.id, t.lo, t.hi, t.epoch, t.version) for t in snapshot.tablets]
-    previous = _PreviousBackup(repository, cluster_id, tablets)
+    previous = _find_previous(repository, cluster_id, report)
     writer = repository.create(name)
     try:
-        digest = Digest()
-        backup = _Backup(snapshot, repository, previous, writer, digest, report)
-        report_every = math.ceil(len(snapshot.tablets) / _MAX_REPORTS)
-        for number, tablet in enumerate(snapshot.tablets, 1):
-            await backup.add_tablet(tablet)
-            if number % report_every == 0:
-                report(f"tablet {number} of {len(snapshot.tablets)}: {digest.cells:,} cells so far")
+        backup = _Backup(repository, previous, writer, report)
+        gaps = await backup.write(snapshot)
+        lost: set[CellName] = set()
+        for _ in range(_MAX_SNAPSHOTS - 1):
+            if take_snapshot is None or gaps.keys() <= lost:
+                break
+            report("Some contents are missing or were just deleted; continuing with a new snapshot")
+            earlier, now = gaps, environment.now()
+            gaps = await backup.write_again(await take_snapshot())
+            lost = gaps.keys() & earlier.keys()
+        if gaps and not allow_missing:
+            raise ContentsMissing(
+                gaps, "No backup was made. To back up everything else, use --allow-missing."
+            )
+        if gaps:
+            report(describe_gaps(gaps))
         return writer.finish(
             Manifest(
                 name=name,
                 at=now,
                 cluster=cluster_id,
-                tablets=tablets,
-                cells=digest.cells,
-                bytes=digest.bytes,
-                digest=digest.hex(),
+                tablets=backup.tablets,
+                cells=backup.digest.cells,
+                bytes=backup.digest.bytes,
+                digest=backup.digest.hex(),
                 packs=[],
                 new_bytes=0,
             )
@@ -98,93 +125,126 @@ async def create_backup(
         raise
 
 
-class _PreviousBackup:
-    """The latest backup of the same cluster: its unchanged tablets, and the packed cells of the others."""
-
-    def __init__(
-        self, repository: Repository, cluster_id: str, tablets: Sequence[SavedTablet]
-    ) -> None:
-        self.name = ""
-        self.unchanged_tablets: set[int] = set()
-        self._cells: dict[tuple[bytes, bytes], SavedCell] = {}
-        try:
-            manifest = repository.latest()
-        except NoSuchBackup:
-            return
+def _find_previous(
+    repository: Repository, cluster_id: str, report: Callable[[str], None]
+) -> Manifest | None:
+    """Return the latest backup if it is of the same cluster, and its data can be used again."""
+    try:
+        manifest = repository.latest()
         if manifest.cluster != cluster_id:
-            return
-        self.name = manifest.name
-        self.unchanged_tablets = {tablet.id for tablet in manifest.tablets if tablet in tablets}
-        for tablet in manifest.tablets:
-            if tablet.id not in self.unchanged_tablets:
-                for cell in repository.cells(manifest.name, tablet.id):
-                    if cell.packed is not None:
-                        self._cells[cell.row, cell.col] = cell
-
-    def find(self, cell: SnapshotCell) -> SavedCell | None:
-        """Return the saved cell if it has not changed."""
-        saved = self._cells.get((cell.row, cell.col))
-        if saved is None or (saved.version, saved.size) != (cell.version, cell.size):
             return None
-        return saved
+        repository.verify_cells(manifest)
+    except NoSuchBackup:
+        return None
+    except BackupDamaged as error:
+        report(f"The previous backup is damaged, so everything is read again: {error}")
+        return None
+    return manifest
 
 
-@frozen
+@define
 class _Backup:
     """A backup that is being written."""
 
-    _snapshot: Snapshot
     _repository: Repository
-    _previous: _PreviousBackup
+    _previous: Manifest | None
     _writer: BackupWriter
-    _digest: Digest
     _report: Callable[[str], None]
+    tablets: list[SavedTablet] = field(factory=list)
+    digest: Digest = field(factory=Digest)
+    # Cells that need not be read again if they have not changed.
+    _known: dict[CellName, SavedCell] = field(factory=dict)
 
-    async def add_tablet(self, tablet: TabletSnapshot) -> None:
-        if tablet.id in self._previous.unchanged_tablets:
-            for saved in self._repository.cells(self._previous.name, tablet.id):
-                self._writer.use_pack_of(saved)
-                self._add_to_digest(saved)
-            self._writer.link_tablet(self._previous.name, tablet.id)
-            return
+    async def write(self, snapshot: Snapshot) -> dict[CellName, Gap]:
+        """Write all tablets, and return the missing cells."""
+        self.tablets = [SavedTablet(t.id, t.lo, t.hi, t.epoch, t.version) for t in snapshot.tablets]
+        self.digest = Digest()
+        previous = self._previous
+        if previous is not None:
+            changed = [tablet for tablet in previous.tablets if tablet not in self.tablets]
+            for cell in self._repository.all_cells(previous.name, changed):
+                if cell.packed is not None:
+                    self._known.setdefault((cell.row, cell.col), cell)
+        report_every = math.ceil(len(self.tablets) / _MAX_REPORTS)
+        for number, tablet in enumerate(snapshot.tablets, 1):
+            if previous is not None and self.tablets[number - 1] in previous.tablets:
+                self._link_tablet(previous.name, tablet.id)
+            else:
+                await self._add_tablet(snapshot, tablet)
+            if number % report_every == 0:
+                total, cells = len(self.tablets), self.digest.cells
+                self._report(f"tablet {number} of {total}: {cells:,} cells so far")
+        return find_gaps(self._cells, self._repository.value)
+
+    async def write_again(self, snapshot: Snapshot) -> dict[CellName, Gap]:
+        """Replace all tablets by those of a later snapshot, close it, and return the missing cells."""
+        try:
+            saved = {
+                (cell.row, cell.col): cell
+                for cell in self._cells()
+                if cell.packed is not None or cell.row.startswith(BLOB_ROWS)
+            }
+            self._known |= saved
+            self._writer.discard_tablets()
+            gaps = await self.write(snapshot)
+        finally:
+            await snapshot.close()
+        deleted = [saved[name] for name, gap in gaps.items() if gap.is_absent and name in saved]
+        if not deleted:
+            return gaps
+        self._add_deleted_chunks(deleted)
+        return find_gaps(self._cells, self._repository.value)
+
+    def _cells(self) -> Iterator[SavedCell]:
+        return self._repository.all_cells(self._writer.name, self.tablets)
+
+    def _add_deleted_chunks(self, cells: Iterable[SavedCell]) -> None:
+        self.tablets.append(_DELETED_CHUNKS)
+        self._writer.start_tablet(_DELETED_CHUNKS.id)
+        for cell in cells:
+            self._add(cell)
+        self._writer.finish_tablet()
+
+    def _link_tablet(self, previous: str, tablet: int) -> None:
+        for saved in self._repository.cells(previous, tablet):
+            self._writer.use_pack_of(saved)
+            self.digest.add_saved(saved)
+        self._writer.link_tablet(previous, tablet)
+
+    async def _add_tablet(self, snapshot: Snapshot, tablet: TabletSnapshot) -> None:
         self._writer.start_tablet(tablet.id)
-        async for page in self._snapshot.cells(tablet, MIN_PACKED_BYTES):
+        async for page in snapshot.cells(tablet, MIN_PACKED_BYTES):
             unread: list[SnapshotCell] = []
-            for cell in page:
-                if not is_saved(cell):
-                    continue
+            for cell in filter(is_saved, page):
+                known = self._known.get((cell.row, cell.col))
                 if cell.size < MIN_PACKED_BYTES:
                     self._add(SavedCell(cell.row, cell.col, cell.version, cell.size, cell.value))
-                elif unchanged := self._previous.find(cell):
-                    self._add(unchanged)
+                elif known is not None and (known.version, known.size) == (cell.version, cell.size):
+                    self._add(known)
                 else:
                     unread.append(cell)
             for start in range(0, len(unread), _CONCURRENT_READS):
-                await self._read_and_add(tablet, unread[start : start + _CONCURRENT_READS])
+                await self._read_and_add(
+                    snapshot, tablet, unread[start : start + _CONCURRENT_READS]
+                )
         self._writer.finish_tablet()
 
-    async def _read_and_add(self, tablet: TabletSnapshot, cells: Sequence[SnapshotCell]) -> None:
-        for cell, value in zip(
-            cells, await gather(self._read(tablet, c) for c in cells), strict=True
-        ):
-            if value is None:
-                continue
-            packed, value_hash = self._writer.pack(value), hashlib.sha256(value).digest()
-            self._add(
-                SavedCell(cell.row, cell.col, cell.version, cell.size, b"", packed, value_hash)
-            )
+    async def _read_and_add(
+        self, snapshot: Snapshot, tablet: TabletSnapshot, cells: Sequence[SnapshotCell]
+    ) -> None:
+        async def read(cell: SnapshotCell) -> bytes | None:
+            try:
+                return await snapshot.value(tablet, cell.row, cell.col)
+            except CellDeleted:
+                return None
 
-    async def _read(self, tablet: TabletSnapshot, cell: SnapshotCell) -> bytes | None:
-        try:
-            return await self._snapshot.value(tablet, cell.row, cell.col)
-        except CellDeleted as error:
-            self._report(str(error))
-            return None
+        for cell, value in zip(cells, await gather(map(read, cells)), strict=True):
+            if value is not None:
+                packed, value_hash = self._writer.pack(value), hashlib.sha256(value).digest()
+                self._add(
+                    SavedCell(cell.row, cell.col, cell.version, len(value), b"", packed, value_hash)
+                )
 
     def _add(self, cell: SavedCell) -> None:
         self._writer.add(cell)
-        self._add_to_digest(cell)
-
-    def _add_to_digest(self, cell: SavedCell) -> None:
-        value_hash = cell.value_hash or hashlib.sha256(cell.value).digest()
-        self._digest.add(cell.row, cell.col, cell.size, value_hash)
+        self.digest.add_saved(cell)

@@ -23,7 +23,7 @@ import contextlib
 import hashlib
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import BinaryIO, Final
 
@@ -40,6 +40,7 @@ _FORMAT: Final = "penncloud backup 1\n"
 _FRAME_CELLS: Final = 1000
 _MAX_FRAME_BYTES: Final = 64 * 1024 * 1024
 _FRAME_HEADER_BYTES: Final = 8
+_CHECKSUM_BYTES: Final = 4
 
 
 class BackupDamaged(PennCloudError):
@@ -115,6 +116,11 @@ class Digest:
         self._sum = (self._sum + int.from_bytes(cell_hash, "big")) % 2**256
         self.cells += 1
         self.bytes += size
+
+    def add_saved(self, cell: SavedCell) -> None:
+        """Add a cell without reading its packed value."""
+        value_hash = cell.value_hash or hashlib.sha256(cell.value).digest()
+        self.add(cell.row, cell.col, cell.size, value_hash)
 
     def hex(self) -> str:
         return f"{self._sum:064x}"
@@ -232,6 +238,11 @@ class Repository:
         except (zstandard.ZstdError, msgspec.MsgspecError) as error:
             raise BackupDamaged(f"{path}: {error}") from error
 
+    def all_cells(self, name: str, tablets: Iterable[SavedTablet]) -> Iterator[SavedCell]:
+        """Yield the cells of several tablets. Raises BackupDamaged."""
+        for tablet in tablets:
+            yield from self.cells(name, tablet.id)
+
     def value(self, cell: SavedCell) -> bytes:
         """Return the value of a cell. Raises BackupDamaged."""
         if cell.packed is None:
@@ -240,7 +251,7 @@ class Repository:
         try:
             with path.open("rb") as file:
                 file.seek(cell.packed.offset)
-                checksum, value = file.read(4), file.read(cell.size)
+                checksum, value = file.read(_CHECKSUM_BYTES), file.read(cell.size)
         except OSError as error:
             raise BackupDamaged(f"{path}: {error.strerror}") from error
         if len(value) != cell.size or google_crc32c.value(value) != int.from_bytes(checksum, "big"):
@@ -250,13 +261,29 @@ class Repository:
     def verify(self, manifest: Manifest) -> Digest:
         """Read a backup completely and return its digest. Raises BackupDamaged."""
         digest = Digest()
-        for tablet in manifest.tablets:
-            for cell in self.cells(manifest.name, tablet.id):
-                value_hash = hashlib.sha256(self.value(cell)).digest()
-                digest.add(cell.row, cell.col, cell.size, value_hash)
+        for cell in self.all_cells(manifest.name, manifest.tablets):
+            digest.add(cell.row, cell.col, cell.size, hashlib.sha256(self.value(cell)).digest())
+        self._check_digest(manifest, digest)
+        return digest
+
+    def verify_cells(self, manifest: Manifest) -> None:
+        """Like `verify`, but check only that the packs are long enough, without reading them."""
+        digest = Digest()
+        ends: dict[str, int] = {}
+        for cell in self.all_cells(manifest.name, manifest.tablets):
+            digest.add_saved(cell)
+            if cell.packed is not None:
+                end = cell.packed.offset + _CHECKSUM_BYTES + cell.size
+                ends[cell.packed.pack] = max(end, ends.get(cell.packed.pack, 0))
+        self._check_digest(manifest, digest)
+        for pack, end in ends.items():
+            path = self.root / "packs" / f"{pack}.pack"
+            if not path.is_file() or path.stat().st_size < end:
+                raise BackupDamaged(f"{path}: missing or truncated")
+
+    def _check_digest(self, manifest: Manifest, digest: Digest) -> None:
         if digest.hex() != manifest.digest:
             raise BackupDamaged(f"{self.root}: the contents of backup {manifest.name} have changed")
-        return digest
 
     def create(self, name: str) -> BackupWriter:
         """Return a writer for a new backup. Call `open_to_write` before."""
@@ -274,6 +301,7 @@ class BackupWriter:
     """Writes one backup, tablet by tablet. Every method raises OSError if the disk is full or fails."""
 
     def __init__(self, root: Path, path: Path) -> None:
+        self.name = path.name
         self.new_bytes = 0
         self._root = root
         self._path = path
@@ -292,6 +320,14 @@ class BackupWriter:
         self._write_frame()
         _sync_and_close(self._cells)
         self._cells = None
+        # From now on, the repository can read the values of the tablet.
+        self._pack.flush()
+
+    def discard_tablets(self) -> None:
+        """Delete the finished tablets. Their packed values can be used by the next ones."""
+        for path in self._path.glob("*.cells"):
+            path.unlink()
+        self._used_packs.clear()
 
     def add(self, cell: SavedCell) -> None:
         """Add a cell to the current tablet."""
