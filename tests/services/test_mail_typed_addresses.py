@@ -126,6 +126,18 @@ class TypedTests(SynchronousTestCase):
         self.check(f"bob, {KIM}, ada, {ANN}", f"bob, {KIM}\nada, {ANN}")
         self.check(f"{KIM}, bob", f"{KIM}, Bob")
 
+    def test_capitalised_username_before_a_bare_address(self):
+        self.check(f"bob, {KIM}", f"Bob, {KIM}", f"BOB,{KIM}", f"Bob; {KIM}")
+        self.check(f"bob, grace, {KIM}", f"Bob, Grace, {KIM}", f"Bob, grace, {KIM}")
+        self.check(f"{ANN}, bob, {KIM}", f"{ANN}, Bob, {KIM}")
+        self.check(f"bob, {KIM}, {ANN}", f"Bob, {KIM} {ANN}", f"Bob, {KIM}, {ANN};")
+
+    def test_name_before_a_bare_address_that_is_no_username(self):
+        self.check(f"Jo <{KIM}>", f"Jo {KIM}")
+        self.check("Bob <bob.roe@a.test>", "Bob bob.roe@a.test")
+        self.check(f"Bob Roe <{KIM}>", f"Bob Roe {KIM}")
+        self.check(f"Bob <{KIM}>", f'"Bob" {KIM}', f"Bob <{KIM}>", f"Bob ({KIM})", f"Bob\t{KIM}")
+
     def test_unclear_text_is_asked_about(self):
         for text, expected in (
             (f"Grace, Kim <{KIM}>", f'For one, write "Grace, Kim" <{KIM}>'),
@@ -133,8 +145,17 @@ class TypedTests(SynchronousTestCase):
             (f"grace, kim <{KIM}>", "one recipient or two?"),
             (f"Bob, Kim <{KIM}>, {ANN}; ada", "one recipient or two?"),
             ("grace, Kim <kim.grace@a.test>", "one recipient or two?"),
-            (f"Grace, {KIM}", "“Grace” has no mail address"),
-            (f"Grace\n{KIM}", "“Grace” has no mail address"),
+            (f"Jo, {KIM}", "“Jo” has no mail address"),
+            (f"Jo\n{KIM}", "“Jo” has no mail address"),
+            (f"Grace, Jo, {KIM}", "“Jo” has no mail address"),
+            (f'"Grace", {KIM}', "has no mail address"),
+            (f"Grace, <{KIM}>", "“Grace” has no mail address"),
+            (f"Grace, {KIM}\n{ANN}", "“Grace” has no mail address"),
+            (f"grace@a.test, Grace, {KIM}", "“Grace” has no mail address"),
+            (f"Grace\n{KIM}\n{ANN}", "“Grace” has no mail address"),
+            ("Grace, m.grace@a.test", "one recipient or two?"),
+            ("Grace\nm.grace@a.test", "Grace can be a user or a name"),
+            (f"Bob {KIM}", "Bob can be a user or a name"),
             ("grace@a.test,Grace", "“Grace” has no mail address"),
             (f"Kim\t{KIM}\nGrace\t", "“Grace” has no mail address"),
             (f"Ann Lee, Bob Roe <{KIM}>", "“Ann Lee” has no mail address"),

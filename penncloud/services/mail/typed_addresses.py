@@ -3,8 +3,9 @@
 The text consists of rows, which end at line breaks and semicolons. Commas divide a row into pieces, and tabs
 divide it into the cells of a spreadsheet. Text without an address is a username or a part of a name:
 
-- A word in lower case that stands alone is a username. Other words are usernames only if they cannot be the
-  name for one of the addresses.
+- A word in lower case that stands alone is a username. So is a word with a capital, as phones write it,
+  before a bare address that does not resemble it. Other words are usernames only if they cannot be the name
+  for one of the addresses.
 - What can be both results in a `Question`. Nothing that may be a recipient is left out without one.
 
 `addresses` has the parser for header fields, and checks the addresses themselves.
@@ -308,7 +309,14 @@ class _Reader:
                 rows = rows[1:]
                 if len(headings) == 1:
                     self._ask_if_local(headings[0], headings[0])
+        self._read_rows(rows, context)
+
+    def _read_rows(self, rows: Sequence[_Tokens], context: _Context) -> None:
         is_table = _is_table(rows)
+        # `Bob; kim@x`. Before more rows, the word may be the heading of a column.
+        if len(rows) == 2 and len(rows[0]) == 1 and rows[0][0].kind == "word":
+            self._read_usernames(rows[0], rows[1][0])
+            rows = rows[1:]
         for row in rows:
             if _has_tab(row) and self._has_addresses:
                 self._read_cells(_split(row, "\t"), "list" if len(rows) > 1 else "alone")
@@ -371,7 +379,7 @@ class _Reader:
                 part = [_Token("name", each.value, each.typed) for each in waiting.pop()]
                 piece = [*part, *comma, *piece]  # noqa: PLW2901
             for each in waiting:
-                self._read_usernames(each)
+                self._read_usernames(each, piece[0] if context == "alone" else None)
             waiting = []
             self._read_entries(piece)
         for each in waiting:
@@ -405,10 +413,13 @@ class _Reader:
             self._ask_for_quotes([each], piece, at, is_local=True)
         return True
 
-    def _read_usernames(self, piece: _Tokens) -> None:
-        """Read a piece without an address."""
+    def _read_usernames(self, piece: _Tokens, following: _Token | None = None) -> None:
+        """Read a piece without an address. `following` begins the next recipient with an address."""
         words = [each.value.rstrip(".") for each in piece if each.kind != "comment"]
         is_name = not _is_lower(piece) and (len(words) != 1 or self._may_be_name(piece))
+        if is_name and self._is_apart_from(piece, following):
+            self._ask_for_address(piece, words[0].lower())
+            is_name = False
         if is_name or any(" " in word or not word for word in words):
             self._ask_for_address(piece)
             return
@@ -424,6 +435,13 @@ class _Reader:
             return False
         previous = self.entries[-1].address if self.entries else ""
         return piece[-1] is not self._last or _resembles(piece, previous)
+
+    def _is_apart_from(self, piece: _Tokens, following: _Token | None) -> bool:
+        """Return whether a single word precedes a bare address, and resembles none of its neighbours."""
+        if len(piece) > 1 or piece[0].kind != "word" or not following or following.kind != "bare":
+            return False
+        neighbours = [following.value, *(each.address for each in self.entries[-1:])]
+        return not any(_resembles(piece, each) for each in neighbours)
 
     def _read_entries(self, piece: _Tokens) -> None:
         """Read a piece with one or more addresses, and their names."""
@@ -468,7 +486,10 @@ class _Reader:
                     " no spaces into an address, and a name in quotes"
                 )
             self._ask_if_local(words[-1].value, _typed(piece))
-        elif _is_lower(words[:1]) and not _is_lower(words):
+            return
+        is_mixed = _is_lower(words[:1]) and not _is_lower(words)
+        is_single = address.kind == "bare" and len(name) == 1
+        if is_mixed or (is_single and not _resembles(name, address.value)):
             self._ask_if_local(words[0].value, _typed(piece))
 
     def _ask(self, text: str) -> None:
