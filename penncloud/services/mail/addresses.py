@@ -8,7 +8,7 @@ so it can be written into a command or a header. The header parser never fails. 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
 import idna
@@ -19,6 +19,8 @@ from penncloud.platform.errors import PennCloudError
 # More than the 256 bytes of RFC 5321 4.5.3.1.3: return paths that name the recipient (VERP, SRS) are long.
 MAX_ADDRESS_BYTES = 1000
 MAX_DOMAIN_BYTES = 255
+# Parts between the commas of a name without quotes.
+MAX_NAME_PARTS = 4
 
 # Characters that need no quotes, in any order: dots may also stand at the ends or side by side.
 _UNQUOTED = re.compile(r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~.\-\u00a0-\U0010ffff]+")
@@ -160,6 +162,24 @@ def parse_address_list(text: str, at_most: int = 1000) -> list[NamedAddress]:
     """
     found = (each for each in _list_items(text) if isinstance(each, NamedAddress))
     return list(islice(found, at_most))
+
+
+def with_whole_names(entries: Iterable[NamedAddress]) -> Iterator[NamedAddress]:
+    """Join the entries of `Lee, Kim <kim@example.org>`, which some programs write without quotes.
+
+    At most `MAX_NAME_PARTS` entries become one. Text with an @ stays an entry, because it may be an address.
+    """
+    parts: list[NamedAddress] = []
+    for each in entries:
+        if not each.address and "@" not in each.name and len(parts) + 1 < MAX_NAME_PARTS:
+            parts.append(each)
+            continue
+        if each.address and each.name:
+            yield NamedAddress(", ".join(part.name for part in (*parts, each)), each.address)
+        else:
+            yield from (*parts, each)
+        parts = []
+    yield from parts
 
 
 def parse_address_groups(

@@ -17,7 +17,12 @@ from itertools import groupby, islice
 
 from attrs import frozen
 
-from penncloud.services.mail.addresses import NamedAddress, parse_address_list
+from penncloud.services.mail.addresses import (
+    MAX_NAME_PARTS,
+    NamedAddress,
+    parse_address_list,
+    with_whole_names,
+)
 from penncloud.services.mail.charset_labels import codec_of, decode_bytes, decode_header_bytes
 from penncloud.services.mail.transfer_encodings import decode_base64
 
@@ -59,6 +64,7 @@ _PARAMETER = re.compile(
     re.S,
 )
 _SINGLE_WORD = re.compile(rb"[\w/.+-]{0,100}")
+_WINDOWS_PATH = re.compile(r"[A-Za-z]:\\\w|\\\\\w")
 _COMMENT = re.compile(r"\([^()]*+\)")
 _END_OF_VALUE = re.compile(rf";|(?={_KNOWN_PARAMETER})|\Z")
 _MESSAGE_ID = re.compile(r"<[^<>\s\x00-\x1f\x7f-\x9f]{1,900}>")
@@ -92,7 +98,18 @@ class Headers:
         Names are decoded after the list was parsed, because an encoded name may contain commas and
         angle brackets, which do not separate addresses (RFC 2047, 6.2).
         """
-        value = _field_text(self.raw(name) or b"", self.charset)
+        if name in ("from", "sender", "reply-to"):
+            entries = self._entries(self.raw(name) or b"", at_most * MAX_NAME_PARTS)
+            return list(with_whole_names(entries))[:at_most]
+        # The lists in repeated fields with recipients are combined (RFC 5322, 4.5.3).
+        found: list[NamedAddress] = []
+        for known, value in self.fields:
+            if known == name and len(found) < at_most:
+                found += self._entries(value.replace(b"\r\n", b""), at_most - len(found))
+        return found
+
+    def _entries(self, field: bytes, at_most: int) -> list[NamedAddress]:
+        value = _field_text(field, self.charset)
         if "=?" in value:
             value = _ENCODED_WORD.sub(_without_separators, value)
         found = []
@@ -288,7 +305,9 @@ def _pairs(text: str) -> list[tuple[str, str]]:
         if match.group(1):
             name, quoted, value = match[1].lower(), match[2], match[3]
             if quoted is not None:
-                value = re.sub(r"\\(.)", r"\1", quoted)
+                # Some programs write the path of a file without quoting its backslashes.
+                is_path = name in ("name", "filename") and _WINDOWS_PATH.match(quoted)
+                value = quoted if is_path else re.sub(r"\\(.)", r"\1", quoted)
             elif not name.startswith(("name", "filename", "boundary")):
                 # These are comments (RFC 2045, 5.1), but names often contain parentheses without quotes.
                 value = _COMMENT.sub("", value)

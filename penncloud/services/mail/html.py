@@ -261,6 +261,8 @@ def tokens(source: str) -> Iterator[Token]:
         if match[1]:
             yield "end", name, ""
         elif name in _RAW:
+            if match[3].endswith("/"):
+                continue  # An empty element of XHTML, such as <title/>, has no end tag.
             end = re.compile(rf"</{name}|\Z", re.I).search(source, at)
             assert end is not None, "the end of the text always matches"
             yield "raw", name, source[at : end.start()]
