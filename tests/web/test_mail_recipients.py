@@ -31,6 +31,14 @@ class TypedRecipientTests(MailCase):
         self.assertEqual([each async for each in self.frontend.context.mail_queue.all()], [])
         self.assertIn("No mail yet", (await self.bob.get("/mail")).text)
 
+    async def test_capitalised_username_before_an_address(self):
+        await self.write(self.alice, to="Bob, carol@x.test")
+        message, addresses = await self.sent()
+        self.assertEqual(
+            (message["to"], addresses), ("bob@penncloud, carol@x.test", ["carol@x.test"])
+        )
+        await self.only(self.bob)
+
     async def test_pasted_lists_reach_each_address_once(self):
         await Aliases(self.frontend.table).put("*", ["bob"])
         await self.write(
@@ -138,6 +146,51 @@ class ReplyTests(MailCase):
         sales = "sales@penncloud"
         await self.check(f"From: {sales}\nTo: bob@penncloud", sales, sales)
         await self.check(f"From: bob@penncloud\nTo: {sales}", sales, sales, "sent")
+
+    async def test_reply_to_all_reaches_the_others_who_share_an_address(self):
+        await Aliases(self.frontend.table).put("info", ["bob"])
+        await Aliases(self.frontend.table).put("desk", ["bob", "alice"])
+        groups = Groups(self.frontend.table, self.frontend.context.accounts)
+        await groups.create("team")
+        for user in ("alice", "bob"):
+            await groups.add("team", user)
+        await self.check(
+            "From: m@x.test\nTo: Team@penncloud, info@penncloud\nCc: desk@penncloud, bob@penncloud",
+            "m@x.test",
+            "m@x.test, Team@penncloud|desk@penncloud",
+        )
+
+    async def test_reply_to_all_is_offered_if_it_reaches_more_people(self):
+        for fields, is_offered in (
+            ("From: m@x.test\nTo: list@x.test", True),
+            ("From: m@x.test\nCc: list@x.test", True),
+            ("From: bob@penncloud\nTo: m@x.test\nBcc: h@x.test", True),
+            ("From: m@x.test\nTo: list@x.test\nReply-To: list@x.test", False),
+            ("From: m@x.test\nTo: BOB+shop@penncloud", False),
+            ("From: m@x.test\nTo: m@x.test", False),
+            ("From: bob@penncloud\nTo: m@x.test", False),
+        ):
+            page = (await self.bob.get(await self.add(fields))).text
+            self.assertEqual("/reply-all" in page, is_offered, fields)
+
+    async def test_repeated_fields_all_count(self):
+        await self.check(
+            "From: m@x.test\nTo: a@x.test\nCc: c@x.test\nTo: b@x.test\nCc: d@x.test",
+            "m@x.test",
+            "m@x.test, a@x.test, b@x.test|c@x.test, d@x.test",
+        )
+
+    async def test_address_within_the_senders_name_is_answered(self):
+        for sender in ("=?utf-8?b?SsO2cmcgPGpAeC50ZXN0Pg==?=", '"Jörg <j@x.test>'):
+            await self.check(f"From: {sender}", "Jörg <j@x.test>", "Jörg <j@x.test>")
+
+    async def test_names_above_quotes_have_no_backslashes(self):
+        path = await self.add('From: "Kim \\"K\\" Lee" <k@x.test>\nTo: "Roe, Ann" <a@x.test>')
+        reply = self.fields((await self.bob.get(f"{path}/reply")).text)
+        self.assertIn('Kim "K" Lee <k@x.test> wrote:', reply["text"])
+        forward = self.fields((await self.bob.get(f"{path}/forward")).text)
+        self.assertIn('From: Kim "K" Lee <k@x.test>\n', forward["text"])
+        self.assertIn('To: "Roe, Ann" <a@x.test>\n', forward["text"])
 
     async def test_reply_to_too_many_leaves_nobody_out(self):
         many = ",\n ".join(f"{n}@x.test" for n in range(120))

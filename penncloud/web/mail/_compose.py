@@ -12,6 +12,7 @@ from attrs import define, evolve
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.concurrency import gather
 from penncloud.services.mail import mime, plain_text
 from penncloud.services.mail.addresses import (
     BadAddress,
@@ -41,6 +42,7 @@ from penncloud.web.application import json_response, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence
 from penncloud.web.mail import _prefill as prefill
+from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._draft import TOKEN, Draft, DraftForm
 from penncloud.web.mail._messages import MessageNotFound, Messages, ParsedMessage
@@ -147,6 +149,12 @@ class ComposePages:
                 raise
             return page
 
+    async def _shared(self, addresses: Sequence[str]) -> list[str]:
+        """Return the local addresses at which several users receive mail."""
+        find_users = self._context.local_delivery.find_users
+        users = await gather(find_users(parse_address(each)) for each in addresses)
+        return [each for each, found in zip(addresses, users, strict=True) if len(found) > 1]
+
     async def _prefilled_page(
         self, request: WebRequest, how: _How, folder_id: str, uid: int
     ) -> bytes:
@@ -159,8 +167,10 @@ class ComposePages:
         own = await self._context.local_delivery.sender_addresses(user)
         attachments = await self._attachments(original)
         if how in ("reply", "reply-all"):
+            to_all = how == "reply-all"
+            shared = await self._shared(replies.addressed(original, own[1:])) if to_all else []
             draft = prefill.reply(
-                original, text, own, time_zone(request), to_all=how == "reply-all"
+                original, text, own, time_zone(request), to_all=to_all, shared=shared
             )
             shown = embedded_images(draft.html)
             attachments = [each for each in attachments if each.content_id in shown]

@@ -25,6 +25,7 @@ from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._changes import MESSAGES_PER_PAGE, folder_path
 from penncloud.web.mail._layout import mail_page
 from penncloud.web.mail._messages import MessageNotFound, Messages, with_links
+from penncloud.web.mail._replies import offers_reply_to_all
 from penncloud.web.request import WebRequest
 
 # New messages in one response. More notifications at the same time would not be read.
@@ -173,6 +174,9 @@ class MailboxPages:
             to=parsed.addresses["to"],
             cc=parsed.addresses["cc"],
             reply_to=parsed.addresses["reply-to"],
+            offers_reply_to_all=offers_reply_to_all(
+                parsed, f"{user}@{self._context.cluster.domain}"
+            ),
             subject=parsed.subject,
             view=view,
             was_saved=request.query.text("saved", "") == "1",

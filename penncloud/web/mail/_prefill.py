@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime, tzinfo
 from html import escape
 
@@ -78,10 +78,11 @@ def reply(
     zone: tzinfo,
     *,
     to_all: bool,
+    shared: Collection[str] = (),
 ) -> Draft:
     """Return the form for a reply to the sender, or to the sender and all recipients."""
     headers = original.structure.headers
-    recipients = replies.recipients(original, own_addresses, to_all=to_all)
+    recipients = replies.recipients(original, own_addresses, to_all=to_all, shared=shared)
     introduction = _introduction(original, zone)
     references = headers.message_ids("references") or headers.message_ids("in-reply-to")
     own_id = headers.message_ids("message-id", 1)
@@ -157,7 +158,13 @@ def add_signature(draft: Draft, signature: str) -> None:
 
 
 def _joined(addresses: Iterable[NamedAddress]) -> str:
-    return ", ".join(map(str, addresses))
+    """Return addresses for people to read: without the backslashes of a header."""
+    return ", ".join(
+        f"{each.name} <{each.address}>"
+        if each.address and "\\" in str(each) and each.name
+        else str(each)
+        for each in addresses
+    )
 
 
 def _quoted(introduction: str, text: str) -> str:

@@ -1,18 +1,21 @@
 """Decides to whom a reply goes, and from which of the user's addresses.
 
-`own` are the addresses from which the user can send, the main one first.
+`own` are the addresses from which the user can send, the main one first. `shared` are those of them at which
+other users receive mail, too.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from attrs import frozen
 
-from penncloud.services.mail.addresses import NamedAddress, comparable
+from penncloud.services.mail.addresses import NamedAddress, comparable, with_whole_names
 from penncloud.services.mail.folders import SENT
 from penncloud.web.mail._messages import ParsedMessage
+
+_ADDRESS_IN_NAME = re.compile(r"<([^\s<>@]++@[^\s<>@]++)>$")
 
 
 @frozen
@@ -22,7 +25,9 @@ class ReplyRecipients:
     bcc: Sequence[NamedAddress] = ()
 
 
-def recipients(original: ParsedMessage, own: Sequence[str], *, to_all: bool) -> ReplyRecipients:
+def recipients(
+    original: ParsedMessage, own: Sequence[str], *, to_all: bool, shared: Collection[str] = ()
+) -> ReplyRecipients:
     """Return the recipients of a reply (RFC 5322 3.6.2, 3.6.3)."""
     if _is_own(original, own):
         return _of_own_message(original, own, to_all=to_all)
@@ -31,14 +36,29 @@ def recipients(original: ParsedMessage, own: Sequence[str], *, to_all: bool) -> 
         return ReplyRecipients(to)
     # A colleague may have written from the address of the user's group.
     kept = _without(own[:1], to)
-    to = _unique([*kept, *_without(own, addresses(original, "to"))]) or to
-    return ReplyRecipients(to, _besides(to, _without(own, addresses(original, "cc"))))
+    personal = [each for each in own if each not in shared]
+    to = _unique([*kept, *_without(personal, addresses(original, "to"))]) or to
+    return ReplyRecipients(to, _besides(to, _without(personal, addresses(original, "cc"))))
+
+
+def offers_reply_to_all(original: ParsedMessage, main_address: str) -> bool:
+    """Return whether a reply to all can reach more people. A single recipient may be a mailing list."""
+    if len(original.addresses["to"]) + len(original.addresses["cc"]) > 1:
+        return True
+    one, everybody = (recipients(original, [main_address], to_all=each) for each in (False, True))
+    return len([*everybody.to, *everybody.cc, *everybody.bcc]) > len([*one.to, *one.bcc])
+
+
+def addressed(original: ParsedMessage, own: Sequence[str]) -> list[str]:
+    """Return the user's addresses in the fields To and Cc."""
+    found = {_mailbox(each.address) for name in ("to", "cc") for each in addresses(original, name)}
+    return [each for each in own if _mailbox(each) in found]
 
 
 def sender(original: ParsedMessage, own: Sequence[str]) -> str:
     """Return the user's address that has sent or received a message, or ""."""
     author = own_author(original, own) if _is_own(original, own) else ""
-    return author or _own_address(own, [*addresses(original, "to"), *addresses(original, "cc")])
+    return author or next(iter(addressed(original, own)), "")
 
 
 def own_author(original: ParsedMessage, own: Sequence[str]) -> str:
@@ -49,17 +69,18 @@ def own_author(original: ParsedMessage, own: Sequence[str]) -> str:
 def addresses(original: ParsedMessage, field: str) -> list[NamedAddress]:
     """Return the addresses in a field.
 
-    Text without an address must not be taken for a local user. Before a name it is a part of that name,
-    because some programs write `Lee, Kim <kim@example.org>` without quotes.
+    Text without an address must not be taken for a local user.
     """
-    found: list[NamedAddress] = []
-    before = ""
-    for each in original.structure.headers.addresses(field):
-        if each.address:
-            name = f"{before}, {each.name}" if before and each.name else each.name
-            found.append(NamedAddress(name, each.address))
-        before = "" if each.address else each.name
-    return found
+    found = with_whole_names(original.structure.headers.addresses(field))
+    if field in ("from", "reply-to"):
+        found = map(_with_address_from_name, found)
+    return [each for each in found if each.address]
+
+
+def _with_address_from_name(entry: NamedAddress) -> NamedAddress:
+    """Find the address if a program has encoded or quoted it together with the name."""
+    match = None if entry.address else _ADDRESS_IN_NAME.search(entry.name)
+    return NamedAddress(entry.name[: match.start()].strip(' "'), match[1]) if match else entry
 
 
 def _is_own(original: ParsedMessage, own: Sequence[str]) -> bool:
