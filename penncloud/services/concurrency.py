@@ -43,6 +43,9 @@ async def gather(coroutines: Iterable[Coroutine[Any, Any, _T]]) -> list[_T]:
 
     If some fail, wait for the others and raise the first failure.
     """
+    coroutines = list(coroutines)
+    if len(coroutines) <= 1:  # the usual case, in which Deferreds would only take time
+        return [await coroutines[0]] if coroutines else []
     running = [Deferred.fromCoroutine(each) for each in coroutines]
     outcomes = await DeferredList(running, consumeErrors=True)
     for _, outcome in outcomes:

@@ -261,7 +261,7 @@ class ClientSession(smtp.ESMTPClient):
         self._run("sender", self._send_sender())
 
     async def _send_sender(self) -> None:
-        """Begin a transaction. There are as many as the server's limit of recipients requires."""
+        """Begin a transaction for the next recipients, up to the server's limit."""
         if self._content is None:
             for recipient in self._transaction.recipients:
                 try:

@@ -489,7 +489,7 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
             self.transport.write(line + b"\r\n")
 
     def sendCode(self, code: int, message: bytes = b"") -> None:
-        """Send a reply of Twisted's. Only those that begin with our name need no status (RFC 2034, 3)."""
+        """Add a status to a reply of Twisted's, unless it is a greeting (RFC 2034, 3)."""
         status = "" if message.startswith(self.host + b" ") else _STATUSES.get(code, "")
         self._reply(code, status + message.decode())
 
