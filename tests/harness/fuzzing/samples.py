@@ -1,0 +1,131 @@
+"""Valid inputs, from which the fuzzer derives others."""
+
+from tests.services import mail_forms as forms
+
+IMAP_COMMANDS = [
+    b"a UID FETCH 1:*,3 (UID FLAGS RFC822 BODY.PEEK[1.2.HEADER.FIELDS (To {2}\r\nCc)]<0.10>)",
+    b"a FETCH $ (BINARY.SIZE[1] BODY[1.MIME] ENVELOPE)",
+    b"a STORE 1 (\\Seen $Junk)",
+    b'a SEARCH OR (UNSEEN SINCE 1-Feb-2026) NOT HEADER "To" x UID 1:5 BODY "a\\"b" LARGER 5',
+    b'a SEARCH MODSEQ "/flags/\\\\draft" all 5 KEYWORD k SENTON "01-Jan-2026" TEXT {1+}\r\nx',
+    b"a SORT (REVERSE DATE SUBJECT)",
+    b'a LIST (SUBSCRIBED RECURSIVEMATCH) "" ("%/*" in*x) RETURN (CHILDREN STATUS (UNSEEN))',
+    b'a LSUB "&AOQ-/" %',
+    b"a SELECT Entw&APw-rfe (QRESYNC (1 2 1:9 (1,2 3,4)))",
+    b'a APPEND INBOX (\\Draft) " 1-Jan-2026 10:00:60 +0100" UTF8 (',
+]
+SMTP_COMMANDS = [
+    b"FROM:<ada@other.test> SIZE=10 BODY=8BITMIME SMTPUTF8",
+    b'FROM: "Ada L" <@a.test,@[::1]:"a\\ b"@other.test.> (comment) AUTH=<>',
+    "TO:jörg@bücher.test NOTIFY=NEVER".encode(),
+    b"TO:<bob@[127.0.0.1]>",
+]
+SMTP_DATA = [b"A: b\r\n\r\n..dot\r\nbare\n..\n.\rx\r\r\n.\r"]
+FIELDS = [
+    b'"Lee, Kim" <kim@a.test>, Team: a@b.test (A (b)), "x y"@[1.2.3.4];, <@r:c@xn--bcher-kva.test>',
+    b"=?utf-8?Q?J=C3=B6rg?= =?iso-2022-jp*ja?B?GyRCJCIbKEI=?=\r\n <j@a.test> \xe4",
+    b'text/plain (c); charset="utf-7"; name*0*=utf-8\'de\'%C3%A4; name*1="b\\"" format=flowed',
+    b"Mon, 4 May 2026 10:00:00 +0200 (CEST)",
+    b"ada.l@other.test",
+]
+TYPED = [
+    b'bob, Lee, Kim <kim@a.test>; "A; B" [mailto:ann@a.test]\nTeam: x@a.test (X);',
+    "Jörg\tj@bücher.test\uff0cmailto:a%40b.test?cc=c@d.test \u2018e at f dot test\u2019".encode(),
+]
+QUERIES = [
+    b'from:(ada OR me) -subject:"a b" {x y} has:attachment is:unread larger:5M in:inbox',
+    "after:2026/1/2 older_than:3d before:yesterday date:2025..2026 NOT 東京 AND w*".encode(),
+]
+HTML = [
+    b'<!DOCTYPE html><style>p{color:red;background:url(x)}</style><!-- c --><p style="a:b" dir=rtl>'
+    b"a &amp; &#x41;<br><a href='https://a.test'>b</a><img src=cid:1 alt=x><blockquote><ol start=2>"
+    b"<li><pre> c\n</pre></ol></blockquote><table><tr><td>d</table><script>e</script>"
+]
+CALENDARS = [
+    b"BEGIN:VCALENDAR\r\nMETHOD:REQUEST\r\nBEGIN:VEVENT\r\nSUMMARY:a\\, b\r\n c\r\nDURATION:PT1H\r\n"
+    b'DTSTART;TZID="Europe/Berlin":20260504T100000\r\nDTEND;VALUE=DATE:20260505\r\nRRULE:FREQ=DAILY\r\n'
+    b"ORGANIZER;CN=Ada:mailto:ada@a.test\r\nLOCATION:x\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n"
+]
+RTF = [
+    rb"{\rtf1\ansi\ansicpg1252{\fonttbl{\f0\fcharset128 A;}}\uc1\u-10179?\u-8704?\f0\'82\'a0\par\bin1 x}",
+    rb"{\rtf1\fromhtml1{\*\htmltag1 <p>}\htmlrtf a\htmlrtf0 b\{\tab}",
+]
+TNEF = [
+    forms.tnef(
+        forms.rtf_body(RTF[1]), forms.tnef_file(b"a.txt", b"a", {0x3707: "ä", 0x370E: "a/b"})
+    ),
+    forms.tnef(
+        {0x1013: b"<p>a", 0x3FDE: 65001, 0x37: "b"},
+        forms.tnef_file(
+            b"m",
+            b"",
+            {
+                0x3701: (
+                    13,
+                    bytes.fromhex("0703020000000000c000000000000046") + forms.tnef({0x1000: "c"}),
+                )
+            },
+        ),
+    ),
+]
+SIGNED = [
+    bytes.fromhex("308006092a864886f70d010702a08030800201013100308006092a864886f70d010701a0802480")
+    + b"\x04\x08A: b\r\n\r\n\x04\x81\x01c\0\0"
+]
+_TEXT = forms.part(
+    "text/plain; charset=iso-8859-1; format=flowed; delsp=yes",
+    "> a=E4 \r\n> b=\r\nc",
+    "Content-Transfer-Encoding: quoted-printable",
+)
+MESSAGES = [
+    forms.message(_TEXT, "Re: [list] =?utf-8?B?w6Q=?= ü", FIELDS[0].decode()),
+    forms.multi(
+        "mixed",
+        forms.multi("alternative", _TEXT, forms.part("text/html", "<meta charset=koi8-r><p>ä")),
+        forms.part("message/rfc822", forms.message(forms.multi("digest", b"\r\nTo: a@b\r\n\r\nc"))),
+        forms.encoded(
+            "image/png", forms.PNG, "Content-Disposition: inline; filename*=utf-8''%C3%A4"
+        ),
+    ),
+    forms.multi(
+        "related",
+        forms.part("application/ms-tnef", TNEF[0], "Content-ID: <1>", "Content-Language: de, en"),
+        forms.part("application/pkcs7-mime", SIGNED[0], "Content-Transfer-Encoding: binary"),
+    ),
+    forms.multi(
+        "signed", forms.encoded("message/global", b"To: a\n\nb"), forms.part("text/enriched", "<b>")
+    ),
+    forms.part("multipart/mixed; boundary=a", "--b\r\nContent-Type: text/plain\r\n\r\nc\r\n--b--"),
+    b"References: <a@b> <c@d>\r\nDKIM-Signature: v=1; a=rsa-sha256; c=relaxed/simple; d=a.test; s=s;"
+    b" h=from; t=1; x=2; l=3; bh=YQ==; b=YQ==\r\n\r\nbegin 644 a.txt\r\n#86)C\r\n`\r\nend\r\n",
+]
+_DAV = b' xmlns="DAV:" xmlns:x="urn:x">'
+DAV_XML = [
+    b'<?xml version="1.0" encoding="utf-8"?><propfind%b<prop><getetag/><x:a/></prop></propfind>'
+    % _DAV,
+    b'<propfind%b<allprop/><include><b xmlns=""/></include></propfind>' % _DAV,
+    b'<propertyupdate%b<set><prop xml:lang="de"><x:a b="&lt;"><x:c>2026-01-01T10:00:00Z</x:c></x:a></prop>'
+    b"</set><remove><prop><x:d/></prop></remove></propertyupdate>" % _DAV,
+    b"<searchrequest%b<and><like><prop><displayname/></prop><literal>%%a%%</literal></like><gt><prop>"
+    b"<getlastmodified/></prop><literal>2026-01-01T10:00:00+01:00</literal></gt></and>"
+    b"</searchrequest>" % _DAV,
+]
+DAV_HEADERS = [
+    b'</dav/a> (<urn:uuid:1> [W/"a"]) (Not <DAV:no-lock>)',
+    b"HTTPS://ada@cloud.test:443/dav/%C3%A4/b?c",
+    b"bytes=0-5, -3",
+    b"Mon, 04 May 2026 10:00:00 GMT",
+    b"2026-05-04T10:00:00.5+02:00",
+    b"1.7e9",
+]
+FORMS = [
+    b"a=b+c&d=%C3%A4%0D%0A&e",
+    b'--b\r\nContent-Disposition: form-data; name="a"; filename="b%22"\r\n'
+    b"Content-Type: a/b\r\n\r\nc\r\n--b--",
+]
+MBOXES = [
+    b"From a@b Mon May  4 10:00:00 2026\nFrom: a@b\nStatus: RO\nX-Status: F\nContent-Length: 8\n\n>From a\n\n"
+    b'From 1@xxx Mon May 04 10:00:00 +0000 2026\nX-GM-THRID: 1\nX-Gmail-Labels: Inbox,"a,b"/c\nTo: c\n\nd\n',
+    b"From - Mon May 04 10:00:00 2026\r\nX-Mozilla-Status: 0001\r\nX-Mozilla-Keys: a b\r\n"
+    b"Subject: c\r\n\r\nd",
+]

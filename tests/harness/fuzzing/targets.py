@@ -1,0 +1,278 @@
+"""The parsers, each as a function of any bytes. It returns, or raises because the parser has a bug."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from types import SimpleNamespace
+
+from attrs import frozen
+
+from penncloud.imap import append, binary, fetch, listing, search, sorting, structure, threads
+from penncloud.imap.command import parse_command
+from penncloud.imap.selected import SelectedFolder, parse_client_state
+from penncloud.imap.syntax import BadCommand, Refused
+from penncloud.services.mail import (
+    addresses,
+    contents,
+    dkim,
+    headers,
+    html,
+    invitation,
+    mime,
+    plain_text,
+    rtf,
+    smime,
+    summary,
+    tnef,
+    typed_addresses,
+)
+from penncloud.services.mail.folders import default_folders
+from penncloud.services.mail.imports.mbox import read_mbox
+from penncloud.services.mail.imports.source import Unreadable
+from penncloud.services.mail.search import query, texts
+from penncloud.smtp import commands, conversion, data
+from penncloud.web import forms
+from penncloud.web.dav import _addresses, _conditions, _times, _xml
+from penncloud.web.errors import WebError
+from penncloud.web.files import _downloads
+from penncloud.web.nextcloud import _search
+from tests.harness.fuzzing import samples
+
+
+@frozen
+class Target:
+    """`max_bytes` is the size to which inputs are stretched, at most what the server passes to the parser."""
+
+    run: Callable[[bytes], None]
+    samples: Sequence[bytes]
+    max_bytes: int
+
+
+def _text(given):
+    return given.decode("utf-8", "replace")
+
+
+def _pieces(given, size):
+    return [given[at : at + size] for at in range(0, len(given), size)]
+
+
+def imap_command(given):
+    command = parse_command(given, None, is_utf8=len(given) % 2 == 0)
+    arguments = command.arguments
+    with suppress(BadCommand, Refused):
+        if command.name == "APPEND":
+            append._parse_arguments(arguments)
+            return
+        arguments.space()
+        match command.name.removeprefix("UID "):
+            case "FETCH" | "STORE" as name:
+                arguments.message_set()
+                arguments.space()
+                (fetch.parse_items(arguments) if name == "FETCH" else arguments.flags())
+            case "SEARCH":
+                search.parse_search(arguments, SelectedFolder(None, "", False, 0, 0, 0))
+            case "SORT":
+                sorting.parse_order(arguments)
+            case "LIST" | "LSUB" as name:
+                request = (listing.parse_list if name == "LIST" else listing.parse_lsub)(arguments)
+                listing.list_names(default_folders(0), ["a/b/c"], request)
+            case "SELECT":
+                arguments.mailbox()
+                arguments.space()
+                arguments.options({"QRESYNC": lambda: parse_client_state(arguments)})
+
+
+_IMAP_TOKEN = re.compile(rb'[()]|"(?:[^"\\\r\n]|\\.)*+"|\{(\d+)\}\r\n|NIL|\d+| ')
+
+
+def _check_imap_syntax(value):
+    """A response consists of balanced lists of strings, numbers and NIL."""
+    at = depth = 0
+    while at < len(value):
+        token = _IMAP_TOKEN.match(value, at)
+        assert token, value[at : at + 50]
+        at = token.end() + int(token[1] or 0)
+        depth += (token[0] == b"(") - (token[0] == b")")
+    assert (at, depth) == (len(value), 0)
+    assert b"\0" not in value
+
+
+def imap_structure(given):
+    index = structure.index_message(given, len(given) % 2 == 0)
+    _check_imap_syntax(index.body_structure)
+    assert len(index.parts) <= 4 * mime.MAX_PARTS
+    for part in index.parts.values():
+        assert 0 <= part.header_start <= part.start <= part.end <= len(given), part
+    fields = headers.parse_headers(given)[0]
+    _check_imap_syntax(structure.envelope(fields))
+    threads.thread_fields(SimpleNamespace(message_id="", date=0.0), fields)
+    binary.encode_binary_parts(given)
+    with suppress(Refused):
+        binary.decode_parts(given)
+
+
+def smtp_command(given):
+    with suppress(commands.Refusal):
+        is_mail = given[:1] in b"Ff"
+        address = commands.parse_mail(given).sender if is_mail else commands.parse_rcpt(given)
+        assert not re.search("[\r\n\0]", str(address))
+
+
+def _decoded(pieces):
+    decoder, content = data.DataDecoder(), b""
+    for piece in pieces:
+        more, rest = decoder.feed(piece)
+        content += more
+        if rest is not None:
+            break
+    return content
+
+
+def smtp_data(given):
+    sent = given + b"\r\n.\r\n"
+    content = _decoded([sent])
+    assert content == data.with_crlf(content)
+    if len(given) < 2000:
+        assert _decoded(_pieces(sent, 1 + len(given) % 5)) == content
+    encoder = data.DataEncoder()
+    if content:
+        assert _decoded([encoder.feed(content) + encoder.finish()]) == content
+
+
+def smtp_conversion(given):
+    message = data.with_crlf(given + b"\r\n")
+    converted = conversion.convert(message, allows_8bit=len(given) % 2 == 0, allows_utf8=False)
+    assert converted == data.with_crlf(converted)
+    for field in dkim.split_fields(message):
+        if field.lower().startswith(b"dkim-signature:"):
+            with suppress(dkim.SignatureError):
+                dkim.parse_signature(field)
+
+
+def message_contents(given):
+    for each in contents.read(given).walk():
+        for item in each.items:
+            assert 0 <= item.part.start <= item.part.end <= len(item.source)
+            item.content()
+            item.part.download_name.encode()
+    for text in texts.read_texts(given).bodies:
+        text.encode()
+    repr(summary.summarize(given[: summary.HEAD_BYTES], len(given))).encode()
+
+
+def winmail(given):
+    if converted := tnef.to_mime(given, 64 * 1024):
+        contents.read(converted.message)
+
+
+def rich_text(given):
+    rtf.read_rtf(given).text.encode()
+
+
+def signed_data(given):
+    smime.is_encrypted(given)
+    assert len(smime.signed_content(given) or b"") <= len(given)
+
+
+def html_text(given):
+    text = _text(given)
+    html.sanitise([text], {})
+    html.as_text(text).encode()
+    plain_text.to_html(plain_text.from_html(html.clean([text])[0])).encode()
+
+
+def calendar(given):
+    invitation.parse_invitation(_text(given))
+
+
+def header_field(given):
+    fields = headers.Headers((("to", given),))
+    for each in fields.addresses("to"):
+        f"{each.name}{each.address}".encode()
+    fields.message_ids("to")
+    fields.text("to").encode()
+    headers.parse_date(fields.text("to"))
+    headers.parse_parameters(given)
+    with suppress(addresses.BadAddress):
+        address = addresses.parse_address(_text(given))
+        assert addresses.parse_address(str(address)) == address
+
+
+def typed_recipients(given):
+    typed_addresses.read_typed(_text(given))
+
+
+def search_query(given):
+    with suppress(query.BadQuery):
+        query.parse_query(_text(given), query.Circumstances(1_800_000_000, "Europe/Berlin"))
+
+
+def dav_xml(given):
+    request = SimpleNamespace(data=given)
+    with suppress(WebError):
+        for name in _xml.parse_propfind(request).names:
+            _xml.stored_text(_xml.Tag.of(name).empty)
+    with suppress(WebError):
+        for name, _, stored in _xml.parse_proppatch(request):
+            _xml.stored_text(_xml.Tag.of(name).empty)
+            _times.parse_time(_xml.stored_text(stored))
+    with suppress(WebError):
+        root = _xml.parse(request, "searchrequest")
+        for element in () if root is None else root:
+            _search._Compiler("ada", None).condition(element)
+
+
+def dav_header(given):
+    with suppress(WebError):
+        _conditions.IfHeader.parse(_text(given))
+    with suppress(WebError):
+        request = SimpleNamespace(getHeader=lambda _: b"cloud.test")
+        _addresses.Root("/dav").path_of_url(request, given)
+    with suppress(_downloads.NotSatisfiable):
+        _downloads.parse_range(_text(given), 1000)
+    _downloads.has_etag(_text(given), '"1"')
+    _times.parse_time(_text(given))
+
+
+def form(given):
+    with suppress(WebError):
+        forms.parse_form(given)
+    with suppress(WebError):
+        parser = forms.MultipartFormParser("multipart/form-data; boundary=b")
+        for piece in _pieces(given, 100):
+            parser.feed(piece)
+
+
+def mbox(given):
+    pieces = iter(_pieces(given, 64 + len(given) // 8))
+    with suppress(Unreadable):
+        for each in read_mbox(pieces, "", lambda: 0.0, 1 << 20, ""):
+            each.content.close()
+
+
+_KIB = 1024
+TARGETS = {
+    each.run.__name__: each
+    for each in (
+        Target(imap_command, samples.IMAP_COMMANDS, 256 * _KIB),
+        Target(imap_structure, samples.MESSAGES, 256 * _KIB),
+        Target(smtp_command, samples.SMTP_COMMANDS, 4 * _KIB),
+        Target(smtp_data, samples.SMTP_DATA, 256 * _KIB),
+        Target(smtp_conversion, samples.MESSAGES, 256 * _KIB),
+        Target(message_contents, samples.MESSAGES, 256 * _KIB),
+        Target(winmail, samples.TNEF, 256 * _KIB),
+        Target(rich_text, samples.RTF, 256 * _KIB),
+        Target(signed_data, samples.SIGNED, 256 * _KIB),
+        Target(html_text, samples.HTML, 256 * _KIB),
+        Target(calendar, samples.CALENDARS, 256 * _KIB),
+        Target(header_field, samples.FIELDS, 256 * _KIB),
+        Target(typed_recipients, samples.TYPED, 64 * _KIB),
+        Target(search_query, samples.QUERIES, query.MAX_CHARS),
+        Target(dav_xml, samples.DAV_XML, 128 * _KIB),
+        Target(dav_header, samples.DAV_HEADERS, 32 * _KIB),
+        Target(form, samples.FORMS, 256 * _KIB),
+        Target(mbox, samples.MBOXES, 256 * _KIB),
+    )
+}
