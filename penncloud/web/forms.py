@@ -14,6 +14,8 @@ from penncloud.web.errors import WebError
 
 # Twice the largest selection on a page.
 MAX_FIELDS: Final = 2000
+# Files and fields of a multipart form.
+MAX_PARTS: Final = 10_000
 # Headers of one part of a multipart form. Browsers send two short ones.
 _MAX_HEADER_BYTES: Final = 8 * 1024
 
@@ -61,14 +63,11 @@ def parse_number(text: str) -> int | None:
 
 def parse_form(data: bytes) -> Form:
     """Parse a URL-encoded form. Raises WebError if it is invalid or has more than MAX_FIELDS fields."""
+    if data.count(b"&") >= MAX_FIELDS:
+        raise WebError(400, f"A form can have at most {MAX_FIELDS:,} fields.")
     fields: dict[str, list[str]] = {}
     try:
-        pairs = parse_qsl(
-            data.decode("ascii"),
-            keep_blank_values=True,
-            errors="strict",
-            max_num_fields=MAX_FIELDS,
-        )
+        pairs = parse_qsl(data.decode("ascii"), keep_blank_values=True, errors="strict")
     except ValueError as error:
         raise WebError(400, "Invalid form data.") from error
     for name, value in pairs:
@@ -109,6 +108,7 @@ class MultipartFormParser:
             raise WebError(400, "Expected a form with files.")
         self.is_complete = False
         self._events: list[PartEvent] = []
+        self._parts = 0
         self._header_name = b""
         self._header_value = b""
         self._header_bytes = 0
@@ -138,6 +138,9 @@ class MultipartFormParser:
         return events
 
     def _on_part_begin(self) -> None:
+        self._parts += 1
+        if self._parts > MAX_PARTS:
+            raise WebError(413, f"A form can have at most {MAX_PARTS:,} files and fields.")
         self._header_bytes = 0
         self._disposition = b""
         self._content_type = b""

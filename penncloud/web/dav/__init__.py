@@ -34,12 +34,12 @@ from penncloud.web.dav._xml import (
     CONTENT_TYPE,
     DECLARATIONS,
     HEADER,
+    MultistatusStream,
     PropertyQuery,
     escape,
-    multistatus,
     parse,
     parse_propfind,
-    start_multistatus,
+    property_names,
 )
 from penncloud.web.request import WebRequest
 
@@ -57,6 +57,7 @@ __all__ = [
     "Call",
     "Checksum",
     "Context",
+    "MultistatusStream",
     "Property",
     "PropertyQuery",
     "Resource",
@@ -68,10 +69,9 @@ __all__ = [
     "error_body",
     "escape",
     "mount",
-    "multistatus",
     "parse",
     "parse_propfind",
-    "start_multistatus",
+    "property_names",
 ]
 
 

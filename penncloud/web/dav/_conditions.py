@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from attrs import frozen
@@ -13,7 +13,8 @@ from penncloud.web.errors import WebError
 from penncloud.web.files import check_unchanged, has_etag, list_header
 from penncloud.web.request import WebRequest
 
-_MAX_CONDITIONS: Final = 100
+# Addresses, tokens, ETags and parentheses. A lock in a folder that is moved or deleted takes four.
+MAX_IF_PARTS: Final = 400
 _PART: Final = re.compile(
     r'\s*(?:(?P<open>\()|(?P<close>\))|(?P<not>(?i:not)\b)|<(?P<url>[^<>]*)>|\[(?P<etag>(?:W/)?"[^"]*")\])\s*'
 )
@@ -53,6 +54,22 @@ class ConditionList:
     conditions: Sequence[Condition]
 
 
+def _parts(header: str) -> Iterator[re.Match[str]]:
+    """Yield the parts of the header If. Raises WebError."""
+    if only_token := _ONLY_TOKEN.fullmatch(header):
+        header = f"(<{only_token[1]}>)"
+    position = count = 0
+    while position < len(header):
+        count += 1
+        if count > MAX_IF_PARTS:
+            raise WebError(400, f"The header If has more than {MAX_IF_PARTS} parts.")
+        part = _PART.match(header, position)
+        if part is None:
+            raise WebError(400, "The header If is invalid.")
+        position = part.end()
+        yield part
+
+
 @frozen
 class IfHeader:
     """Value of the header If. The condition is true if one of the lists is true."""
@@ -66,16 +83,7 @@ class IfHeader:
         url = ""
         conditions: list[Condition] | None = None
         negated = False
-        position = count = 0
-        header = header or ""
-        if only_token := _ONLY_TOKEN.fullmatch(header):
-            header = f"(<{only_token[1]}>)"
-        while position < len(header):
-            part = _PART.match(header, position)
-            count += 1
-            if part is None or count > _MAX_CONDITIONS:
-                raise WebError(400, "The header If is invalid.")
-            position = part.end()
+        for part in _parts(header or ""):
             if conditions is None:
                 if part["open"]:
                     conditions = []

@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
+from itertools import islice
 from typing import Final
 
 from attrs import define, frozen
@@ -28,6 +29,9 @@ QUOTA_USED: Final = "{DAV:}quota-used-bytes"
 CHECKSUMS: Final = "{http://owncloud.org/ns}checksums"
 OWNER_ID: Final = "{http://owncloud.org/ns}owner-id"
 OWNER_NAME: Final = "{http://owncloud.org/ns}owner-display-name"
+
+# For one file. A listing repeats the locks of a folder for each file in it (RFC 4918, 15.8).
+MAX_LISTED_LOCKS: Final = 20
 
 _SUPPORTED_LOCKS: Final = "".join(
     f"<d:lockentry><d:lockscope><d:{scope}/></d:lockscope><d:locktype><d:write/></d:locktype></d:lockentry>"
@@ -78,7 +82,7 @@ def _lock_discovery(resource: Resource) -> str:
     if not context.locks:
         return ""
     locks = (lock for lock in context.locks if lock.covers(resource.path))
-    return "".join(active_lock(lock, resource) for lock in locks)
+    return "".join(active_lock(lock, resource) for lock in islice(locks, MAX_LISTED_LOCKS))
 
 
 def _available(resource: Resource) -> str | None:

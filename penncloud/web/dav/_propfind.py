@@ -24,12 +24,7 @@ from penncloud.web.dav._properties import (
     Responses,
     requested_names,
 )
-from penncloud.web.dav._xml import (
-    MULTISTATUS_END,
-    MULTISTATUS_START,
-    PropertyQuery,
-    start_multistatus,
-)
+from penncloud.web.dav._xml import MultistatusStream, PropertyQuery
 
 # Entries of a folder that are read at a time.
 _PAGE_ENTRIES: Final = 500
@@ -56,11 +51,12 @@ class Describer:
         # By the name of the shared file or folder in the root; "" for the user's own files.
         self._responses: dict[str, Responses] = {}
 
-    async def describe(self, found: Sequence[tuple[Path, Entry]]) -> str:
-        """Return the elements for files and folders with their paths."""
+    async def describe(
+        self, found: Sequence[tuple[Path, Entry]], stream: MultistatusStream
+    ) -> None:
+        """Write the elements for files and folders with their paths."""
         if FAVOURITE in self._names and self._context.favourites is not None:
             await self._context.favourites.load([entry for _, entry in found])
-        text = []
         for path, entry in found:
             share = path[0] if is_shared(entry) else ""
             if share not in self._responses:
@@ -69,8 +65,7 @@ class Describer:
                 except NoSuchEntry:
                     continue  # The share has just ended.
                 self._responses[share] = Responses(self._properties, self._query, context)
-            text.append(self._responses[share].response(entry, path))
-        return "".join(text)
+            await stream.add(self._responses[share].response(entry, path))
 
     async def _load(self, share: str) -> Context:
         home, context = self._call.home, self._context
@@ -99,7 +94,7 @@ async def propfind(call: Call, describer: Describer) -> None:
         raise DavError(
             403, "Folders can only be listed one at a time.", "<d:propfind-finite-depth/>"
         )
-    text = MULTISTATUS_START
+    stream = MultistatusStream(request)
     found = [(call.path, entry)]
     cursor: str | None = None
     while True:
@@ -107,12 +102,9 @@ async def propfind(call: Call, describer: Describer) -> None:
             page = await call.home.list(entry.id, cursor, _PAGE_ENTRIES)
             found += [((*call.path, each.name), each) for each in page.entries]
             cursor = page.cursor
-        text += await describer.describe(found)
-        if not request.startedWriting:
-            start_multistatus(request)
+        await describer.describe(found, stream)
         if cursor is None:
             break
-        await request.send(text.encode())
-        text, found = "", []
-    await request.send((text + MULTISTATUS_END).encode())
-    request.finish()
+        await stream.flush()
+        found = []
+    await stream.finish()

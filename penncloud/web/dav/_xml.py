@@ -6,12 +6,12 @@ A property has the name `{NAMESPACE}NAME`, as in `xml.etree`.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, Literal
 from xml.etree.ElementTree import Element, ParseError, register_namespace, tostring
+from xml.parsers.expat import ExpatError, ParserCreate
 
-from attrs import frozen
-from defusedxml.common import DefusedXmlException
+from attrs import define, field, frozen
 from defusedxml.ElementTree import fromstring
 
 from penncloud.web.errors import WebError
@@ -19,6 +19,16 @@ from penncloud.web.request import WebRequest
 
 HEADER: Final = '<?xml version="1.0" encoding="utf-8"?>\n'
 CONTENT_TYPE: Final = "application/xml; charset=utf-8"
+
+MAX_ELEMENTS: Final = 5000
+MAX_DEPTH: Final = 100
+# A namespace is copied into each name that uses it, and `xml:lang` into each property.
+MAX_NAMESPACE_CHARS: Final = 500
+# Properties in one request. The response repeats their names for each file.
+MAX_PROPERTIES: Final = 256
+MAX_NAMES_CHARS: Final = 32 * 1024
+# Part of a multistatus response that is collected before it is sent.
+_HELD_CHARS: Final = 1024 * 1024
 
 # Prefixes that are declared in the root element of each response.
 _PREFIXES: Final = {
@@ -70,27 +80,53 @@ def parse(request: WebRequest, root: str, namespace: str = "DAV:") -> Element | 
     """Return the body, whose root element has to be `root`, or None if it is empty. Raises WebError."""
     if not request.data.strip():
         return None
+    # XML allows no space before its declaration, but templates in programs often begin with a new line.
+    data = request.data.lstrip(b" \t\r\n")
     try:
-        # XML allows no space before its declaration, but templates in programs often begin with a new line.
-        element: Element = fromstring(request.data.lstrip(b" \t\r\n"), forbid_dtd=True)
-    except DefusedXmlException as error:
-        raise WebError(400, "The XML contains a document type or entities.") from error
-    except (ParseError, ValueError, LookupError) as error:
+        _check_limits(data)
+        element: Element = fromstring(data, forbid_dtd=True)
+    except (ExpatError, ParseError, ValueError, LookupError) as error:
         raise WebError(400, f"The body is not valid XML: {error}.") from error
     if element.tag != f"{{{namespace}}}{root}":
         raise WebError(400, f"The body is not a {root} element.")
     return element
 
 
+def _check_limits(data: bytes) -> None:
+    """Raise WebError for XML that is too large once its namespaces are expanded. This expands none."""
+    count = depth = 0
+
+    def start(_: str, attributes: dict[str, str]) -> None:
+        nonlocal count, depth
+        count, depth = count + 1, depth + 1
+        if count > MAX_ELEMENTS:
+            raise WebError(413, f"The XML has more than {MAX_ELEMENTS:,} elements.")
+        if depth > MAX_DEPTH:
+            raise WebError(400, "The XML has too many nested elements.")
+        for name, value in attributes.items():
+            if name.startswith(("xmlns", "xml:lang")) and len(value) > MAX_NAMESPACE_CHARS:
+                text = f"A namespace or language has more than {MAX_NAMESPACE_CHARS} characters."
+                raise WebError(413, text)
+
+    def end(_: str) -> None:
+        nonlocal depth
+        depth -= 1
+
+    def document_type(*_: object) -> None:
+        raise WebError(400, "The XML contains a document type or entities.")
+
+    parser = ParserCreate()
+    parser.StartElementHandler, parser.EndElementHandler = start, end
+    parser.StartDoctypeDeclHandler = document_type
+    parser.Parse(data, True)
+
+
 def serialize(element: Element, language: str | None = None) -> str:
-    """Return an element of a request as text for a response, which has `DECLARATIONS`. Raises WebError."""
+    """Return an element of a request as text for a response, which has `DECLARATIONS`."""
     element.tail = None
     if language and _LANGUAGE not in element.attrib:
         element.set(_LANGUAGE, language)
-    try:
-        text = tostring(element, encoding="unicode")
-    except RecursionError as error:
-        raise WebError(400, "The XML has too many nested elements.") from error
+    text = tostring(element, encoding="unicode")
     start, end, rest = text.partition(">")
     for declaration in _DECLARATIONS:
         start = start.replace(declaration, "")
@@ -113,6 +149,33 @@ def multistatus(request: WebRequest, responses: str) -> bytes:
     return f"{MULTISTATUS_START}{responses}{MULTISTATUS_END}".encode()
 
 
+@define
+class MultistatusStream:
+    """A multistatus response of any length, which is sent while it is written. Methods raise ClientGone."""
+
+    _request: WebRequest
+    _held: list[str] = field(factory=lambda: [MULTISTATUS_START], init=False)
+    _held_chars: int = field(default=0, init=False)
+
+    async def add(self, response: str) -> None:
+        self._held.append(response)
+        self._held_chars += len(response)
+        if self._held_chars > _HELD_CHARS:
+            await self.flush()
+
+    async def flush(self) -> None:
+        if not self._request.startedWriting:
+            start_multistatus(self._request)
+        data = "".join(self._held).encode()
+        self._held, self._held_chars = [], 0
+        await self._request.send(data)
+
+    async def finish(self) -> None:
+        self._held.append(MULTISTATUS_END)
+        await self.flush()
+        self._request.finish()
+
+
 @frozen
 class PropertyQuery:
     """Body of PROPFIND: which properties the client wants. `allprop` can name additional ones."""
@@ -127,17 +190,24 @@ def parse_propfind(request: WebRequest) -> PropertyQuery:
         return PropertyQuery("allprop")
     prop = root.find("{DAV:}prop")
     if prop is not None:
-        return PropertyQuery("prop", _names(prop))
+        return PropertyQuery("prop", property_names(prop))
     if root.find("{DAV:}propname") is not None:
         return PropertyQuery("propname")
     if root.find("{DAV:}allprop") is not None:
         include = root.find("{DAV:}include")
-        return PropertyQuery("allprop", () if include is None else _names(include))
+        return PropertyQuery("allprop", () if include is None else property_names(include))
     raise WebError(400, "The body selects no properties.")
 
 
-def _names(element: Element) -> list[str]:
-    return list(dict.fromkeys(child.tag for child in element))
+def property_names(elements: Iterable[Element]) -> list[str]:
+    """Return the names of properties without repetitions. Raises WebError if there are too many."""
+    names = list(dict.fromkeys(each.tag for each in elements))
+    if len(names) > MAX_PROPERTIES:
+        raise WebError(413, f"A request can name at most {MAX_PROPERTIES} properties.")
+    if sum(map(len, names)) > MAX_NAMES_CHARS:
+        text = f"The names of the properties have more than {MAX_NAMES_CHARS:,} characters."
+        raise WebError(413, text)
+    return names
 
 
 def parse_proppatch(request: WebRequest) -> list[tuple[str, Element | None, str]]:
@@ -146,6 +216,7 @@ def parse_proppatch(request: WebRequest) -> list[tuple[str, Element | None, str]
     Raises WebError.
     """
     root = parse(request, "propertyupdate")
+    property_names(() if root is None else root.iterfind("*/{DAV:}prop/*"))
     changes: list[tuple[str, Element | None, str]] = []
     for action in () if root is None else root:
         if action.tag not in ("{DAV:}set", "{DAV:}remove"):

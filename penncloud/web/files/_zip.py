@@ -19,6 +19,8 @@ from penncloud.web.request import WebRequest
 
 # The members of a zip file are kept in memory, with about 1 kB each.
 MAX_MEMBERS: Final = 20_000
+# Of the paths of all members.
+MAX_PATHS_BYTES: Final = 8 * 1024 * 1024
 # A form can have 2,000 fields.
 _MAX_SELECTED: Final = 1900
 
@@ -77,7 +79,10 @@ async def send_zip(
 
 async def _find_members(home: Home | FileTree, selected: Sequence[Entry]) -> list[Member]:
     """Return the selected entries and everything below them. Raises WebError if that is too much."""
-    members = [Member(entry.name, entry) for entry in selected]
+    members = [
+        Member(name, entry) for name, entry in {each.name: each for each in selected}.items()
+    ]
+    paths_bytes = 0
     for member in members:  # grows meanwhile
         if not member.entry.is_folder:
             continue
@@ -88,7 +93,11 @@ async def _find_members(home: Home | FileTree, selected: Sequence[Entry]) -> lis
                     f"A zip file can have at most {MAX_MEMBERS:,} files. Download the folders one by one.",
                 )
             path = f"{member.path}/{entry.name}"
-            if len(path.encode()) > MAX_PATH_BYTES:
-                raise WebError(413, "The folders are nested too deeply for a zip file.")
+            paths_bytes += len(path.encode())
+            if len(path.encode()) > MAX_PATH_BYTES or paths_bytes > MAX_PATHS_BYTES:
+                raise WebError(
+                    413,
+                    "The folders are nested too deeply for a zip file. Download them one by one.",
+                )
             members.append(Member(path, entry))
     return members

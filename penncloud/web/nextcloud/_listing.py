@@ -8,11 +8,11 @@ from typing import Final
 from penncloud.services.files import ROOT, Entry
 from penncloud.web.dav import (
     PROPERTIES,
+    MultistatusStream,
     Property,
     Responses,
     Root,
     escape,
-    multistatus,
     parse_propfind,
 )
 from penncloud.web.nextcloud._files import CLIENT_PROPERTIES, NC, ClientContext
@@ -27,24 +27,26 @@ def folder(name: str, modified: float = 0.0) -> Entry:
     return Entry(ROOT, name, "folder", modified)
 
 
-def list_entries(
+async def list_entries(
     request: WebRequest,
     parent: Entry,
     entries: Iterable[Entry],
     properties: Mapping[str, Property] = CLIENT_PROPERTIES,
-) -> bytes:
+) -> None:
     """Respond to PROPFIND with a folder, and with depth 1 also the entries in it."""
     # URLs can contain "&" unencoded.
     root = Root(escape(request.path.decode("ascii").rstrip("/")))
     # The time is only needed for locks, which these entries do not have.
     context = ClientContext(root, now=0.0, user=request.login.name)
     query = parse_propfind(request)
+    stream = MultistatusStream(request)
     # Clients skip the folder itself, because it has no id and no ETag.
-    text = Responses(_OF_FOLDER, query, context).response(parent, ())
+    await stream.add(Responses(_OF_FOLDER, query, context).response(parent, ()))
     responses = Responses(properties, query, context)
     if request.getHeader("depth") != "0":
-        text += "".join(responses.response(entry, (entry.name,)) for entry in entries)
-    return multistatus(request, text)
+        for entry in entries:
+            await stream.add(responses.response(entry, (entry.name,)))
+    await stream.finish()
 
 
 def nc_properties(**values: object) -> dict[str, str]:

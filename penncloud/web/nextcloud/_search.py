@@ -23,12 +23,13 @@ from penncloud.services.files.favourites import FAVOURITE, Favourites, is_shared
 from penncloud.web.application import Application
 from penncloud.web.dav import (
     Call,
+    MultistatusStream,
     PropertyQuery,
     Root,
     creation_time,
     error_body,
-    multistatus,
     parse,
+    property_names,
 )
 from penncloud.web.errors import ClientGone, WebError
 from penncloud.web.files import media_type
@@ -48,6 +49,7 @@ _MAX_RESULTS: Final = 5000
 # Results of a search for names in one response.
 _MAX_NAMES: Final = 100
 _MAX_CONDITIONS: Final = 100
+_MAX_LITERAL_CHARS: Final = 500
 # Folders that are read at the same time.
 _PARALLEL: Final = 8
 
@@ -152,9 +154,9 @@ class SearchRoutes:
         limit: int = _MAX_RESULTS,
     ) -> bytes | None:
         """Return the latest entries below a folder that fulfil the condition."""
-        query = PropertyQuery("prop", [] if prop is None else [each.tag for each in prop])
+        query = PropertyQuery("prop", [] if prop is None else property_names(prop))
 
-        async def respond(call: Call) -> bytes:
+        async def respond(call: Call) -> None:
             found: list[_Found] = []
             async for path, entry in _walk(call.home, scope):
                 if request.is_gone:
@@ -165,7 +167,9 @@ class SearchRoutes:
                         heapq.heappop(found)
             describer = await self._synced.describer(call, query)
             latest = [(each.path, each.entry) for each in sorted(found, reverse=True)]
-            return multistatus(request, await describer.describe(latest))
+            stream = MultistatusStream(request)
+            await describer.describe(latest, stream)
+            await stream.finish()
 
         return await self._synced.call(request, root, scope, respond)
 
@@ -223,7 +227,7 @@ class _Compiler:
         """Raises WebError for conditions that are not supported."""
         self._count += 1
         if self._count > _MAX_CONDITIONS:
-            raise WebError(400, "The query has too many conditions.")
+            raise WebError(400, f"The query has more than {_MAX_CONDITIONS} conditions.")
         kind = element.tag
         if kind == f"{_DAV}is-collection":
             return lambda entry: entry.is_folder
@@ -237,6 +241,10 @@ class _Compiler:
         prop = element.find(f"{_DAV}prop")
         name = prop[0].tag if prop is not None and len(prop) else ""
         literal = (element.findtext(f"{_DAV}literal") or "").strip()
+        if len(literal) > _MAX_LITERAL_CHARS:
+            raise WebError(
+                400, f"A text in the query has more than {_MAX_LITERAL_CHARS} characters."
+            )
         return self._comparison(kind, name, literal)
 
     def _comparison(self, kind: str, name: str, literal: str) -> _Condition:

@@ -75,7 +75,7 @@ class TrashAndVersions:
 
     # Trash. A deleted entry has its `trash_id` as name, with a hyphen instead of the slash.
 
-    async def _list_trash(self, request: WebRequest) -> bytes:
+    async def _list_trash(self, request: WebRequest) -> None:
         home = self._files.home(request.login.name)
         found: list[TrashedEntry] = []
         cursor: str | None = None
@@ -85,9 +85,9 @@ class TrashAndVersions:
             cursor = page.cursor
             if cursor is None:
                 break
-        return self._respond(request, folder("trash"), [_deleted(trashed) for trashed in found])
+        await self._respond(request, folder("trash"), [_deleted(trashed) for trashed in found])
 
-    async def _list_deleted_folder(self, request: WebRequest, path: str) -> bytes:
+    async def _list_deleted_folder(self, request: WebRequest, path: str) -> None:
         tree = self._tree(request)
         name, *names = path.strip("/").split("/")
         trashed = await tree.trash.find(_trash_id(name))
@@ -101,7 +101,7 @@ class TrashAndVersions:
                 entries.append(_with_origin(entry, entry.name, entry.name, location, trashed))
                 if len(entries) == _MAX_ENTRIES:
                     break
-        return self._respond(request, parent, entries)
+        await self._respond(request, parent, entries)
 
     async def _empty_trash(self, request: WebRequest) -> bytes:
         await self._tree(request).trash.empty()
@@ -125,18 +125,18 @@ class TrashAndVersions:
         name, *names = path.strip("/").split("/")
         return await self._tree(request).trash.separate(_trash_id(name), names)
 
-    def _respond(self, request: WebRequest, parent: Entry, entries: Sequence[Entry]) -> bytes:
-        return list_entries(request, parent, entries, _PROPERTIES)
+    async def _respond(self, request: WebRequest, parent: Entry, entries: Sequence[Entry]) -> None:
+        await list_entries(request, parent, entries, _PROPERTIES)
 
     # Versions of the file with a number, see `_ids`.
 
-    async def _list_versions(self, request: WebRequest, number: str) -> bytes:
+    async def _list_versions(self, request: WebRequest, number: str) -> None:
         _, file = await find_number(self._files, request.login.name, number)
         versions = [
             msgspec.structs.replace(version.of(file), name=str(version.number))
             for version in reversed(await self._files.home(request.login.name).versions(file))
         ]
-        return self._respond(request, folder(number), versions)
+        await self._respond(request, folder(number), versions)
 
     async def _download_version(self, request: WebRequest, number: str, version: str) -> None:
         file, found = await self._version(request, number, version)

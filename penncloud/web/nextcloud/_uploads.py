@@ -98,11 +98,11 @@ class ChunkedUploads:
             return None  # The client can create the folder later.
         return await home.destination(parent.id, path[-1]) if path and parent.is_folder else None
 
-    async def _list(self, request: WebRequest, upload_id: str) -> bytes:
+    async def _list(self, request: WebRequest, upload_id: str) -> None:
         uploads = self._files.partial_uploads(request.login.name)
         upload = await uploads.find(upload_id)
         chunks = map(_as_file, await uploads.parts(upload))
-        return list_entries(request, folder(upload_id, upload.active), chunks)
+        await list_entries(request, folder(upload_id, upload.active), chunks)
 
     async def _cancel(self, request: WebRequest, upload_id: str) -> bytes:
         await self._files.partial_uploads(request.login.name).cancel(upload_id)
