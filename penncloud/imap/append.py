@@ -11,6 +11,7 @@ from penncloud.imap.binary import encode_binary_parts
 from penncloud.imap.command import Command
 from penncloud.imap.connection import Connection, Literal
 from penncloud.imap.context import ImapContext, find_folder_by_name
+from penncloud.imap.keywords import check_keywords
 from penncloud.imap.syntax import Arguments, BadCommand, Refused
 from penncloud.services.mail.mailbox import Mailbox, NewEntry, mailbox_reference
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
@@ -33,6 +34,7 @@ class AppendCommand:
         literal = command.literal
         if literal is None:
             raise BadCommand("missing message")
+        check_keywords(frozenset(), flags)
         status = await find_folder_by_name(self._mailbox, name, "TRYCREATE")
         if literal.remaining > self._context.max_message_bytes:
             limit = self._context.max_message_bytes

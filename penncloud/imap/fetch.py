@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import aclosing
 from functools import partial
 from typing import Final, Literal, TypeVar
 
-from attrs import frozen
+from attrs import field, frozen
 from twisted.internet.defer import DeferredSemaphore
 
 from penncloud.imap.binary import check_encoding, decode_parts
@@ -23,6 +23,7 @@ from penncloud.imap.structure import (
 from penncloud.imap.syntax import (
     Arguments,
     BadCommand,
+    Refused,
     format_date_time,
     literal,
     quote,
@@ -50,8 +51,14 @@ _SIMPLE: Final = frozenset(
 )
 # Part of a message that is read for its header section. Few are larger.
 _HEAD_BYTES: Final = 32 * 1024
-# Indexes of messages that are kept, and messages that are indexed at the same time.
-_MAX_INDEXES: Final = 1000
+# Different items of one command. Some clients request the header and the content of each part.
+MAX_ITEMS: Final = 1024
+# Items for the same part or for the whole message, each of which reads it again.
+MAX_ITEMS_PER_PART: Final = 32
+# Of the names of all items with their header fields, which the response repeats for each message.
+MAX_NAMES_CHARS: Final = 32 * 1024
+# Memory for the indexes of messages, and messages that are indexed at the same time.
+MAX_KEPT_BYTES: Final = 16 * 1024 * 1024
 _CONCURRENT_INDEXING: Final = 3
 # Smaller messages are indexed in the reactor's thread.
 _MAX_DIRECT_BYTES: Final = 64 * 1024
@@ -80,17 +87,29 @@ class Item:
 
 
 def parse_items(arguments: Arguments) -> list[Item]:
-    """Read the items of a FETCH command. Raises BadCommand."""
+    """Read the items of a FETCH command. Raises BadCommand, Refused."""
     if arguments.peek(b"("):
-        items = arguments.items(lambda: _item(arguments))
+        items = list(dict.fromkeys(arguments.items(lambda: _item(arguments))))
         if not items:
             raise BadCommand("missing item")
-        return items
+        return _within_limits(items)
     for macro, names in _MACROS.items():
         if arguments.peek(macro.encode()):
             arguments.skip(macro.encode())
             return [Item(name) for name in names]
-    return [_item(arguments)]
+    return _within_limits([_item(arguments)])
+
+
+def _within_limits(items: list[Item]) -> list[Item]:
+    if len(items) > MAX_ITEMS or sum(len(each.name) for each in items) > MAX_NAMES_CHARS:
+        raise Refused(
+            f"[LIMIT] FETCH can have at most {MAX_ITEMS} different items,"
+            f" with {MAX_NAMES_CHARS} characters together"
+        )
+    parts = Counter(each.section.part for each in items if each.section is not None)
+    if max(parts.values(), default=0) > MAX_ITEMS_PER_PART:
+        raise Refused(f"[LIMIT] FETCH can have at most {MAX_ITEMS_PER_PART} items for one part")
+    return items
 
 
 def _item(arguments: Arguments) -> Item:
@@ -176,6 +195,7 @@ class MessageReader:
         self._bodies = bodies
         # By id and added fields, because copies of a message can begin with different ones.
         self._indexes: OrderedDict[tuple[str, bytes, bool], MessageIndex] = OrderedDict()
+        self.kept_bytes = 0
         self._slots = DeferredSemaphore(_CONCURRENT_INDEXING)
 
     async def pieces(self, entry: Entry, start: int, end: int) -> AsyncIterator[bytes]:
@@ -225,9 +245,12 @@ class MessageReader:
                 found = await self._environment.run_in_thread(index_message, message, is_rev2)
             finally:
                 self._slots.release()
-        self._indexes[key] = found
-        if len(self._indexes) > _MAX_INDEXES:
-            self._indexes.popitem(last=False)
+        # Another session may have added it meanwhile.
+        if key not in self._indexes and found.size_bytes <= MAX_KEPT_BYTES:
+            self._indexes[key] = found
+            self.kept_bytes += found.size_bytes
+            while self.kept_bytes > MAX_KEPT_BYTES:
+                self.kept_bytes -= self._indexes.popitem(last=False)[1].size_bytes
         return found
 
 
@@ -244,6 +267,8 @@ class FetchedMessage:
     _flags_text: str
     _entry: Entry | None
     _is_rev2: bool
+    # Holds the index once it is needed. The reader does not keep the largest ones.
+    _indexes: list[MessageIndex] = field(factory=list, init=False)
 
     @property
     def entry(self) -> Entry:
@@ -264,16 +289,18 @@ class FetchedMessage:
 
     async def check_encodings(self, items: list[Item]) -> None:
         """Raise Refused if `values` would, because a response cannot be interrupted."""
-        parts = [
+        parts = {
             each.section.part for each in items if each.section and each.name.startswith("BINARY")
-        ]
+        }
         if parts:
             for number, location in (await self._index()).parts.items():
-                if location.encoding and any(number[: len(each)] == each for each in parts):
+                if location.encoding and any(number[:n] in parts for n in range(len(number) + 1)):
                     check_encoding(location.encoding)
 
     async def _index(self) -> MessageIndex:
-        return await self._reader.index(self.entry, is_rev2=self._is_rev2)
+        if not self._indexes:
+            self._indexes.append(await self._reader.index(self.entry, is_rev2=self._is_rev2))
+        return self._indexes[0]
 
     async def _simple_value(self, name: str) -> bytes:
         match name:
@@ -289,7 +316,9 @@ class FetchedMessage:
                 return b"%d" % message_size(self.entry)
             case "ENVELOPE":
                 header = await self._reader.header(self.entry, LISTED_FIELDS)
-                return envelope(parse_headers(header)[0])
+                return await self._reader.compute(
+                    lambda data: envelope(parse_headers(data)[0]), header
+                )
             case "BODY":
                 return (await self._index()).body
             case _:
@@ -324,7 +353,7 @@ class FetchedMessage:
         if section.text.startswith("HEADER") and not section.part:
             wanted = section.fields if section.text == "HEADER.FIELDS" else ()
             header = await self._reader.header(self.entry, wanted)
-            yield literal(_cut(_fields(header, section), item.partial))
+            yield await self._header_value(header, item, section)
             return
         bounds = await self._bounds(section)
         if bounds is None:
@@ -333,7 +362,7 @@ class FetchedMessage:
         start, end = bounds
         if section.fields:
             header = await self._reader.read(self.entry, start, end)
-            yield literal(_cut(_fields(header, section), item.partial))
+            yield await self._header_value(header, item, section)
             return
         if item.partial is not None:
             offset, length = item.partial
@@ -342,6 +371,10 @@ class FetchedMessage:
         yield b"{%d}\r\n" % (end - start)
         async for piece in self._reader.pieces(self.entry, start, end):
             yield without_nul(piece)
+
+    async def _header_value(self, header: bytes, item: Item, section: Section) -> bytes:
+        fields = await self._reader.compute(partial(_fields, section=section), header)
+        return literal(_cut(fields, item.partial))
 
     async def _bounds(self, section: Section) -> tuple[int, int] | None:
         """Return where a section begins and ends, or None if it does not exist."""

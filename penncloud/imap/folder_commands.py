@@ -142,7 +142,9 @@ class FolderCommands:
     ) -> list[ListedName]:
         folders = [status.folder for status in statuses]
         subscribed = await self._subscriptions.names(folders) if request.needs_subscriptions else ()
-        return list_names(folders, subscribed, request)
+        return await self._context.environment.run_in_thread(
+            list_names, folders, subscribed, request
+        )
 
     async def list_one(self, folder: Folder, name: str) -> None:
         """Describe a folder for which the client has used this name (RFC 9051, 6.3.2)."""

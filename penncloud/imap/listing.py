@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
@@ -123,7 +123,9 @@ def _check_patterns(reference: str, patterns: Sequence[str]) -> None:
     # The longest name, and a separator and a wildcard.
     longest = max(map(len, (reference, *patterns)))
     if len(patterns) > _MAX_PATTERNS or longest > MAX_NAME_CHARS + 2:
-        raise BadCommand("too many or too long patterns")
+        raise BadCommand(
+            f"too many or too long patterns: at most {_MAX_PATTERNS}, each as long as a name"
+        )
 
 
 def parse_status_items(arguments: Arguments) -> tuple[str, ...]:
@@ -131,7 +133,7 @@ def parse_status_items(arguments: Arguments) -> tuple[str, ...]:
     items = arguments.items(arguments.keyword)
     if not items or set(items) - STATUS_ITEMS:
         raise BadCommand("unknown status item")
-    return tuple(items)
+    return tuple(dict.fromkeys(items))
 
 
 def list_names(
@@ -143,7 +145,7 @@ def list_names(
     missing = {*subscribed, *_parents(subscribed)} - existing if request.selection else set()
     candidates: list[tuple[str, Folder | None]] = [(folder.name, folder) for folder in folders]
     candidates += [(name, None) for name in missing]
-    patterns = [normal_name(request.reference + each) for each in request.patterns if each]
+    patterns = {normal_name(request.reference + each) for each in request.patterns if each}
 
     def is_selected(name: str, folder: Folder | None) -> bool:
         is_special = folder is not None and folder.role in _SPECIAL_USE
@@ -154,9 +156,9 @@ def list_names(
     selected = {
         normal for name, folder in candidates if is_selected(normal := normal_name(name), folder)
     }
-    matched = {
-        name for name in existing | missing if any(_matches(each, name) for each in patterns)
-    }
+    matched = set(filter(_Patterns(patterns).matches, existing | missing))
+    if "INBOX" in existing and _Patterns(map(str.upper, patterns)).matches("INBOX"):
+        matched.add("INBOX")
     # A parent stands for the selected names below it that are not listed (RFC 5258, 3.5).
     standing_in = _parents(selected - matched) if request.is_recursive else set()
     with_selected_children = _parents(selected) if request.is_recursive else set()
@@ -196,22 +198,32 @@ def _parents(names: Iterable[str]) -> set[str]:
     return {name[:at] for name in names for at, char in enumerate(name) if char == SEPARATOR}
 
 
-def _matches(pattern: str, name: str) -> bool:
-    """Return whether a name matches: `*` stands for any characters, `%` for any except the separator."""
-    if name == "INBOX":
-        pattern = pattern.upper()
-    ends = {0}  # of the beginnings of the name that match the pattern so far
-    for part in re.findall(r"[*%]|[^*%]+", pattern):
-        if not ends:
-            return False
-        if part == "*":
-            ends = set(range(min(ends), len(name) + 1))
-        elif part == "%":
-            ends = {
-                end
-                for start in ends
-                for end in range(start, (name + SEPARATOR).index(SEPARATOR, start) + 1)
-            }
-        else:
-            ends = {start + len(part) for start in ends if name.startswith(part, start)}
-    return len(name) in ends
+class _Patterns:
+    """Compares names with patterns: `*` stands for any characters, `%` for any except the separator.
+
+    This takes one step for each character of a name, with the Shift-And algorithm. Each pattern has one bit
+    for its beginning and one for each ordinary character. The bit is set if the name so far matches up to
+    there. A wildcard lets the bit before it stay set.
+    """
+
+    def __init__(self, patterns: Iterable[str]) -> None:
+        self._starts = self._ends = 0
+        self._bits: defaultdict[str, int] = defaultdict(int)  # by character, also of wildcards
+        bit = 1
+        for pattern in patterns:
+            self._starts |= bit
+            for char in pattern:
+                if char not in "*%":
+                    bit <<= 1
+                self._bits[char] |= bit
+            self._ends |= bit
+            bit <<= 1
+        self._stay_at_separator = self._bits.pop("*", 0)
+        self._stay = self._stay_at_separator | self._bits.pop("%", 0)
+
+    def matches(self, name: str) -> bool:
+        state = self._starts
+        for char in name:
+            stay = self._stay_at_separator if char == SEPARATOR else self._stay
+            state = (state << 1) & self._bits.get(char, 0) | state & stay
+        return bool(state & self._ends)

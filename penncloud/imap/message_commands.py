@@ -11,8 +11,10 @@ from penncloud.imap.command import Command, Methods
 from penncloud.imap.connection import Connection, ConnectionLost
 from penncloud.imap.context import ImapContext, find_folder_by_name
 from penncloud.imap.fetch import FetchedMessage, Item, message_size, parse_items
+from penncloud.imap.keywords import check_folder_keywords, check_keywords, room_in_folder
 from penncloud.imap.selected import ClientState, SelectedFolder
 from penncloud.imap.syntax import (
+    SYSTEM_FLAGS,
     BadCommand,
     Refused,
     SequenceSet,
@@ -28,9 +30,11 @@ from penncloud.services.mail.mailbox_cells import SEEN, Entry
 from penncloud.services.mail.mailbox_reader import MessageFlags
 
 DELETED: Final = "\\Deleted"
-# Responses that are prepared at the same time, and the largest messages for which this is done.
+# Responses that are prepared at the same time, the largest messages for which this is done, and the most
+# content in one of them.
 _CONCURRENT_RESPONSES: Final = 16
 _MAX_HELD_BYTES: Final = 64 * 1024
+_MAX_HELD_SECTIONS_BYTES: Final = 4 * _MAX_HELD_BYTES
 
 _WITHOUT_ENTRY: Final = frozenset({"FLAGS", "UID", "MODSEQ"})
 
@@ -75,13 +79,15 @@ class MessageCommands:
         """Tell the client which flags the folder has (RFC 9051, 7.3.5)."""
         self._described_flags = len(self.selected.flags_in_use)
         flags = " ".join(sorted(self.selected.flags_in_use))
-        permanent = "" if self.selected.is_read_only else f"{flags} \\*"
+        new = " \\*" if room_in_folder(self.selected.flags_in_use) else ""  # RFC 9051, 7.1
+        permanent = "" if self.selected.is_read_only else flags + new
         await self._connection.say(f"* FLAGS ({flags})")
         await self._connection.say(f"* OK [PERMANENTFLAGS ({permanent})] Flags that are kept")
 
-    async def _describe_new_flags(self, flags: Iterable[str] = ()) -> None:
-        """Describe the flags again if these, or those of new messages, have a new keyword."""
-        self.selected.flags_in_use.update(flags)
+    async def _describe_new_flags(self, messages: Iterable[MessageFlags]) -> None:
+        """Describe the flags again if these messages, or new ones, have a new keyword."""
+        for each in messages:
+            self.selected.note_flags(each.flags)
         if len(self.selected.flags_in_use) > self._described_flags:
             await self.describe_flags()
 
@@ -126,7 +132,7 @@ class MessageCommands:
     async def report_flags(
         self, changed: Sequence[MessageFlags], *, with_uid: bool = False
     ) -> None:
-        await self._describe_new_flags(flag for each in changed for flag in each.flags)
+        await self._describe_new_flags(changed)
         for each in changed:
             number = self.selected.number_of(each.uid)
             if number is None:
@@ -186,18 +192,20 @@ class MessageCommands:
         arguments.space()
         flags = arguments.flags()
         arguments.end()
-        change: dict[str, Callable[[frozenset[str]], frozenset[str]]] = {
-            "+": lambda old: _add_flags(old, flags),
-            "-": lambda old: _remove_flags(old, flags),
-            "": lambda _: flags,
-        }
-        selected = self.selected
+        selected, change = self.selected, _flags_change(sign, flags)
+        if sign != "-" and not flags <= SYSTEM_FLAGS:
+            # First for all messages, so that a refused command changes none.
+            present = {each.flags for each in await selected.mailbox.flags_of(selected.id, uids)}
+            added = {flag for old in present for flag in change(old) - old}
+            check_folder_keywords(selected.flags_in_use, added)
         # Changes by others are reported even with SILENT (RFC 9051, 6.4.6).
         unreported = await selected.with_unreported_flags(uids) if is_silent else set(uids)
         changed, refused = await selected.mailbox.change_flags(
-            selected.id, uids, change[sign], unchanged_since=unchanged_since
+            selected.id, uids, change, unchanged_since=unchanged_since
         )
         selected.mark_reported(changed)
+        for each in changed:
+            selected.note_flags(each.flags)
         if sign != "-":
             await self._train_spam_filter(flags, [each.uid for each in changed])
         for each in changed:
@@ -294,11 +302,12 @@ class MessageCommands:
 
     async def _send_responses(self, uids: list[int], items: list[Item]) -> None:
         batch: list[AsyncIterator[bytes]] = []
+        sections = sum(item.section is not None for item in items)
         async for flags, entry in self._read_messages(uids, items):
             number = self.selected.number_of(flags.uid)
             if number is None:
                 continue
-            await self._describe_new_flags(flags.flags)
+            await self._describe_new_flags([flags])
             message = FetchedMessage(
                 self._context.reader,
                 flags,
@@ -307,7 +316,7 @@ class MessageCommands:
                 self._connection.is_rev2,
             )
             response = _format_response(number, message, items)
-            if entry is not None and message_size(entry) > _MAX_HELD_BYTES:
+            if entry is not None and _is_large(entry, sections):
                 await message.check_encodings(items)
                 await self._write_batch(batch)
                 batch = []
@@ -354,6 +363,12 @@ class MessageCommands:
             await self._connection.write(data)
 
 
+def _is_large(entry: Entry, sections: int) -> bool:
+    """Return whether a response is too large to be held. Each section can be the whole message."""
+    size = message_size(entry)
+    return size > _MAX_HELD_BYTES or size * sections > _MAX_HELD_SECTIONS_BYTES
+
+
 async def _format_response(
     number: int, message: FetchedMessage, items: list[Item]
 ) -> AsyncIterator[bytes]:
@@ -369,12 +384,17 @@ def _copy_code(target: Folder, new_uids: dict[int, int]) -> str:
     return f"[COPYUID {target.created} {old} {new}]"
 
 
-def _add_flags(old: frozenset[str], flags: frozenset[str]) -> frozenset[str]:
-    """Return the union. Names of flags are case-insensitive."""
-    known = {flag.lower() for flag in old}
-    return old | {flag for flag in flags if flag.lower() not in known}
+def _flags_change(sign: str, flags: frozenset[str]) -> Callable[[frozenset[str]], frozenset[str]]:
+    """Return what STORE does to the flags of a message, which raises Refused. Flags are case-insensitive."""
+    by_lower = {flag.lower(): flag for flag in flags}
 
+    def change(old: frozenset[str]) -> frozenset[str]:
+        if sign == "-":
+            return frozenset(flag for flag in old if flag.lower() not in by_lower)
+        new = flags
+        if sign == "+":
+            new = old | {by_lower[each] for each in by_lower.keys() - map(str.lower, old)}
+        check_keywords(old, new)
+        return new
 
-def _remove_flags(old: frozenset[str], flags: frozenset[str]) -> frozenset[str]:
-    removed = {flag.lower() for flag in flags}
-    return frozenset(flag for flag in old if flag.lower() not in removed)
+    return change

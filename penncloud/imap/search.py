@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import operator
 import re
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Sequence
 from datetime import UTC, date, datetime
 from typing import Final
 
@@ -17,7 +17,7 @@ from attrs import define, evolve, field, frozen
 
 from penncloud.imap.fetch import MessageReader, message_size
 from penncloud.imap.selected import SelectedFolder
-from penncloud.imap.syntax import MAX_DEPTH, Arguments, BadCommand, is_in_ranges
+from penncloud.imap.syntax import MAX_DEPTH, Arguments, BadCommand, Refused, is_in_ranges
 from penncloud.platform.environment import Environment
 from penncloud.services.concurrency import gather
 from penncloud.services.folding import fold
@@ -41,11 +41,14 @@ from penncloud.services.mail.summary import LISTED_FIELDS
 
 # Keys in one command, without OR.
 _MAX_KEYS: Final = 1000
+# Keys BODY and TEXT, each of which is compared with all words of the index, and with whole messages.
+_MAX_TEXTS: Final = 100
 # Messages whose entries are held at the same time.
 _BATCH: Final = 1000
 # In smaller folders, reading all messages is faster than reading the index.
 _MAX_WITHOUT_INDEX: Final = 50
 
+_MAX_DATE_CHARS: Final = 200
 _ADDRESS_FIELDS: Final = ("from", "to", "cc", "bcc")
 _SPACES: Final = re.compile(r"\s+")
 _COMPARISONS: Final[dict[str, Callable[[date, date], bool]]] = {
@@ -73,6 +76,14 @@ class Candidate:
     listed: Headers | None = None
     headers: Headers | None = None
     texts: MessageTexts | None = None
+    # Decoded values that several keys may need, during one evaluation.
+    decoded: dict[tuple[str, str], Collection[str]] = field(factory=dict)
+
+    def once(self, kind: str, name: str, decode: Callable[[], Iterable[str]]) -> Collection[str]:
+        """Return the result of `decode`, which is called only for the first key that needs it."""
+        if (kind, name) not in self.decoded:
+            self.decoded[kind, name] = set(decode())
+        return self.decoded[kind, name]
 
     def headers_with(self, name: str) -> Headers | None:
         """Return a header section with all fields of this name, or None if it has to be read."""
@@ -95,7 +106,7 @@ class Search:
 
 
 def parse_search(arguments: Arguments, selected: SelectedFolder) -> Search:
-    """Read the keys of a SEARCH command, up to its end. Raises BadCommand."""
+    """Read the keys of a SEARCH command, up to its end. Raises BadCommand, Refused."""
     parser = _Parser(arguments, selected)
     return Search(parser.all_keys(), parser.texts, parser.has_modseq)
 
@@ -120,7 +131,9 @@ class _Parser:
         self._count += 1
         self._depth += 1
         if self._count > _MAX_KEYS or self._depth > MAX_DEPTH:
-            raise BadCommand("the search is too complex")
+            raise BadCommand(
+                f"the search is too complex: at most {_MAX_KEYS} keys, {MAX_DEPTH} in each other"
+            )
         try:
             return self._read_key()
         finally:
@@ -221,6 +234,10 @@ class _Parser:
                 text = fold(arguments.text().replace("\r\n", "\n"))
                 if not text:
                     return _all([])
+                if len(self.texts) == _MAX_TEXTS:
+                    raise Refused(
+                        f"[LIMIT] A search can have at most {_MAX_TEXTS} keys BODY and TEXT"
+                    )
                 self.texts.append((text, name == "TEXT"))
                 return _contains(text, in_headers=name == "TEXT")
         raise BadCommand(f"unknown search key {name[:50]!r}")
@@ -246,7 +263,8 @@ def _has_flag(flag: str, expected: bool) -> Key:
     wanted = flag.lower()
 
     def matches(candidate: Candidate) -> bool:
-        return any(each.lower() == wanted for each in candidate.flags.flags) == expected
+        flags = candidate.once("flags", "", lambda: map(str.lower, candidate.flags.flags))
+        return (wanted in flags) == expected
 
     return matches
 
@@ -265,7 +283,8 @@ def _sent(compare: Callable[[date, date], bool], day: date) -> Key:
         if headers is None:
             return None
         # The time and the zone of the field are ignored (RFC 9051, 6.4.4).
-        sent = sent_day(fold(headers.text("date")))
+        (text,) = candidate.once("date", "", lambda: [fold(headers.text("date"))[:_MAX_DATE_CHARS]])
+        sent = sent_day(text)
         return sent is not None and compare(sent, day)
 
     return matches
@@ -279,10 +298,14 @@ def _has_text(name: str, text: str) -> Key:
         headers = candidate.headers_with(name)
         if headers is None:
             return None
-        if any(wanted in value for value in field_values(headers, name)):
+        values = candidate.once("values", name, lambda: field_values(headers, name))
+        if any(wanted in value for value in values):
             return True
         is_address = name in _ADDRESS_FIELDS and not wanted.isalnum()
-        return is_address and any(wanted in each for each in _addresses(headers, name))
+        return is_address and any(
+            wanted in each
+            for each in candidate.once("addresses", name, lambda: _addresses(headers, name))
+        )
 
     return matches
 
@@ -300,11 +323,15 @@ def _contains(text: str, *, in_headers: bool) -> Key:
         entry, texts = candidate.entry, candidate.texts
         if entry is None:
             return None
-        if in_headers and any(text in each for each in header_lines(_added_headers(entry))):
+        if in_headers and any(
+            text in each
+            for each in candidate.once("added", "", lambda: header_lines(_added_headers(entry)))
+        ):
             return True
         if texts is not None:
             return any(text in each for each in texts.bodies) or (
-                in_headers and any(text in each for each in texts.header_lines())
+                in_headers
+                and any(text in each for each in candidate.once("lines", "", texts.header_lines))
             )
         if candidate.indexed is None:
             return None
@@ -391,6 +418,7 @@ def _evaluate(
     """Put the results into `found`. Return the messages of which more has to be read."""
     for each in candidates:
         found[each.number] = key(each)
+        each.decoded.clear()
     return [each for each in candidates if found[each.number] is None]
 
 
@@ -407,3 +435,4 @@ def _evaluate_contents(
         each.headers = evolve(stored, fields=_added_headers(each.entry).fields + stored.fields)
         found[each.number] = search.key(each)
         each.headers = each.texts = None
+        each.decoded.clear()

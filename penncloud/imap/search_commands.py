@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import codecs
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from typing import Final, TypeVar
 
 from attrs import frozen
@@ -143,33 +142,31 @@ class SearchCommands:
                 for (number, entry), header in zip(messages, headers, strict=True)
             }
 
-        selected = self._selected
+        selected, run_in_thread = self._selected, self._context.environment.run_in_thread
         described: dict[int, _T] = {}
         for uids in batches((each.uid for each in found.messages), _BATCH):
             messages = [
                 (self._number(command, flags.uid), entry)
                 async for flags, entry in selected.mailbox.messages(selected.id, uids)
             ]
-            headers = await self._read_headers(messages) if needs_header else [b""] * len(messages)
-            described |= await self._context.environment.run_in_thread(
-                describe_all, messages, headers
-            )
+            listed = [each for each in messages if each[1].fields or not needs_header]
+            headers = [
+                entry.fields.encode("latin-1") if needs_header else b"" for _, entry in listed
+            ]
+            described |= await run_in_thread(describe_all, listed, headers)
+            # Header sections that have to be read can be large, so only few are held at a time.
+            unlisted = [each for each in messages if needs_header and not each[1].fields]
+            for at in range(0, len(unlisted), _CONCURRENT_READS):
+                group = unlisted[at : at + _CONCURRENT_READS]
+                headers = list(await gather(self._read_header(entry) for _, entry in group))
+                described |= await run_in_thread(describe_all, group, headers)
         return described
 
-    async def _read_headers(self, messages: list[tuple[int, Entry]]) -> list[bytes]:
-        """Return the listed header fields of messages. Most entries contain them."""
-
-        async def read(index: int) -> None:
-            with suppress(NoSuchMessage):  # It has just been deleted.
-                headers[index] = await self._context.reader.header(
-                    messages[index][1], LISTED_FIELDS
-                )
-
-        headers = [entry.fields.encode("latin-1") for _, entry in messages]
-        missing = [index for index, header in enumerate(headers) if not header]
-        for batch in batches(missing, _CONCURRENT_READS):
-            await gather(map(read, batch))
-        return headers
+    async def _read_header(self, entry: Entry) -> bytes:
+        try:
+            return await self._context.reader.header(entry, LISTED_FIELDS)
+        except NoSuchMessage:
+            return b""  # It has just been deleted.
 
 
 def _parse_charset(arguments: Arguments) -> None:

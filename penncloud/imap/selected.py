@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 
 from attrs import define, field, frozen
 
+from penncloud.imap.keywords import room_in_folder
 from penncloud.imap.syntax import (
     SYSTEM_FLAGS,
     Arguments,
@@ -113,10 +114,15 @@ class SelectedFolder:
     def _append(self, each: MessageFlags) -> None:
         self.uids.append(each.uid)
         self.last_uid = max(self.last_uid, each.uid)
-        self.flags_in_use.update(each.flags)
+        self.note_flags(each.flags)
         self.modseq = max(self.modseq, each.modseq)
         if self.first_unread is None and SEEN not in each.flags:
             self.first_unread = len(self.uids)
+
+    def note_flags(self, flags: Set[str]) -> None:
+        """Add to `flags_in_use`, as far as there is room. Added messages can bring more keywords."""
+        if not flags <= self.flags_in_use and (room := room_in_folder(self.flags_in_use)):
+            self.flags_in_use.update(sorted(flags - self.flags_in_use)[:room])
 
     def number_of(self, uid: int) -> int | None:
         """Return the message number, or None if there is no such message."""

@@ -14,10 +14,16 @@ from penncloud.services.mail import mime
 from penncloud.services.mail.addresses import NamedAddress, parse_address_groups
 from penncloud.services.mail.headers import Headers, raw_parameters
 
-# Messages attached to each other. Deeper ones are described as files, and so are those that follow
-# `mime.MAX_PARTS` parts.
-_MAX_NESTED_MESSAGES: Final = 10
+# Messages attached to each other. Deeper ones are described as files, and so are those that follow when the
+# attached messages have used up one `mime.Budget` or `MAX_ENVELOPES_BYTES`.
+MAX_NESTED_MESSAGES: Final = 10
+# Of the envelopes of attached messages, and of the fields from which their addresses are read.
+MAX_ENVELOPES_BYTES: Final = 512 * 1024
 _MAX_ADDRESSES: Final = 1000
+_MAX_LANGUAGES: Final = 20
+_ADDRESS_FIELDS: Final = frozenset({"from", "sender", "reply-to", "to", "cc", "bcc"})
+# Approximate memory for an index without its texts, and for each of its parts.
+_OVERHEAD_BYTES: Final = 600
 _SECTION: Final = re.compile(r"([^*]+)\*([0-9]{1,3})(\*?)")
 
 # Numbers of a part and of the multiparts and messages that contain it, see RFC 9051, 6.4.5.1.
@@ -47,12 +53,17 @@ class MessageIndex:
     body: bytes  # BODYSTRUCTURE without extension data
     parts: dict[PartNumber, PartLocation]
 
+    @property
+    def size_bytes(self) -> int:
+        """Approximate memory that it takes."""
+        return len(self.body_structure) + len(self.body) + _OVERHEAD_BYTES * (1 + len(self.parts))
+
 
 def index_message(message: bytes, is_rev2: bool) -> MessageIndex:
     """Accepts any bytes. `is_rev2`: parts of the type message/global are messages, too (RFC 9051, E)."""
     structure = mime.parse(message)
     indexer = _Indexer(message, is_rev2)
-    body_structure, body = indexer.describe_message(structure, (), 0, 0)
+    body_structure, body = indexer.describe_message(structure, (), 0)
     return MessageIndex(structure.root.start, body_structure, body, indexer.parts)
 
 
@@ -61,29 +72,31 @@ class _Indexer:
     _message: bytes
     _is_rev2: bool
     parts: dict[PartNumber, PartLocation] = field(factory=dict)
+    _budget: mime.Budget = field(factory=mime.Budget)
+    _envelopes_bytes: int = 0
 
     def describe_message(
-        self, structure: mime.Structure, number: PartNumber, base: int, depth: int
+        self, structure: mime.Structure, number: PartNumber, depth: int
     ) -> tuple[bytes, bytes]:
-        """Return BODYSTRUCTURE and BODY of the message that begins at `base`, and record its parts."""
+        """Return BODYSTRUCTURE and BODY of a message, and record its parts."""
         root = structure.root
         if isinstance(root, mime.Part):
-            return self._describe_part(root, (*number, 1), base, depth)
-        return self._describe_children(root, number, base, depth)
+            return self._describe_part(root, (*number, 1), depth)
+        return self._describe_children(root, number, depth)
 
     def _describe(
-        self, node: mime.Part | mime.Multipart, number: PartNumber, base: int, depth: int
+        self, node: mime.Part | mime.Multipart, number: PartNumber, depth: int
     ) -> tuple[bytes, bytes]:
         if isinstance(node, mime.Part):
-            return self._describe_part(node, number, base, depth)
-        self._record(node, number, base, None)
-        return self._describe_children(node, number, base, depth)
+            return self._describe_part(node, number, depth)
+        self._record(node, number, None)
+        return self._describe_children(node, number, depth)
 
     def _describe_children(
-        self, multipart: mime.Multipart, number: PartNumber, base: int, depth: int
+        self, multipart: mime.Multipart, number: PartNumber, depth: int
     ) -> tuple[bytes, bytes]:
         children = [
-            self._describe(child, (*number, position), base, depth)
+            self._describe(child, (*number, position), depth)
             for position, child in enumerate(multipart.children, 1)
         ] or [(_EMPTY_PART, _EMPTY_PART)]
         subtype = quote(multipart.content_type.partition("/")[2])
@@ -95,30 +108,34 @@ class _Indexer:
         return b"(%b %b %b)" % (full, subtype, extension), b"(%b %b)" % (short, subtype)
 
     def _describe_part(
-        self, part: mime.Part, number: PartNumber, base: int, depth: int
+        self, part: mime.Part, number: PartNumber, depth: int
     ) -> tuple[bytes, bytes]:
         headers = part.headers
         inner = short_inner = b""
         text_start = None
         kind, _, subtype = part.content_type.partition("/")
-        lines = self._message.count(b"\n", base + part.start, base + part.end)
+        lines = self._message.count(b"\n", part.start, part.end)
         is_message = part.content_type == "message/rfc822" or (
             self._is_rev2 and part.content_type == "message/global"
         )
-        if is_message and depth < _MAX_NESTED_MESSAGES and len(self.parts) < mime.MAX_PARTS:
-            start = base + part.start
-            nested = mime.parse(self._message[start : base + part.end])
-            text_start = start + nested.root.start
+        has_room = self._envelopes_bytes < MAX_ENVELOPES_BYTES and not self._budget.is_used_up
+        if is_message and depth < MAX_NESTED_MESSAGES and has_room:
+            nested = mime.parse(self._message, part.start, part.end, self._budget)
+            text_start = nested.root.start
             fields = envelope(nested.headers)
+            read = sum(
+                len(value) for name, value in nested.headers.fields if name in _ADDRESS_FIELDS
+            )
+            self._envelopes_bytes += max(len(fields), read)
             inner, short_inner = (
                 b" %b %b %d" % (fields, each, lines)
-                for each in self.describe_message(nested, number, start, depth + 1)
+                for each in self.describe_message(nested, number, depth + 1)
             )
         elif is_message:
             kind, subtype = "application", "octet-stream"
         elif kind == "text":
             inner = short_inner = b" %d" % lines
-        self._record(part, number, base, part.encoding, text_start)
+        self._record(part, number, part.encoding, text_start)
         common = b"%b %b %b %b %b %b %d" % (
             quote(kind),
             quote(subtype),
@@ -135,12 +152,11 @@ class _Indexer:
         self,
         node: mime.Part | mime.Multipart,
         number: PartNumber,
-        base: int,
         encoding: str | None,
         text_start: int | None = None,
     ) -> None:
         self.parts[number] = PartLocation(
-            base + node.header_start, base + node.start, base + node.end, encoding, text_start
+            node.header_start, node.start, node.end, encoding, text_start
         )
 
 
@@ -192,7 +208,7 @@ def _extension(headers: Headers) -> bytes:
     languages = (headers.raw("content-language") or b"").replace(b",", b" ").split()
     return b" %b %b %b" % (
         disposition,
-        _list(map(quote, languages)),
+        _list(map(quote, languages[:_MAX_LANGUAGES])),
         quote(headers.raw("content-location")),
     )
 

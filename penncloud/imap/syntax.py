@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence, Sized
 from datetime import UTC, datetime, timedelta, timezone
 from typing import Final, Literal, TypeVar
 
@@ -17,6 +17,10 @@ _T = TypeVar("_T")
 MAX_NUMBER: Final = 2**32 - 1
 # Parentheses in each other.
 MAX_DEPTH: Final = 50
+# Elements of one list, with repetitions. Most commands have a lower limit of their own.
+MAX_LIST_ITEMS: Final = 10_000
+# Of the name of a mailbox as it is sent. Modified UTF-7 takes up to 8 bytes for a character.
+MAX_NAME_BYTES: Final = 4096
 SYSTEM_FLAGS: Final = frozenset({"\\Answered", "\\Deleted", "\\Draft", "\\Flagged", "\\Seen"})
 _SYSTEM_FLAGS_BY_LOWER: Final = {flag.lower(): flag for flag in SYSTEM_FLAGS}
 
@@ -25,7 +29,7 @@ _ATOM: Final = re.compile(rb'[^\x00-\x20\x7f-\xff(){%*"\\\]]+')
 _ASTRING: Final = re.compile(rb'[^\x00-\x20\x7f(){%*"\\]+')
 # Names of mailboxes in LIST can contain wildcards.
 _PATTERN: Final = re.compile(rb'[^\x00-\x20\x7f(){"\\]+')
-_QUOTED: Final = re.compile(rb'"((?:[^"\\\r\n\x00]|\\["\\])*)"')
+_QUOTED: Final = re.compile(rb'"((?:[^"\\\r\n\x00]|\\["\\])*+)"')
 _LITERAL: Final = re.compile(rb"~?\{(\d{1,10})\+?\}\r\n")
 _NUMBER: Final = re.compile(rb"\d{1,19}")
 _SPACES: Final = re.compile(rb" +")
@@ -70,7 +74,7 @@ class Refused(PennCloudError):
 
 
 class Arguments:
-    """Arguments of a command. Each method reads the next one, or raises BadCommand.
+    """Arguments of a command. Each method reads the next one, or raises BadCommand or Refused.
 
     `data` contains literals as they were received: `{5}`, CRLF and 5 bytes. `is_utf8`: the client has enabled
     UTF-8 for the names of mailboxes. `charset` is the encoding of texts, which SEARCH can change.
@@ -198,6 +202,7 @@ class Arguments:
         else:
             found = [self.flag()]
             while self.skip(b" "):
+                _check_room(found)
                 found.append(self.flag())
         by_lower = {flag.lower(): flag for flag in found}
         by_lower.pop("\\recent", None)
@@ -216,6 +221,7 @@ class Arguments:
                 return found
             if found and not has_space:
                 raise BadCommand("expected ')'")
+            _check_room(found)
             found.append(read())
 
     def options(self, readers: Mapping[str, Callable[[], _T] | None]) -> dict[str, _T | None]:
@@ -237,7 +243,7 @@ class Arguments:
         text = self.astring().decode("ascii", "replace")
         match = _DATE.fullmatch(text)
         if match is None:
-            raise BadCommand(f"invalid date {text!r}")
+            raise BadCommand(f"invalid date {text[:50]!r}")
         return _date(match)
 
     def date_time(self) -> float:
@@ -246,7 +252,7 @@ class Arguments:
         match = _DATE_TIME.fullmatch(text)
         day = _DATE.fullmatch(match[1]) if match else None
         if match is None or day is None:
-            raise BadCommand(f"invalid date and time {text!r}")
+            raise BadCommand(f"invalid date and time {text[:50]!r}")
         hours, minutes, seconds, zone_hours, zone_minutes = map(int, match.group(2, 3, 4, 6, 7))
         offset = timedelta(hours=zone_hours, minutes=zone_minutes)
         try:
@@ -256,7 +262,12 @@ class Arguments:
             )
             return found.timestamp()
         except (ValueError, OverflowError) as error:
-            raise BadCommand(f"invalid date and time {text!r}") from error
+            raise BadCommand(f"invalid date and time {text[:50]!r}") from error
+
+
+def _check_room(items: Sized) -> None:
+    if len(items) == MAX_LIST_ITEMS:
+        raise Refused(f"[LIMIT] A list can have at most {MAX_LIST_ITEMS} items")
 
 
 def _date(match: re.Match[str]) -> datetime:
@@ -323,6 +334,8 @@ def decode_mailbox(name: bytes, *, is_utf8: bool) -> str:
 
     With `is_utf8`, & is an ordinary character (RFC 9755, 3; RFC 9051, A).
     """
+    if len(name) > MAX_NAME_BYTES:
+        raise Refused("[LIMIT] The name of the mailbox is too long")
     try:
         if is_utf8 or not name.isascii() or b"&" not in name:
             return name.decode("utf-8")

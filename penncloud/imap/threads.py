@@ -5,12 +5,16 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping
 from itertools import pairwise
+from typing import Final
 
 from attrs import define, field, frozen
 
 from penncloud.imap.sorting import base_subject, sent_time
 from penncloud.services.mail.headers import Headers
 from penncloud.services.mail.mailbox_cells import Entry
+
+# Ancestors that are visited to find loops in the references. Afterwards, doubtful links are left out.
+MAX_LOOP_STEPS: Final = 5_000_000
 
 
 @frozen
@@ -68,10 +72,15 @@ def _link(messages: Mapping[int, ThreadFields]) -> list[_Node]:
     by_id: defaultdict[str, _Node] = defaultdict(_Node)
     without_id: list[_Node] = []
     parents: set[_Node] = set()
+    steps = 0
 
     def set_parent(child: _Node, parent: _Node) -> None:
+        nonlocal steps
         ancestor: _Node | None = parent
         while child in parents and ancestor is not None and ancestor is not child:
+            steps += 1
+            if steps > MAX_LOOP_STEPS:
+                return
             ancestor = ancestor.parent
         if ancestor is not child:  # Otherwise it would make a loop.
             child.parent = parent

@@ -46,10 +46,9 @@ _DETACHED_TEXT: Final = re.compile(r"ATT[0-9]{5,}\.(?:txt|html?)")
 
 
 @define
-class Budget:
+class Budget(mime.Budget):
     """Remaining limits for reading one message."""
 
-    parts: int = mime.MAX_PARTS
     copied_bytes: int = 256 * 1024 * 1024  # of containers that have to be decoded
     rtf_bytes: int = 1024 * 1024  # compressed
 
@@ -123,7 +122,9 @@ def read(
     message: bytes, structure: mime.Structure | None = None, budget: Budget | None = None
 ) -> Contents:
     """Return the contents of a message. `structure` saves parsing it again. Accepts any bytes."""
-    return _Reader(budget or Budget()).read(message, structure or mime.parse(message), 0)
+    structure, budget = structure or mime.parse(message), budget or Budget()
+    budget.parts -= len(structure.parts)
+    return _Reader(budget).read(message, structure, 0)
 
 
 def all_texts(message: bytes, contents: Contents | None = None) -> Iterator[str]:
@@ -168,7 +169,6 @@ class _Reader:
         )
         first = self._next_number
         self._next_number += len(layout.parts)
-        self._budget.parts -= len(layout.parts)
         items = [
             Item(source, evolve(each, number=first + each.number) if first else each)
             for each in layout.parts
@@ -197,8 +197,9 @@ class _Reader:
         part = item.part
         if part.content_type in (MESSAGE, *_HEADER_SECTIONS, TNEF, SMIME, UNSPLIT):
             size = 0 if _is_read_in_place(part) else part.end - part.start
-            if depth < MAX_NESTING and self._budget.parts > 0 and size <= self._budget.copied_bytes:
-                self._budget.copied_bytes -= size
+            budget = self._budget
+            if depth < MAX_NESTING and not budget.is_used_up and size <= budget.copied_bytes:
+                budget.copied_bytes -= size
                 self._open(contents, item, depth + 1)
                 return
             contents.is_cut = True
@@ -243,7 +244,7 @@ class _Reader:
     def _nested(
         self, source: bytes, depth: int, start: int = 0, end: int | None = None
     ) -> Contents:
-        return self.read(source, mime.parse(source, start, end, self._budget.parts), depth)
+        return self.read(source, mime.parse(source, start, end, self._budget), depth)
 
 
 def _is_blank(item: Item) -> bool:

@@ -253,9 +253,18 @@ def released_column(message_id: str, reference: ReferenceKind) -> bytes:
     return RELEASED + f"{message_id}/{reference}".encode()
 
 
-@lru_cache(maxsize=4096)
 def decode_flags(value: bytes) -> frozenset[str]:
+    """Return flags. Messages with the same ones share the result, which saves memory in long lists."""
+    return (_few_flags if len(value) <= _FEW_FLAGS_BYTES else _many_flags)(value)
+
+
+def _split_flags(value: bytes) -> frozenset[str]:
     return frozenset(value.decode().split())
+
+
+_FEW_FLAGS_BYTES: Final = 100
+_few_flags: Final = lru_cache(4096)(_split_flags)
+_many_flags: Final = lru_cache(8)(_split_flags)
 
 
 def encode_flags(flags: frozenset[str]) -> bytes:

@@ -29,8 +29,8 @@ MAX_DEPTH = 30
 MAX_PARTS = 500
 # Bytes of the header section of one part.
 MAX_PART_HEADER_BYTES = 16 * 1024
-# Lines beginning with "--" that are compared with the boundaries.
-MAX_DASH_LINES = 200_000
+# Lines of one message that are examined: those of header sections, and those that begin with "--".
+MAX_LINES = 200_000
 # Characters of an attachment's name.
 MAX_NAME_CHARS = 150
 # Bytes at the beginning of a text that are examined to find its character set.
@@ -42,6 +42,19 @@ _FOOTER = re.compile(rb"\n(?:--|__)")
 _META_CHARSET = re.compile(
     rb"""(?i)<(?:meta\s[^<>]*?charset|\?xml\s[^<>]*?encoding)\s*+=[\s"']*+([\w.:-]++)"""
 )
+
+
+@define
+class Budget:
+    """Remaining limits, which `parse` uses up. All messages that are attached to one share them."""
+
+    parts: int = MAX_PARTS
+    multiparts: int = MAX_PARTS
+    lines: int = MAX_LINES
+
+    @property
+    def is_used_up(self) -> bool:
+        return self.parts <= 0 or self.lines <= 0
 
 
 @frozen
@@ -168,11 +181,11 @@ class _Entity:
 
 
 class _Parser:
-    def __init__(self, message: bytes, start: int, stop: int, max_parts: int) -> None:
+    def __init__(self, message: bytes, start: int, stop: int, budget: Budget) -> None:
         self._message = message
         self._start = start
         self._stop = stop
-        self._max_parts = max_parts
+        self._budget = budget
         self._charset = ""  # of the first part that has one
         self._parts: list[Part] = []
         self._alternatives: list[tuple[int, ...]] = []
@@ -186,9 +199,13 @@ class _Parser:
         headers, body = parse_headers(self._message, self._start, self._stop)
         self._begin(headers, self._start, body, "text/plain")
         at = body
-        for _ in range(MAX_DASH_LINES):
-            start = self._message.find(b"\n--", at - 1, self._stop) + 1 if self._open else 0
+        while self._open:
+            start = self._message.find(b"\n--", at - 1, self._stop) + 1
             if not start:
+                break
+            self._budget.lines -= 1
+            if self._budget.lines < 0:
+                self._is_cut = True
                 break
             at = self._line_end(start)
             line = self._message[start:at].rstrip()
@@ -203,13 +220,11 @@ class _Parser:
             if is_last:
                 self._close(level, at)
                 continue
-            if len(self._parts) >= self._max_parts - 1:
+            if self._budget.parts <= 1:
                 self._is_cut = True
                 self._entity = _Entity(Headers(()), _OPAQUE, {}, start, start)
                 break
             at = self._begin_part(at, self._open[level])
-        else:
-            self._is_cut = True
         self._end(self._stop)
         self._close(0, self._stop)
         if not self._message[self._start : body].isascii():
@@ -229,6 +244,7 @@ class _Parser:
         return body
 
     def _begin(self, headers: Headers, at: int, body: int, default_type: str) -> None:
+        self._budget.lines -= self._message.count(b"\n", at, body)
         given, params = parse_parameters(
             headers.raw("content-type") or default_type.encode(), self._charset
         )
@@ -237,12 +253,13 @@ class _Parser:
         boundary = params.get("boundary", "").rstrip()
         is_open = False
         if content_type.startswith("multipart/"):
-            if boundary and len(self._open) == MAX_DEPTH:
+            if boundary and (len(self._open) == MAX_DEPTH or self._budget.multiparts <= 0):
                 self._is_cut = True
                 content_type = _OPAQUE
             else:
                 is_open = boundary != ""
                 if is_open:
+                    self._budget.multiparts -= 1
                     delimiter = b"--" + boundary.encode("utf-8", "replace")
                     self._levels[delimiter] = len(self._open)
                     self._open.append(_Multipart(delimiter, headers, content_type, at, body))
@@ -261,6 +278,7 @@ class _Parser:
             return
         if entity.is_multipart and level == len(self._open) - 1:
             return  # Ignore the text before the first part (RFC 2046, 5.1.1).
+        self._budget.parts -= 1
         self._parts.append(_leaf(len(self._parts), entity, max(entity.start, at), self._charset))
         self._siblings().append(self._parts[-1])
 
@@ -295,13 +313,13 @@ class _Parser:
 
 
 def parse(
-    message: bytes, start: int = 0, end: int | None = None, max_parts: int = MAX_PARTS
+    message: bytes, start: int = 0, end: int | None = None, budget: Budget | None = None
 ) -> Structure:
     """Find the parts of the message from `start` to `end`. Offsets are those in `message`.
 
     Accepts any bytes.
     """
-    return _Parser(message, start, len(message) if end is None else end, max_parts).parse()
+    return _Parser(message, start, len(message) if end is None else end, budget or Budget()).parse()
 
 
 def _leaf(number: int, entity: _Entity, end: int, charset: str) -> Part:

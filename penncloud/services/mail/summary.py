@@ -78,8 +78,8 @@ class Summary:
 
 def summarize(head: bytes, size: int) -> Summary:
     """Summarize a message of `size` bytes that starts with `head`. Accepts any bytes."""
-    structure = mime.parse(head[:HEAD_BYTES], max_parts=_MAX_PARTS)
-    budget = contents.Budget(_MAX_PARTS, 2 * HEAD_BYTES, _MAX_RTF_BYTES)
+    structure = mime.parse(head[:HEAD_BYTES], budget=mime.Budget(_MAX_PARTS))
+    budget = contents.Budget(_MAX_PARTS, copied_bytes=2 * HEAD_BYTES, rtf_bytes=_MAX_RTF_BYTES)
     found = contents.read(head[:HEAD_BYTES], structure, budget)
     headers = structure.headers
     senders = headers.addresses("from", 1) or headers.addresses("sender", 1)
