@@ -1,6 +1,7 @@
 """Small commands and messages cause little work: past a limit, there is a refusal or a simpler answer."""
 
 import re
+from functools import partial
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -28,7 +29,7 @@ class StructureTests(SynchronousTestCase):
         """Return the index of a message with attached ones, and how many of them it describes."""
         index = structure.index_message(multi("mixed", *map(attached, messages)), False)
         count = index.body.count(b'"message" "rfc822"')
-        self.assertEqual(count + index.body.count(b'"octet-stream" NIL NIL NIL'), len(messages))
+        self.assertEqual(sum(len(number) == 1 for number in index.parts), len(messages))
         return index, count
 
     def test_each_message_of_a_long_digest_is_described(self):
@@ -36,7 +37,7 @@ class StructureTests(SynchronousTestCase):
 
     def test_attached_messages_share_one_limit_of_parts(self):
         index, count = self.described(*[multi("mixed", *[b"\r\n"] * 250)] * 400)
-        self.assertEqual((count, len(index.parts)), (2, 400 + mime.MAX_PARTS - 1 + 1))
+        self.assertEqual((count, len(index.parts)), (2, 400 + mime.MAX_PARTS))
 
     def test_attached_messages_share_one_limit_of_addresses(self):
         index, count = self.described(*[b"From: " + b"a," * 1000 + b"\r\n\r\n"] * 400)
@@ -47,9 +48,14 @@ class StructureTests(SynchronousTestCase):
         self.assertEqual(self.described(*[b"To: " + b"x" * 200_000 + b":\r\n\r\n"] * 5)[1], 3)
 
     def test_attached_messages_share_one_limit_of_lines(self):
-        messages = [part("multipart/mixed; boundary=b", b"--\n" * (mime.MAX_LINES // 2))] * 4
+        messages = [b"a:\n" * 500 + b"\r\n"] * 4
+        self.patch(
+            structure, "_Indexer", partial(structure._Indexer, budget=mime.Budget(lines=1000))
+        )
         self.assertEqual(self.described(*messages)[1], 2)
-        found = contents.read(multi("mixed", *map(attached, messages)))
+        found = contents.read(
+            multi("mixed", *map(attached, messages)), budget=contents.Budget(lines=1000)
+        )
         self.assertEqual((len(found.enclosed), len(found.attachments), found.is_cut), (2, 4, True))
 
     def test_header_lines_count_as_lines(self):

@@ -5,6 +5,8 @@ from __future__ import annotations
 import argparse
 import hashlib
 import logging
+import multiprocessing
+import os
 import resource
 import signal
 import subprocess
@@ -20,6 +22,8 @@ _MEMORY_BYTES = 1024 * 1024 * 1024
 _INPUT_CPU_S = 1.0
 # Part of the time for large inputs. They run without instrumentation, which would distort their cost.
 _STRETCHED_SHARE = 0.3
+_STAGES = ("guided", "stretched")
+_COUNT = "stat::number_of_executed_units:"  # as libFuzzer writes it
 
 
 class TooSlow(BaseException):
@@ -62,31 +66,63 @@ def _targets():
     return TARGETS
 
 
-def _guided(name, seconds, corpus, findings):
+def _guided(name, target, seconds, directory):
     import atheris
 
-    with atheris.instrument_imports(include=["penncloud"]):
-        target = _targets()[name]
+    corpus = directory / name
+    corpus.mkdir(exist_ok=True)
     for number, sample in enumerate(target.samples):
         (corpus / f"sample-{number}").write_bytes(sample)
-        target.run(sample)  # Imports and tables do not count as the time of an input.
     flags = [f"-max_total_time={seconds}", "-max_len=2048", "-verbosity=0", "-print_final_stats=1"]
-    atheris.Setup([name, str(corpus), *flags], _guarded(name, target.run, findings))
+    flags.append(f"-artifact_prefix={directory}/findings/{name}-")
+    atheris.Setup([name, str(corpus), *flags], _guarded(name, target.run, directory / "findings"))
     atheris.Fuzz()
 
 
-def _stretched(name, seconds, corpus, findings):
-    target, random = _targets()[name], Random()
-    for sample in target.samples:
-        target.run(sample)
-    run = _guarded(name, target.run, findings)
-    found = [each.read_bytes() for each in corpus.iterdir()] or target.samples
+def _stretched(name, target, seconds, directory):
+    run, random = _guarded(name, target.run, directory / "findings"), Random()
+    found = [each.read_bytes() for each in directory.glob(f"{name}/*")] or target.samples
     end, count = time.monotonic() + seconds, 0
     while time.monotonic() < end:
         data = mutate(random, random.choice((found, target.samples)))
         run(stretch(random, data, target.max_bytes))
         count += 1
-    print(f"stat::number_of_executed_units: {count}", file=sys.stderr)
+    print(f"{_COUNT} {count}", file=sys.stderr, flush=True)
+
+
+def _with_log(log, function, *arguments):
+    with log.open("w") as file:
+        os.dup2(file.fileno(), sys.stderr.fileno())
+    function(*arguments)
+
+
+def _run_stage(options):
+    """Import the parsers once, which takes long with instrumentation, and fork for each target."""
+    if options.stage == "guided":
+        import atheris
+
+        with atheris.instrument_imports(include=["penncloud"]):
+            targets = _targets()
+        function, share = _guided, 1 - _STRETCHED_SHARE
+    else:
+        targets, function, share = _targets(), _stretched, _STRETCHED_SHARE
+    seconds = max(1, round(options.seconds * share))
+    log, status = options.directory / "log", 0
+    for name in options.targets or targets:
+        for sample in targets[name].samples:
+            targets[name].run(sample)  # Imports and tables do not count as the time of an input.
+        arguments = (log, function, name, targets[name], seconds, options.directory)
+        process = multiprocessing.get_context("fork").Process(target=_with_log, args=arguments)
+        process.start()
+        process.join()
+        output = log.read_text(errors="replace")
+        if process.exitcode == 0:
+            count = output.partition(_COUNT)[2].split()[0]
+            print(f"{name}, {options.stage}: {count} inputs in {seconds} s", flush=True)
+        else:
+            print(f"{name} has failed:\n{output[-2000:]}", flush=True)
+            status = 1
+    return status
 
 
 def main():
@@ -94,32 +130,16 @@ def main():
     parser.add_argument("targets", nargs="*", help="names in targets.py (default: all)")
     parser.add_argument("--seconds", type=int, default=200, help="for each target (default: 200)")
     parser.add_argument("--directory", type=Path, default=Path("build/fuzzing"))
-    parser.add_argument("--stage", choices=("guided", "stretched"), help=argparse.SUPPRESS)
+    parser.add_argument("--stage", choices=_STAGES, help="run only one of the two stages")
     options = parser.parse_args()
     findings = options.directory / "findings"
     findings.mkdir(parents=True, exist_ok=True)
     if options.stage:
-        (name,) = options.targets
-        corpus = options.directory / name
-        corpus.mkdir(exist_ok=True)
-        stage = _guided if options.stage == "guided" else _stretched
-        return stage(name, options.seconds, corpus, findings)
-    has_failed = False
-    for name in options.targets or _targets():
-        for stage, share in (("guided", 1 - _STRETCHED_SHARE), ("stretched", _STRETCHED_SHARE)):
-            seconds = max(1, round(options.seconds * share))
-            command = [sys.executable, "-m", __package__, name, f"--stage={stage}"]
-            command += [f"--seconds={seconds}", f"--directory={options.directory}"]
-            result = subprocess.run(
-                command, stderr=subprocess.PIPE, text=True, errors="replace", check=False
-            )
-            inputs = result.stderr.partition("number_of_executed_units:")[2].split()
-            if result.returncode or not inputs:
-                has_failed = True
-                print(result.stderr[-2000:], file=sys.stderr)
-            else:
-                print(f"{name}, {stage}: {inputs[0]} inputs in {seconds} s", flush=True)
-    return int(has_failed or any(findings.iterdir()))
+        statuses = [_run_stage(options)]
+    else:
+        command = [sys.executable, "-m", __package__, *sys.argv[1:]]
+        statuses = [subprocess.call([*command, f"--stage={stage}"]) for stage in _STAGES]
+    return int(any(statuses) or any(findings.iterdir()))
 
 
 if __name__ == "__main__":

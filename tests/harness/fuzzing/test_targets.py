@@ -1,5 +1,6 @@
 """Each fuzzing target with a few hundred inputs, which are the same in every run."""
 
+import logging
 from random import Random
 
 from hypothesis import given, settings
@@ -12,6 +13,10 @@ from tests.harness.fuzzing.targets import TARGETS
 
 class ParserTests(SynchronousTestCase):
     """The assertions are in the targets."""
+
+    def setUp(self):
+        # It logs each invalid form.
+        self.patch(logging.getLogger("python_multipart.multipart"), "disabled", True)
 
     def check(self, name, data):
         try:

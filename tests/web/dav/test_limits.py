@@ -30,7 +30,7 @@ def search(elements, literal="%"):
 
 
 class XmlTests(ClientCase):
-    async def refused(self, status, text, method, path, body, encoding="utf-8", **headers):
+    async def refused(self, status, text, method, path, body, *, encoding="utf-8", **headers):
         answer = await self.check(status, method, path, body.encode(encoding), **headers)
         self.assertIn(text, answer.text)
 
@@ -57,7 +57,7 @@ class XmlTests(ClientCase):
         await self.refused(413, "32,768 char", "PROPFIND", "/dav/", propfind(names(200), "u" * 400))
         for encoding in ("utf-8", "utf-16"):
             body = propfind(names(1), "u" * 501)
-            await self.refused(413, "500 characters", "PROPFIND", "/dav/", body, encoding)
+            await self.refused(413, "500 characters", "PROPFIND", "/dav/", body, encoding=encoding)
         body = proppatch(names(1)).decode().replace("<prop>", f'<prop xml:lang="{"e" * 501}">')
         await self.refused(413, "500 characters", "PROPPATCH", "/dav/", body)
 
