@@ -66,6 +66,7 @@ class LbNode:
             )
         self._listening: IListeningPort | None = None
         self._clear_listening: IListeningPort | None = None
+        self._plain_listening: IListeningPort | None = None
         self._subscription: Subscription | None = None
         self._registration: ServerRegistration | None = None
         self._certificate_updates: CertificateUpdates | None = None
@@ -105,6 +106,8 @@ class LbNode:
                 self._https_address, public_names(cluster), reactor, self._connections
             )
             self._clear_listening = await listen(reactor, role.host, role.clear_port, site)
+        if role.plain_port:
+            self._plain_listening = await listen(reactor, role.host, role.plain_port, self._site)
         await self._mail.start()
         self._subscription = self._directory.subscribe(self._update)
         me = identity("lb", self._role, self.port, self._environment.pid)
@@ -129,7 +132,7 @@ class LbNode:
             await self._registration.stop()
         if self._subscription is not None:
             self._subscription.stop()
-        for listening in (self._listening, self._clear_listening):
+        for listening in (self._listening, self._clear_listening, self._plain_listening):
             if listening is not None:
                 await maybeDeferred(listening.stopListening)
         await self._mail.stop()

@@ -57,6 +57,7 @@ TAKEOVER_INTERVAL_S: Final = 0.2
 _FIXED_KEYS: Final = {
     *Role.__struct_fields__,
     "port",
+    "extra_port",
     "submission_port",
     "submissions_port",
     "proxy_port",
@@ -140,7 +141,7 @@ class SmtpNode:
             config.hostname,
             scanner,
         )
-        self._submission_ports: list[StandbyPort] = []
+        self._other_ports: list[StandbyPort] = []
         self._proxy_port: IListeningPort | None = None
         self._relay = Relay(environment, config, self._dns)
         self._runner = QueueRunner(
@@ -206,15 +207,18 @@ class SmtpNode:
         certificate = create_server_certificate(environment, self._cluster, role, "[smtp]")
         self._server.certificate = certificate
         services = self._submission_servers()
-        for name, port in (
-            ("submission", role.submission_port),
-            ("submissions", role.submissions_port),
+        if role.submissions_port and "submissions" not in services:
+            raise ConfigurationError("[smtp]: submissions_port needs tls_cert and tls_key")
+        if role.extra_port and role.extra_port == role.port:
+            raise ConfigurationError("[smtp]: extra_port must differ from port")
+        for port, factory in (
+            (role.extra_port, self._server),
+            (role.submission_port, services["submission"]),
+            (role.submissions_port, services.get("submissions")),
         ):
-            if port and name not in services:
-                raise ConfigurationError(f"[smtp]: {name}_port needs tls_cert and tls_key")
             if port:
-                standby = StandbyPort(environment.reactor, role.host, port, services[name])
-                self._submission_ports.append(standby)
+                standby = StandbyPort(environment.reactor, role.host, port, factory)
+                self._other_ports.append(standby)
                 await standby.open(wait=self._waits_for_port)
         await self._port.open(wait=self._waits_for_port)
         table.start()
@@ -224,7 +228,7 @@ class SmtpNode:
         self._certificate_updates = CertificateUpdates(
             environment, certificate, lambda: read_certificate(table)
         )
-        ports = [each.listening for each in (self._port, *self._submission_ports)]
+        ports = [each.listening for each in (self._port, *self._other_ports)]
         self._certificate_updates.start([port for port in (*ports, self._proxy_port) if port])
         self._runner.start()
         if role.rspamd_controller:
@@ -270,7 +274,7 @@ class SmtpNode:
         if self._certificate_updates is not None:
             self._certificate_updates.stop()
         await self._port.close()
-        for port in self._submission_ports:
+        for port in self._other_ports:
             await port.close()
         if self._proxy_port is not None:
             await maybeDeferred(self._proxy_port.stopListening)
