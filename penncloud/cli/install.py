@@ -19,6 +19,7 @@ from penncloud.deploy.systemd_units import (
     SERVICES,
     USER,
     Installation,
+    configured_roles,
     listening_ports,
     plan_installation,
     plan_single,
@@ -34,7 +35,7 @@ def add_to(commands: Any) -> None:
         "install systemd units for this host's servers",
         run,
         details="Also creates the user `penncloud`. Run it again after an upgrade.",
-        example="penncloud install --role storage,http --config /etc/penncloud/penncloud.toml --now",
+        example="penncloud install --config /etc/penncloud/penncloud.toml --now",
     )
     add = parser.add_argument
     add(
@@ -42,13 +43,14 @@ def add_to(commands: Any) -> None:
         action="append",
         default=[],
         metavar="ROLE",
-        help=f"roles to install, separated by commas: {', '.join(SERVICES)}",
+        help=f"roles to install, separated by commas: {', '.join(SERVICES)}"
+        " (default: all that the configuration file has)",
     )
     add("--config", metavar="FILE", help="configuration file of the host")
     add(
         "--single",
         metavar="DIR",
-        help="instead of --role and --config: run the cloud that `penncloud up --single` has created in DIR",
+        help="instead of --config: run the cloud that `penncloud up --single` has created in DIR",
     )
     add(
         "--bin",
@@ -91,10 +93,14 @@ def _plan(arguments: argparse.Namespace) -> Installation:
             ports += listening_ports(section(SECTIONS[server.role], keys, path))
         return plan_single(PurePosixPath(layout.root), ports, bin_)
     roles = [role.strip() for given in arguments.role for role in given.split(",") if role.strip()]
-    if not roles or not arguments.config:
-        raise ConfigurationError("use --role and --config, or --single")
+    if not arguments.config:
+        raise ConfigurationError("use --config or --single")
     config = Path(arguments.config).absolute()
-    return plan_installation(read_file(str(config)), roles, bin_, PurePosixPath(config))
+    document = read_file(str(config))
+    roles = roles or configured_roles(document)
+    if not roles:
+        raise ConfigurationError(f"{config} has no server: no section of a role has an id")
+    return plan_installation(document, roles, bin_, PurePosixPath(config))
 
 
 def _write(path: Path, text: str) -> None:

@@ -15,7 +15,7 @@ from typing import Any, Final
 from attrs import frozen
 
 from penncloud.deploy.topology import ROLES
-from penncloud.platform.config import SECTIONS, Section, cluster_section, section
+from penncloud.platform.config import SECTIONS, Section, Smtp, cluster_section, section
 from penncloud.platform.errors import ConfigurationError
 
 USER: Final = "penncloud"
@@ -43,15 +43,8 @@ _DESCRIPTIONS: Final = {
 }
 # The services cannot read these directories, see `ProtectHome`.
 _HOMES: Final = tuple(map(PurePosixPath, ("/home", "/root", "/run/user")))
-_PORT_KEYS: Final = (
-    "port",
-    "tls_port",
-    "clear_port",
-    "imap_port",
-    "imaps_port",
-    "submission_port",
-    "submissions_port",
-)
+# Not a port on which a server listens.
+_REMOTE_PORT_KEY: Final = "relay_port"
 # Listening on lower ports needs a capability.
 _FIRST_UNPRIVILEGED_PORT: Final = 1024
 
@@ -106,9 +99,10 @@ def plan_installation(
         if directory.is_absolute() and not directory.is_relative_to(_STATE_DIRECTORY):
             writable = (directory,)
             data_directories.append(directory)
-        files[_UNIT_DIRECTORY / unit] = service(
-            role, Paths(bin_, config, writable), listening_ports(values)
-        )
+        ports = listening_ports(values)
+        if role == "http" and values.smtp_standby:
+            ports += listening_ports(section(Smtp, document.get("smtp", {}), f"{config}: [smtp]"))
+        files[_UNIT_DIRECTORY / unit] = service(role, Paths(bin_, config, writable), ports)
         if cluster.tls_dir:
             secret_files.append(PurePosixPath(cluster.tls_dir) / f"{values.id}.key")
     files[_UNIT_DIRECTORY / TARGET] = target()
@@ -122,7 +116,14 @@ def plan_installation(
 
 def listening_ports(role: Section) -> list[int]:
     """Return the ports in the section of a role."""
-    return [getattr(role, key, 0) for key in _PORT_KEYS]
+    keys = [key for key in role.__struct_fields__ if key.split("_")[-1] == "port"]
+    return [getattr(role, key) for key in keys if key != _REMOTE_PORT_KEY]
+
+
+def configured_roles(document: Mapping[str, Any]) -> list[str]:
+    """Return the roles of a host: those whose section has an id, and the agent if it has a section."""
+    roles = [role for role in ROLES if document.get(role, {}).get("id")]
+    return [*roles, "agent"] if "agent" in document else roles
 
 
 def plan_single(data: PurePosixPath, ports: Sequence[int], bin_: PurePosixPath) -> Installation:

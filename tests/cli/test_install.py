@@ -66,6 +66,15 @@ class InstallTests(SynchronousTestCase):
             self.install("--role", "storage", "--role", "lb", "--root", str(self.root)), (DONE, "")
         )
 
+    def test_roles_are_those_of_the_configuration_by_default(self) -> None:
+        """A section without an id only has settings for other servers."""
+        self.config.write_text(f"{CONFIGURATION}[smtp]\nport = 25\n[agent]\n")
+        self.assertEqual(self.install("--root", str(self.root))[0], DONE)
+        units = {path.stem for path in self.root.rglob("*.service")}
+        self.assertEqual(units, {"penncloud-storage", "penncloud-lb", "penncloud-agent"})
+        self.config.write_text("[cluster]\n")
+        self.assertIn("has no server", self.install("--root", str(self.root))[1])
+
     def test_dry_run(self) -> None:
         """The files are printed and not written."""
         code, output = self.install("--role", "lb", "--dry-run", "--root", str(self.root))

@@ -139,6 +139,17 @@ class PlanTests(SynchronousTestCase):
         self.assertNotIn("ReadWritePaths", units["penncloud-lb.service"])
         self.assertEqual(installation.data_directories, (PurePosixPath("/srv/disk1"),))
 
+    def test_every_low_port_of_a_process_gives_it_the_capability(self) -> None:
+        for role, keys, others, expected in (
+            ("smtp", {}, {}, False),  # It only connects to port 25.
+            ("smtp", {"extra_port": 25}, {}, True),
+            ("imap", {"metrics_port": 900}, {}, True),
+            ("http", {}, {"smtp": {"port": 25}}, False),
+            ("http", {"smtp_standby": True}, {"smtp": {"port": 25}}, True),
+        ):
+            files = self.plan([role], **{role: {"id": "a", **keys}}, **others).files
+            self.assertEqual("CAP_NET_BIND_SERVICE" in "".join(files.values()), expected, keys)
+
     def test_default_data_directory(self) -> None:
         section = {"id": "storage-1", "data_dir": "/var/lib/penncloud/storage"}
         self.assertEqual(self.plan(["storage"], storage=section).data_directories, ())
