@@ -8,6 +8,7 @@ lost.
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
@@ -22,13 +23,20 @@ CLUSTER_TAG: Final = "penncloud-cluster"
 MACHINE_TAG: Final = "penncloud-machine"
 # The AWS account of the Debian project.
 _DEBIAN: Final = "136693071363"
-_DEBIAN_NAME: Final = "debian-12-amd64-*"
+# Types with Graviton processors have a "g" after their generation, as in t4g.small.
+_ARM_TYPE: Final = re.compile(r"a1\.|[a-z]+\d+g")
+# Replacements of one machine while EC2 remembers their tokens.
+_MAX_GENERATIONS: Final = 100
 _EXISTING_STATES: Final = ("pending", "running", "stopping", "stopped")
 _WAIT: Final = {"Delay": 5, "MaxAttempts": 60}
 
 
 class CloudError(PennCloudError):
-    """A request to EC2 failed."""
+    """A request to EC2 failed. `code` is that of EC2's response, if there is one."""
+
+    def __init__(self, text: str, code: str = "") -> None:
+        super().__init__(text)
+        self.code = code
 
 
 class Instance(msgspec.Struct, frozen=True):
@@ -67,12 +75,15 @@ class Cloud:
     def _call(self, operation: str, **arguments: Any) -> Any:
         try:
             return getattr(self._client, operation)(**arguments)
-        except (ClientError, BotoCoreError) as error:
+        except ClientError as error:
+            code = error.response.get("Error", {}).get("Code", "")
+            raise CloudError(f"{operation}: {error}", code) from error
+        except BotoCoreError as error:
             raise CloudError(f"{operation}: {error}") from error
 
-    def _wait_for(self, waiter: str, ids: Sequence[str]) -> None:
+    def _wait_for(self, waiter: str, **arguments: Any) -> None:
         try:
-            self._client.get_waiter(waiter).wait(InstanceIds=list(ids), WaiterConfig=self._wait)
+            self._client.get_waiter(waiter).wait(**arguments, WaiterConfig=self._wait)
         except (WaiterError, ClientError, BotoCoreError) as error:
             raise CloudError(f"{waiter}: {error}") from error
 
@@ -83,23 +94,26 @@ class Cloud:
         found = self._call(
             "describe_availability_zones", Filters=[{"Name": "state", "Values": ["available"]}]
         )
-        return sorted(zone["ZoneName"] for zone in found["AvailabilityZones"])
+        # The list also has the local zones that the account has enabled.
+        zones = [each for each in found["AvailabilityZones"] if "ParentZoneName" not in each]
+        return sorted(zone["ZoneName"] for zone in zones)
 
     def instances(self) -> dict[str, Instance]:
         """Return the existing machines by name."""
-        found: dict[str, Instance] = {}
+        return {each.name: each for each in self._instances(_EXISTING_STATES)}
+
+    def _instances(self, states: Sequence[str]) -> list[Instance]:
+        found: list[Instance] = []
         arguments: dict[str, Any] = {
             "Filters": [
                 {"Name": f"tag:{CLUSTER_TAG}", "Values": [self._description.name]},
-                {"Name": "instance-state-name", "Values": list(_EXISTING_STATES)},
+                {"Name": "instance-state-name", "Values": list(states)},
             ]
         }
         while True:
             page = self._call("describe_instances", **arguments)
             for reservation in page["Reservations"]:
-                for each in reservation["Instances"]:
-                    instance = _instance(each)
-                    found[instance.name] = instance
+                found += map(_instance, reservation["Instances"])
             if not page.get("NextToken"):
                 return found
             arguments["NextToken"] = page["NextToken"]
@@ -112,26 +126,30 @@ class Cloud:
             raise ConfigurationError(f"{self._description.region} has no default VPC: set `vpc`")
         return str(found["Vpcs"][0]["VpcId"])
 
-    def _subnets(self, vpc: str) -> dict[str, str]:
-        """Return a subnet for each availability zone."""
+    def _subnets(self, vpc: str) -> dict[str, Any]:
+        """Return a subnet for each availability zone, preferably a public one."""
         found = self._call("describe_subnets", Filters=[{"Name": "vpc-id", "Values": [vpc]}])
-        subnets: dict[str, str] = {}
-        for subnet in sorted(found["Subnets"], key=lambda each: str(each["SubnetId"])):
-            subnets.setdefault(subnet["AvailabilityZone"], subnet["SubnetId"])
+        subnets: dict[str, Any] = {}
+        for subnet in sorted(
+            found["Subnets"],
+            key=lambda each: (not each.get("MapPublicIpOnLaunch"), str(each["SubnetId"])),
+        ):
+            subnets.setdefault(subnet["AvailabilityZone"], subnet)
         return subnets
 
-    def _image(self) -> str:
+    def _image(self, machine: Machine) -> Any:
+        """Return the description of a machine's image."""
         if self._description.image:
-            return self._description.image
-        found = self._call(
-            "describe_images",
-            Owners=[_DEBIAN],
-            Filters=[{"Name": "name", "Values": [_DEBIAN_NAME]}],
-        )
-        images = sorted(found["Images"], key=lambda each: str(each["CreationDate"]))
+            images = self._call("describe_images", ImageIds=[self._description.image])["Images"]
+            missing = f"there is no image {self._description.image} in this region"
+        else:
+            architecture = "arm64" if _ARM_TYPE.match(machine.type) else "amd64"
+            filters = [{"Name": "name", "Values": [f"debian-12-{architecture}-*"]}]
+            images = self._call("describe_images", Owners=[_DEBIAN], Filters=filters)["Images"]
+            missing = f"no Debian 12 image for {architecture} in this region: set `image`"
         if not images:
-            raise ConfigurationError("no Debian 12 image in this region: set `image`")
-        return str(images[-1]["ImageId"])
+            raise ConfigurationError(missing)
+        return max(images, key=lambda each: str(each["CreationDate"]))
 
     def launch(
         self, machines: Sequence[Machine], rules: Sequence[FirewallRule], user_data: str
@@ -141,20 +159,22 @@ class Cloud:
         group = self._ensure_group(vpc, rules)
         instances = self.instances()
         missing = [machine for machine in machines if machine.name not in instances]
+        # EC2 may not list new machines yet, so use the ids in its responses.
+        ids = [instances[machine.name].id for machine in machines if machine.name in instances]
         if missing:
-            image, zones, subnets = self._image(), self.zones(), self._subnets(vpc)
+            zones, subnets = self.zones(), self._subnets(vpc)
             for machine in missing:
                 zone = zones[(machine.number - 1) % len(zones)]
                 if zone not in subnets:
                     raise ConfigurationError(f"{vpc} has no subnet in {zone}")
-                self._run(machine, image, subnets[zone], group, user_data)
+                order = dict.fromkeys([zone, *zones[machine.number % len(zones) :], *zones])
+                choices = [subnets[each] for each in order if each in subnets]
+                ids.append(self._create(machine, choices, group, user_data))
         stopped = [each.id for each in instances.values() if each.state in ("stopped", "stopping")]
         if stopped:
-            self._wait_for("instance_stopped", stopped)
+            self._wait_for("instance_stopped", InstanceIds=stopped)
             self._call("start_instances", InstanceIds=stopped)
-        names = {machine.name for machine in machines}
-        ids = [each.id for each in self.instances().values() if each.name in names]
-        self._wait_for("instance_running", ids)
+        self._wait_for("instance_running", InstanceIds=ids)
         self._report(f"{len(ids)} machines are running")
 
     def _ensure_group(self, vpc: str, rules: Sequence[FirewallRule]) -> str:
@@ -169,6 +189,7 @@ class Cloud:
                 VpcId=vpc,
                 TagSpecifications=[{"ResourceType": "security-group", "Tags": tags}],
             )
+            self._wait_for("security_group_exists", GroupIds=[made["GroupId"]])
             found = {"GroupId": made["GroupId"], "IpPermissions": []}
             self._report(f"created security group {name} ({made['GroupId']})")
         group = str(found["GroupId"])
@@ -195,64 +216,103 @@ class Cloud:
         found = self._call("describe_security_groups", Filters=filters)["SecurityGroups"]
         return found[0] if found else None
 
-    def _run(self, machine: Machine, image: str, subnet: str, group: str, user_data: str) -> None:
+    def _create(self, machine: Machine, subnets: Sequence[Any], group: str, user_data: str) -> str:
+        """Create a machine in the first of the subnets whose zone has its type. Return its id."""
+        request = self._request(machine, user_data)
+        *others, last = (request | _network(subnet, group) for subnet in subnets)
+        for each in others:
+            try:
+                return self._run(machine, group, each)
+            except CloudError as error:
+                if error.code != "Unsupported":
+                    raise
+        return self._run(machine, group, last)
+
+    def _run(self, machine: Machine, group: str, request: dict[str, Any]) -> str:
+        """Create a machine with the first token that no terminated machine has used. Return its id.
+
+        EC2 remembers a token for at least a day after the termination, but lists the machine only for about
+        an hour. So only the response to a request tells whether a token is used up.
+        """
+        for generation in range(_MAX_GENERATIONS):
+            token = self._token(machine, group, generation)
+            try:
+                made = self._call("run_instances", ClientToken=token, **request)["Instances"][0]
+            except CloudError as error:
+                if error.code == "IdempotentParameterMismatch":
+                    # For example, there is a newer image. The earlier request may have just succeeded.
+                    if existing := self.instances().get(machine.name):
+                        return existing.id
+                elif error.code != "IdempotentInstanceTerminated":
+                    raise
+                continue
+            if made["State"]["Name"] in _EXISTING_STATES:
+                self._report(f"created {machine.name} ({made['InstanceId']})")
+                return str(made["InstanceId"])
+        raise CloudError(
+            f"{machine.name} was replaced {_MAX_GENERATIONS} times: try again tomorrow"
+        )
+
+    def _request(self, machine: Machine, user_data: str) -> dict[str, Any]:
+        """Return the arguments of RunInstances, without network and token."""
         tags = {
             "Name": machine.name,
             CLUSTER_TAG: self._description.name,
             MACHINE_TAG: machine.name,
         }
-        made = self._call(
-            "run_instances",
-            ImageId=image,
-            InstanceType=machine.type,
-            KeyName=self._description.key_name,
-            MinCount=1,
-            MaxCount=1,
-            SubnetId=subnet,
-            SecurityGroupIds=[group],
-            UserData=user_data,
-            ClientToken=self._token(machine, group),
-            BlockDeviceMappings=[
-                {
-                    "DeviceName": "/dev/xvda",
-                    "Ebs": {
-                        "VolumeSize": machine.disk_gb,
-                        "VolumeType": "gp3",
-                        "Encrypted": True,
-                        "DeleteOnTermination": True,
-                    },
-                }
-            ],
-            MetadataOptions={"HttpTokens": "required", "HttpEndpoint": "enabled"},
-            TagSpecifications=[
+        disk = {
+            "VolumeSize": machine.disk_gb,
+            "VolumeType": "gp3",
+            "Encrypted": True,
+            "DeleteOnTermination": True,
+        }
+        image = self._image(machine)
+        return {
+            "ImageId": image["ImageId"],
+            "InstanceType": machine.type,
+            "KeyName": self._description.key_name,
+            "MinCount": 1,
+            "MaxCount": 1,
+            "UserData": user_data,
+            "BlockDeviceMappings": [{"DeviceName": image["RootDeviceName"], "Ebs": disk}],
+            "MetadataOptions": {"HttpTokens": "required", "HttpEndpoint": "enabled"},
+            "TagSpecifications": [
                 {
                     "ResourceType": kind,
                     "Tags": [{"Key": key, "Value": value} for key, value in tags.items()],
                 }
                 for kind in ("instance", "volume")
             ],
-        )
-        self._report(f"created {machine.name} ({made['Instances'][0]['InstanceId']})")
+        }
 
-    def _token(self, machine: Machine, group: str) -> str:
-        """Return the idempotency token.
+    def _token(self, machine: Machine, group: str, generation: int) -> str:
+        """Return an idempotency token. `generation` counts the replacements of the machine.
 
         It differs after the cluster was destroyed, because the group is new.
         """
         text = f"{self._description.name}/{machine.name}/{machine.type}/{group}"
-        return hashlib.sha256(text.encode()).hexdigest()[:64]
+        return hashlib.sha256(f"{text}/{generation}".removesuffix("/0").encode()).hexdigest()
 
     def destroy(self) -> None:
         """Terminate the machines, and delete their disks and the security group."""
-        ids = [each.id for each in self.instances().values()]
+        # The group cannot be deleted while a machine is still shutting down.
+        ids = [each.id for each in self._instances((*_EXISTING_STATES, "shutting-down"))]
         if ids:
             self._call("terminate_instances", InstanceIds=ids)
-            self._wait_for("instance_terminated", ids)
+            self._wait_for("instance_terminated", InstanceIds=ids)
             self._report(f"terminated {len(ids)} machines")
         group = self._find_group()
         if group is not None:
             self._call("delete_security_group", GroupId=group["GroupId"])
             self._report(f"deleted security group {group['GroupId']}")
+
+
+def _network(subnet: Any, group: str) -> dict[str, Any]:
+    """Return the arguments of RunInstances for a machine with a public address in a subnet."""
+    if subnet.get("MapPublicIpOnLaunch"):
+        return {"SubnetId": subnet["SubnetId"], "SecurityGroupIds": [group]}
+    interface = {"DeviceIndex": 0, "SubnetId": subnet["SubnetId"], "Groups": [group]}
+    return {"NetworkInterfaces": [interface | {"AssociatePublicIpAddress": True}]}
 
 
 def _instance(each: Any) -> Instance:
@@ -276,9 +336,11 @@ def _permission(first: int, last: int, source: str) -> dict[str, Any]:
 
 
 def _permissions(found: Sequence[Any]) -> list[tuple[int, int, str]]:
-    """Return the rules of a security group as (first port, last port, source)."""
+    """Return the TCP rules of a security group as (first port, last port, source)."""
     rules = []
     for each in found:
+        if each["IpProtocol"] != "tcp":
+            continue
         ports = int(each.get("FromPort", 0)), int(each.get("ToPort", 65535))
         sources = [pair["GroupId"] for pair in each.get("UserIdGroupPairs", [])]
         sources += [entry["CidrIp"] for entry in each.get("IpRanges", [])]

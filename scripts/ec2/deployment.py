@@ -22,7 +22,7 @@ from scripts.ec2.description import (
     machines_of,
     plan_text,
 )
-from scripts.ec2.ssh import Connection
+from scripts.ec2.ssh import CommandFailed, Connection
 
 USER_DATA: Final = Path(__file__).with_name("user-data.sh")
 _SETUP: Final = "/opt/penncloud-setup.sh"
@@ -67,18 +67,45 @@ class Deployment:
         issued = self.secrets / "issued"
         authority.publish(issued)
         for machine in self.machines:
+            self.connection.wait_until_prepared(instances[machine.name].public_ip)
+        self._remove_lost_coordinators(instances)
+        balancers = machine_files.public_addresses("lb", self.machines, instances)
+        for machine in self.machines:
             instance = instances[machine.name]
-            self.connection.wait_until_prepared(instance.public_ip)
             configuration = machine_files.configuration(
                 self.description, machine, self.machines, instances, admin_password
             )
-            paths = machine_files.certificates(authority, issued, machine, instance)
+            paths = machine_files.certificates(authority, issued, machine, instance, balancers)
             files = {f"{machine_files.TLS}/{path.name}": path.read_bytes() for path in paths}
             files[machine_files.CONFIGURATION] = configuration.encode()
             self.connection.write_files(instance.public_ip, files)
             self._install(machine, instance, wheel)
         self._wait_until_healthy()
-        return machine_files.public_url(self.machines, instances)
+        if records := machine_files.dns_records(self.description, self.machines, instances):
+            self.report("\n  ".join(["The cluster needs these DNS records:", *records]))
+        return machine_files.public_url(self.description, self.machines, instances)
+
+    def _remove_lost_coordinators(self, instances: dict[str, Instance]) -> None:
+        """Remove the coordinators of replaced machines from their group. Otherwise they cannot join it."""
+        coordinators = [each for each in self.machines if "coordinator" in each.roles]
+        listing = f"ls -A {machine_files.DATA} 2>/dev/null || true"
+        survivors = [
+            each
+            for each in coordinators
+            if "coordinator" in self.connection.run(instances[each.name].public_ip, listing).split()
+        ]
+        if len(survivors) in (0, len(coordinators)):
+            return
+        try:
+            status = json.loads(self._penncloud("status --json", survivors[0]))
+        except (CommandFailed, ValueError):
+            return  # There is no group yet, because the first `deploy` was interrupted.
+        members = {each["id"] for each in status["coordinators"]}
+        for machine in coordinators:
+            node_id = machine.node_id("coordinator")
+            if machine not in survivors and node_id in members:
+                self._penncloud(f"coordinator remove {node_id}", survivors[0])
+                self.report(f"{machine.name}: {node_id} has lost its data and joins again")
 
     def upgrade(self, wheel: Path) -> None:
         """Install another version on one machine after the other, as long as the cluster is healthy."""
@@ -136,15 +163,15 @@ class Deployment:
         self.connection.run(address, f"{command} --config {machine_files.CONFIGURATION} --now")
         self.report(f"{machine.name}: installed {wheel.name} ({roles})")
 
-    def _penncloud(self, command: str) -> str:
-        """Run a `penncloud` command on the first machine with a coordinator."""
+    def _penncloud(self, command: str, machine: Machine | None = None) -> str:
+        """Run a `penncloud` command on a machine with a coordinator, by default the first one."""
         instances = self._running_instances()
         coordinators = [each for each in self.machines if "coordinator" in each.roles]
         addresses = ",".join(
             f"{instances[each.name].private_ip}:{PORTS['coordinator']}" for each in coordinators
         )
         return self.connection.run(
-            instances[coordinators[0].name].public_ip,
+            instances[(machine or coordinators[0]).name].public_ip,
             f"/opt/penncloud/bin/penncloud {command} --coordinators {addresses}"
             f" --tls-dir {machine_files.TLS}",
         )

@@ -5,6 +5,7 @@ region = "eu-central-1"
 key_name = "admin"                 # an existing EC2 key pair
 ssh_from = ["203.0.113.7/32"]      # networks that may connect by SSH
 domain = "example.org"             # mail addresses are user@DOMAIN
+acme_names = ["cloud.example.org"] # names of the load balancers, which get a certificate
 
 [[machines]]                       # machines are distributed over the availability zones
 roles = ["coordinator", "storage"]
@@ -13,23 +14,30 @@ type = "t3.small"
 disk_gb = 30
 
 [[machines]]
-roles = ["lb", "http", "smtp"]
+roles = ["lb", "http", "smtp", "imap"]
 count = 2
 type = "t3.small"
+
+[settings.smtp]                    # more keys of penncloud.toml, for all machines
+smart_host = "mail.example.net:587"
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from ipaddress import ip_network
 from pathlib import Path
-from typing import Final, Literal
+from typing import Any, Final, Literal
 
 import msgspec
 
 from penncloud.deploy.topology import COORDINATOR_COUNTS, ROLES
+from penncloud.platform.config import SECTIONS, Cluster, Role, section
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.toml_files import read_toml
+from penncloud.services.certificates import public_names
+from penncloud.services.mail.addresses import BadAddress
 
 # A machine has at most one server of each role, so the ports are fixed.
 PORTS: Final = {
@@ -42,9 +50,21 @@ PORTS: Final = {
 }
 AGENT_PORT: Final = 8500
 METRICS_OFFSET: Final = 1000
-# Ports that are open to the internet.
-PUBLIC: Final = {"lb": 8080, "http": 8081, "smtp": 2500, "imap": 1143}
+# Ports to which load balancers forward mail programs.
+PROXY_PORTS: Final = {"smtp": 2501, "imap": 1144}
+# Ports of the load balancers for mail programs, by the role that serves them.
+_MAIL_PROGRAM_PORTS: Final = {
+    "imap": {"imap_port": 143, "imaps_port": 993},
+    "smtp": {"submission_port": 587, "submissions_port": 465},
+}
+_MX_PORT: Final = 25
+# Keys that `settings` cannot change, besides ports, because the firewall and other machines depend on them.
+_FIXED_KEYS: Final = {
+    *(set(Role.__struct_fields__) - {"log_slower_ms"}),
+    *("coordinators", "tls_dir", "data_dir"),
+}
 SSH_PORT: Final = 22
+_HOST_NAME: Final = re.compile(r"([a-z0-9-]+\.)+[a-z][a-z0-9-]+")
 
 # US dollars per hour (on demand, Linux, us-east-1), for an estimate without traffic and addresses.
 _PRICE_DATE: Final = "2025-01"
@@ -79,6 +99,9 @@ class Description(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     vpc: a VPC (default: the region's default VPC).
     zones: availability zones (default: all of the region).
     mode: mode of the load balancer, see `mode` in [lb] of penncloud.toml.
+    acme_names: see [cluster] of penncloud.toml. Without them, clients get certificates of the cluster's own
+    authority, and the pages are also served without encryption.
+    settings: more keys of penncloud.toml, by section.
     """
 
     name: str
@@ -93,6 +116,17 @@ class Description(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     zones: list[str] = []
     replication_factor: int = 3
     mode: Literal["proxy", "redirect"] = "proxy"
+    acme_names: list[str] = []
+    settings: dict[str, dict[str, Any]] = {}
+
+    @property
+    def roles(self) -> set[str]:
+        return {role for group in self.machines for role in group.roles}
+
+    @property
+    def host_names(self) -> list[str]:
+        """`acme_names` as they are used in DNS. Raises BadAddress."""
+        return public_names(Cluster(acme_names=self.acme_names))
 
 
 class Machine(msgspec.Struct, frozen=True):
@@ -124,6 +158,7 @@ def read_description(path: Path) -> Description:
     except msgspec.ValidationError as error:
         raise ConfigurationError(f"{path}: {error}") from error
     _validate(path, description)
+    _validate_settings(path, description)
     return description
 
 
@@ -157,6 +192,32 @@ def _validate(path: Path, description: Description) -> None:
         )
 
 
+def _validate_settings(path: Path, description: Description) -> None:
+    """Check what becomes a part of the machines' configuration."""
+
+    def invalid(text: str) -> ConfigurationError:
+        return ConfigurationError(f"{path}: {text}")
+
+    try:
+        names = description.host_names
+    except BadAddress as error:
+        raise invalid(f"acme_names: {error}") from error
+    for name in names:
+        if not _HOST_NAME.fullmatch(name):
+            raise invalid(f"acme_names: “{name}” is not a host name such as cloud.example.org")
+    if names and description.mode == "redirect":
+        raise invalid('acme_names needs mode = "proxy": frontends do not use this certificate')
+    for name, values in description.settings.items():
+        if name not in SECTIONS:
+            raise invalid(f"settings: unknown section [{name}]")
+        section(SECTIONS[name], values, f"{path}: [settings.{name}]")
+        for key in values:
+            if key in Description.__struct_fields__:
+                raise invalid(f"[settings.{name}]: set {key} at the top of the file")
+            if key in _FIXED_KEYS or key.split("_")[-1] == "port":
+                raise invalid(f"[settings.{name}]: {key} cannot be changed on EC2")
+
+
 def machines_of(description: Description) -> list[Machine]:
     """Return all machines. Their names do not change if the last group grows."""
     machines: list[Machine] = []
@@ -168,16 +229,38 @@ def machines_of(description: Description) -> list[Machine]:
     return machines
 
 
+def client_ports(description: Description, role: str) -> dict[str, int]:
+    """Return the ports on which a role serves its clients, by their keys in penncloud.toml."""
+    if role == "smtp":
+        return {"port": _MX_PORT, "extra_port": PORTS[role]}
+    if role != "lb":
+        return {"port": PORTS[role]}
+    ports = (
+        {"port": 443, "clear_port": 80}
+        if description.acme_names
+        else {"port": 443, "plain_port": PORTS[role]}
+    )
+    for server, mail_ports in _MAIL_PROGRAM_PORTS.items():
+        if server in description.roles:
+            ports |= mail_ports
+    return ports
+
+
 def firewall_rules(description: Description) -> list[FirewallRule]:
-    roles = {role for group in description.machines for role in group.roles}
+    # In redirect mode browsers connect to the frontends.
+    public_roles = ["lb", "smtp", "imap", *(["http"] if description.mode == "redirect" else [])]
     public = [
         FirewallRule(port, port, "0.0.0.0/0", f"{role}, public")
-        for role, port in PUBLIC.items()
-        if role in roles and (role != "http" or description.mode == "redirect")
+        for role in public_roles
+        if role in description.roles
+        for port in client_ports(description, role).values()
     ]
     ports = [AGENT_PORT, *PORTS.values(), *(port + METRICS_OFFSET for port in PORTS.values())]
+    ports += PROXY_PORTS.values()
     internal = [FirewallRule(port, port, "", "internal") for port in sorted(set(ports))]
-    ssh = [FirewallRule(SSH_PORT, SSH_PORT, network, "SSH") for network in description.ssh_from]
+    # EC2 accepts only networks with the length of their prefix, and lists them in their shortest form.
+    networks = [str(ip_network(network)) for network in description.ssh_from]
+    ssh = [FirewallRule(SSH_PORT, SSH_PORT, network, "SSH") for network in networks]
     return [*public, *internal, *ssh]
 
 
@@ -185,6 +268,24 @@ def monthly_price(machine: Machine) -> float | None:
     """Return the price in US dollars, or None for an unknown machine type."""
     hourly = _HOURLY.get(machine.type)
     return None if hourly is None else hourly * _HOURS_PER_MONTH + machine.disk_gb * _DISK_GB_MONTH
+
+
+def _notes(description: Description) -> list[str]:
+    """Return what the cluster cannot do with this description."""
+    notes = []
+    if not description.ssh_from:
+        notes.append("`deploy` cannot reach the machines: set ssh_from")
+    if not description.acme_names:
+        notes.append("browsers and mail programs will warn of the certificate: set acme_names")
+    if "imap" not in description.roles:
+        notes.append("mail programs cannot read mail: add the role imap")
+    if "smtp" not in description.roles:
+        notes.append("no mail is exchanged with other servers: add the role smtp")
+    elif not description.settings.get("smtp", {}).get("smart_host"):
+        notes.append(
+            "EC2 blocks outgoing mail: ask AWS to open port 25, or set smart_host in [settings.smtp]"
+        )
+    return notes
 
 
 def plan_text(description: Description, zones: Sequence[str]) -> str:
@@ -196,7 +297,10 @@ def plan_text(description: Description, zones: Sequence[str]) -> str:
         unknown = unknown or price is None
         total += price or 0.0
         price_text = "price unknown" if price is None else f"${price:.2f} a month"
-        ports = ", ".join(f"{role} {PORTS[role]}" for role in machine.roles)
+        ports = ", ".join(
+            " ".join([role, *map(str, client_ports(description, role).values())])
+            for role in machine.roles
+        )
         zone = zones[(machine.number - 1) % len(zones)] if zones else "any zone"
         lines.append(
             f"  {machine.name}: {machine.type}, {machine.disk_gb} GB, {zone}: {ports}; {price_text}"
@@ -205,6 +309,8 @@ def plan_text(description: Description, zones: Sequence[str]) -> str:
     for rule in firewall_rules(description):
         source = rule.source or "the cluster"
         lines.append(f"  {rule.first} from {source} ({rule.description})")
+    if notes := _notes(description):
+        lines += ["", "notes", *(f"  {note}" for note in notes)]
     more = " plus machines with an unknown price" if unknown else ""
     lines += [
         "",

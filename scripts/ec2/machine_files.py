@@ -10,11 +10,21 @@ from penncloud.deploy.certificates import CertificateAuthority
 from penncloud.deploy.configuration import to_toml
 from penncloud.platform.tls import ADMIN
 from scripts.ec2.cloud import Instance
-from scripts.ec2.description import AGENT_PORT, METRICS_OFFSET, PORTS, Description, Machine
+from scripts.ec2.description import (
+    AGENT_PORT,
+    METRICS_OFFSET,
+    PORTS,
+    PROXY_PORTS,
+    Description,
+    Machine,
+    client_ports,
+)
 
 CONFIGURATION: Final = "/etc/penncloud/penncloud.toml"
 TLS: Final = "/etc/penncloud/tls"
 DATA: Final = "/var/lib/penncloud"
+# The roles at which the encrypted connections of browsers and mail programs end.
+_PUBLIC_TLS_ROLES: Final = ("lb", "smtp", "imap")
 
 
 def configuration(
@@ -37,55 +47,128 @@ def configuration(
             "replication_factor": description.replication_factor,
         }
     }
-    balancers = [instances[each.name] for each in machines if "lb" in each.roles]
-    # In redirect mode browsers connect to the frontends.
-    public_role = "http" if description.mode == "redirect" else ""
+    if description.acme_names:
+        document["cluster"]["acme_names"] = description.host_names
     for role in machine.roles:
-        section: dict[str, Any] = {
-            "id": machine.node_id(role),
-            "host": "0.0.0.0",
-            "advertise": instance.public_ip if role == public_role else instance.private_ip,
-            "port": PORTS[role],
-            "metrics_port": PORTS[role] + METRICS_OFFSET,
-            "agent": f"{instance.private_ip}:{AGENT_PORT}",
-        }
-        if role in ("coordinator", "storage"):
-            section["data_dir"] = f"{DATA}/{role}"
-        if role == "coordinator":
-            section["expect_storage"] = sum("storage" in each.roles for each in machines)
-        if role == "http":
-            section["lb_url"] = public_url(machines, instances)
-            section["admin_password"] = admin_password
-            section["host_names"] = [instance.private_ip, *(each.public_ip for each in balancers)]
-            if "smtp" in machine.roles:
-                section["smtp_standby"] = True
-        if role == "lb":
-            section["mode"] = description.mode
-        document[role] = section
+        document[role] = _role_section(description, role, machine, machines, instances)
+    if "http" in document:
+        document["http"]["admin_password"] = admin_password
     document["agent"] = {
         "id": machine.node_id("agent"),
         "host": "0.0.0.0",
         "advertise": instance.private_ip,
         "port": AGENT_PORT,
     }
+    for name, values in description.settings.items():
+        if name in document or name == "store":
+            document[name] = document.get(name, {}) | values
     return to_toml(document)
 
 
-def public_url(machines: Sequence[Machine], instances: Mapping[str, Instance]) -> str:
-    """Return the URL of the first load balancer."""
-    balancer = next(each for each in machines if "lb" in each.roles)
-    return f"http://{instances[balancer.name].public_ip}:{PORTS['lb']}/"
+def _role_section(
+    description: Description,
+    role: str,
+    machine: Machine,
+    machines: Sequence[Machine],
+    instances: Mapping[str, Instance],
+) -> dict[str, Any]:
+    instance, node_id = instances[machine.name], machine.node_id(role)
+    # In redirect mode browsers connect to the frontends.
+    is_public = role == "http" and description.mode == "redirect"
+    section: dict[str, Any] = {
+        "id": node_id,
+        "host": "0.0.0.0",
+        "advertise": instance.public_ip if is_public else instance.private_ip,
+        **client_ports(description, role),
+        "metrics_port": PORTS[role] + METRICS_OFFSET,
+        "agent": f"{instance.private_ip}:{AGENT_PORT}",
+    }
+    if role in ("coordinator", "storage"):
+        section["data_dir"] = f"{DATA}/{role}"
+    if role == "coordinator":
+        section["expect_storage"] = sum("storage" in each.roles for each in machines)
+    if role in PROXY_PORTS:
+        section["proxy_port"] = PROXY_PORTS[role]
+    # Frontends give the public certificate to load balancers only over an encrypted connection.
+    if role in (("http",) if description.acme_names else _PUBLIC_TLS_ROLES):
+        section |= {"tls_cert": f"{TLS}/{node_id}.pem", "tls_key": f"{TLS}/{node_id}.key"}
+    if role == "smtp" and description.acme_names:
+        section["hostname"] = mail_host_name(description)
+    if role == "http":
+        section["lb_url"] = public_url(description, machines, instances)
+        section["host_names"] = [instance.private_ip, *public_addresses("lb", machines, instances)]
+        host = _public_host(description, machines, instances)
+        for server, service in (("imap", "imap"), ("smtp", "submission")):
+            if server in description.roles:
+                section[f"{service}_url"] = f"{service}s://{host}"
+        if "smtp" in machine.roles:
+            section["smtp_standby"] = True
+    if role == "lb":
+        section["mode"] = description.mode
+    return section
+
+
+def public_url(
+    description: Description, machines: Sequence[Machine], instances: Mapping[str, Instance]
+) -> str:
+    """Return the URL of the pages."""
+    host = _public_host(description, machines, instances)
+    return f"https://{host}/" if description.acme_names else f"http://{host}:{PORTS['lb']}/"
+
+
+def _public_host(
+    description: Description, machines: Sequence[Machine], instances: Mapping[str, Instance]
+) -> str:
+    """Return the first host name, or else the address of the first load balancer."""
+    return (description.host_names or public_addresses("lb", machines, instances))[0]
+
+
+def public_addresses(
+    role: str, machines: Sequence[Machine], instances: Mapping[str, Instance]
+) -> list[str]:
+    return [instances[each.name].public_ip for each in machines if role in each.roles]
+
+
+def mail_host_name(description: Description) -> str:
+    """Return the name for the MX record: that of the load balancers if they are the mail servers."""
+    if chosen := description.settings.get("smtp", {}).get("hostname"):
+        return str(chosen)
+    is_shared = all(("lb" in each.roles) == ("smtp" in each.roles) for each in description.machines)
+    return description.host_names[0] if is_shared else f"mx.{description.domain}"
+
+
+def dns_records(
+    description: Description, machines: Sequence[Machine], instances: Mapping[str, Instance]
+) -> list[str]:
+    """Return the DNS records that lead to the machines, or none for a cluster without host names."""
+    hosts = dict.fromkeys(description.host_names, "lb")
+    exchangers = []
+    if hosts and "smtp" in description.roles:
+        hosts.setdefault(mail_host_name(description), "smtp")
+        exchangers = [f"{description.domain}. MX 10 {mail_host_name(description)}."]
+    return [
+        f"{name}. A {address}"
+        for name, role in hosts.items()
+        for address in public_addresses(role, machines, instances)
+    ] + exchangers
 
 
 def certificates(
-    authority: CertificateAuthority, out: Path, machine: Machine, instance: Instance
+    authority: CertificateAuthority,
+    out: Path,
+    machine: Machine,
+    instance: Instance,
+    balancers: Sequence[str] = (),
 ) -> list[Path]:
-    """Issue missing and expiring certificates of a machine in `out`, and return the machine's files."""
+    """Issue missing and expiring certificates of a machine in `out`, and return the machine's files.
+
+    `balancers` are the public addresses under which mail programs reach the mail servers.
+    """
     hosts = [address for address in (instance.private_ip, instance.public_ip) if address]
     files = [out / "ca.pem"]
     for role in (*machine.roles, "agent"):
         node_id = machine.node_id(role)
-        authority.ensure(out, role, node_id, hosts)
+        authority.ensure(out, role, node_id, [*hosts, *(balancers if role in PROXY_PORTS else ())])
         files += [out / f"{node_id}.pem", out / f"{node_id}.key"]
     if "coordinator" in machine.roles:
         # `Deployment` runs `penncloud status` on these machines.

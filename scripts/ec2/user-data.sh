@@ -25,5 +25,7 @@ install -d -m 755 /etc/penncloud/tls
 
 if [ $# -gt 0 ]; then
     /opt/penncloud/bin/pip --disable-pip-version-check --quiet install --upgrade "$1"
+    # pip skips a wheel whose version is installed, even if its code is different.
+    /opt/penncloud/bin/pip --disable-pip-version-check --quiet install --force-reinstall --no-deps "$1"
 fi
 touch /var/lib/penncloud-prepared

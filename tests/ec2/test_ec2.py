@@ -48,7 +48,7 @@ if TYPE_CHECKING or not _MISSING:
 def endpoint() -> str:
     """Start moto's server, which runs until the process ends, and return its URL."""
     logging.getLogger("werkzeug").setLevel(logging.ERROR)
-    server = ThreadedMotoServer(port=0, verbose=False)
+    server = ThreadedMotoServer("127.0.0.1", port=0, verbose=False)
     server.start()
     return f"http://127.0.0.1:{server.get_host_and_port()[1]}"
 
@@ -118,6 +118,7 @@ class Ec2TestCase(SynchronousTestCase):
     def setUp(self) -> None:
         self.endpoint = endpoint()
         credentials = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"}
+        credentials["AWS_EC2_METADATA_DISABLED"] = "true"
         patched = mock.patch.dict(os.environ, credentials)
         patched.start()
         self.addCleanup(patched.stop)
@@ -150,9 +151,9 @@ class Ec2TestCase(SynchronousTestCase):
         )
 
     def machines(self) -> list[Any]:
-        found = self.ec2.describe_instances()["Reservations"]
-        every = [instance for each in found for instance in each["Instances"]]
-        return [each for each in every if each["State"]["Name"] != "terminated"]
+        filters = [{"Name": "instance-state-name", "Values": ["pending", "running", "stopped"]}]
+        found = self.ec2.describe_instances(Filters=filters)["Reservations"]
+        return [instance for each in found for instance in each["Instances"]]
 
 
 class LaunchTests(Ec2TestCase):
@@ -192,7 +193,7 @@ class LaunchTests(Ec2TestCase):
             for pair in rule["UserIdGroupPairs"]:
                 self.assertEqual(pair["GroupId"], group["GroupId"])
                 internal.add(rule["FromPort"])
-        self.assertEqual(public, {8080, 2500})
+        self.assertEqual(public, {25, 443, 465, 587, 2500, 8080})
         self.assertLessEqual({8500, 8600, 8700, 9600, 9700}, internal)
         ssh = [rule for rule in group["IpPermissions"] if rule["FromPort"] == 22]
         self.assertEqual(
@@ -492,7 +493,7 @@ class DescriptionTests(SynchronousTestCase):
             for rule in firewall_rules(read_description(path))
             if rule.source == "0.0.0.0/0"
         }
-        self.assertEqual(public, {8080, 8081, 2500})
+        self.assertEqual(public, {25, 443, 465, 587, 2500, 8080, 8081})
 
     def test_find_problem(self) -> None:
         path = Path(self.mktemp())

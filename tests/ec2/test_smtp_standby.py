@@ -25,6 +25,7 @@ if TYPE_CHECKING or find_spec("boto3"):
     from scripts.ec2.cloud import Instance
 
 reactor: Any = _reactor
+MX_PORT = 2525
 
 
 class SmtpStandbyTests(TestCase):
@@ -51,6 +52,8 @@ class SmtpStandbyTests(TestCase):
             (machine_files.DATA, str(directory / "data")),
         ):
             text = text.replace(f'"{installed}', f'"{here}')
+        # Only root can listen on port 25.
+        text = text.replace("\nport = 25\n", f"\nport = {MX_PORT}\n")
         self.configuration = directory / "penncloud.toml"
         self.configuration.write_text(text)
 
@@ -61,10 +64,9 @@ class SmtpStandbyTests(TestCase):
         return process
 
     async def send_mail(self) -> None:
-        """Send a message, and try again while no server listens."""
+        """Send a message to each port, and try again while no server listens."""
 
-        def send() -> bool:
-            port = description.PORTS["smtp"]
+        def send(port: int) -> bool:
             try:
                 with smtplib.SMTP(self.address, port, timeout=PATIENCE_S) as client:
                     client.sendmail("x@example.org", ["admin@penncloud"], "Subject: hi\r\n\r\n")
@@ -72,8 +74,9 @@ class SmtpStandbyTests(TestCase):
                 return False
             return True
 
-        while not await deferToThread(send):
-            await deferLater(reactor, 0.1, lambda: None)
+        for port in (MX_PORT, description.PORTS["smtp"]):
+            while not await deferToThread(send, port):
+                await deferLater(reactor, 0.1, lambda: None)
 
     async def test_frontend_replaces_killed_mail_server(self) -> None:
         coordinator = Deferred.fromCoroutine(self.start("coordinator"))
