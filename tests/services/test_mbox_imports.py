@@ -51,6 +51,11 @@ class SeparatorTests(SynchronousTestCase):
         ):
             self.assertEqual(texts(variant), THREE, variant)
 
+    def test_zero_bytes_after_a_crash_do_not_hide_a_message(self) -> None:
+        data = mbox(1) + bytes(5000) + mbox(2) + bytes(1) + mbox(3) + bytes(100)
+        for piece_bytes in (7, 10**6):
+            self.assertEqual(texts(data, piece_bytes), THREE)
+
     def test_forms_of_separators(self) -> None:
         for line, date in (
             (b"From a@x  Thu Dec 24 09:00:00 2020", CHRISTMAS_S),

@@ -69,7 +69,7 @@ def _has_header(text: bytes) -> bool:
 
 def _message(raw: RawMessage, text: bytes, max_bytes: int, parent: str) -> SourceMessage | None:
     """Return a message, or None if its program would not show it."""
-    header, body = _header_and_body(text)
+    header, body = _header_and_body(text.rstrip(b"\0"))
     fields = read_fields(header)
     if is_expunged(fields) or _is_internal(raw, fields):
         return None

@@ -26,7 +26,8 @@ from penncloud.services.mail.summary import HEAD_BYTES
 _MAX_LINE_BYTES: Final = 1000
 # Each of several concatenated files can begin with a byte order mark.
 _FROM_LINE: Final = re.compile(rb"(?:\xef\xbb\xbf)?(From [^\n]{0,%d})(?:\n|\Z)" % _MAX_LINE_BYTES)
-_BEFORE_FROM: Final = re.compile(rb"\n(?=(?:\xef\xbb\xbf)?From )")
+# After a crash, a file can have zero bytes in place of what was not written.
+_BEFORE_FROM: Final = re.compile(rb"[\n\0](?=(?:\xef\xbb\xbf)?From )")
 _ENDS_WITH_EMPTY_LINE: Final = re.compile(rb"\n\r*\n\Z")
 _LINE_ENDS: Final = re.compile(rb"(?:\r*\n){0,3}")
 _CONTENT_LENGTH: Final = re.compile(rb"^content-length:[ \t]*(\d{1,12})\s*$", re.I | re.M)
