@@ -9,6 +9,7 @@ from pathlib import Path
 from twisted.internet.endpoints import TCP4ClientEndpoint, connectProtocol
 from twisted.internet.task import deferLater
 
+from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.platform.tls import ServerCertificate, UnverifiedTls
 from penncloud.smtp.client import ClientSession, Timeouts
 from penncloud.smtp.inbound_delivery import IncomingMessage
@@ -114,6 +115,7 @@ class InboundTests(ServerCase):
 class OutboundTests(RelayCase):
     def serve_at(self, address: str, **more: object) -> None:
         """Start the mail server of x.org."""
+        self.dns = DnsClient(configured_resolver(reactor, self.names.address))  # an empty cache
         self.zone.mx["x.org"] = [(10, f"{address}.org")]
         self.zone.a[f"{address}.org"] = [address]
         self.server = self.serve(address, **{**_PLAIN, **more})
