@@ -62,7 +62,7 @@ sed -n '/^   ```toml/,/^   ```$/s/^   \([^`]\)/\1/p' ../docs/operations.md | sed
     -e '/^\[http\]/a workers = 0\nlog_slower_ms = 0' >/etc/penncloud/penncloud.toml
 /opt/penncloud/bin/pip uninstall --yes penncloud
 /opt/penncloud/bin/pip install penncloud-*.whl
-/opt/penncloud/bin/penncloud install --role coordinator,storage,http,smtp,lb,agent --config /etc/penncloud/penncloud.toml --now
+/opt/penncloud/bin/penncloud install --config /etc/penncloud/penncloud.toml --now
 for role in coordinator storage http smtp lb agent; do eventually systemctl is-active penncloud-$role; done
 penncloud status --config /etc/penncloud/penncloud.toml --tls-dir ~/admin
 penncloud status --coordinators 10.0.0.1:8600,10.0.0.2:8600,10.0.0.3:8600 --tls-dir ~/admin
