@@ -312,7 +312,7 @@ def _configure(connection: Connection) -> None:
 
 
 def begin(connection: Connection, statement: str = "begin") -> None:
-    """Begin a transaction with the time limits in `_SETTINGS`."""
+    """Begin a transaction. The time limits in `_SETTINGS` apply to it."""
     connection.execute(statement)
     _limit_transaction(connection)
 
