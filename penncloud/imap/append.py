@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from contextlib import nullcontext
 from typing import Final
 
 from attrs import frozen
@@ -42,14 +43,15 @@ class AppendCommand:
         if not literal.remaining:
             raise Refused("[CANNOT] The message is empty")
         await self._context.local_delivery.quotas.check(self._mailbox.name, literal.remaining)
-        uid = await self._store(status.folder.id, flags, date, self._receive(literal))
+        holding = self._context.reader.holding(self._mailbox.name)
+        async with holding if _needs_encoding(literal) else nullcontext():
+            uid = await self._store(status.folder.id, flags, date, self._receive(literal))
         return f"[APPENDUID {status.folder.created} {uid}] Done"
 
     async def _receive(self, literal: Literal) -> AsyncIterator[bytes]:
         """Yield the message in the form in which it is stored."""
         pieces = self._connection.read_literal(literal, _UPLOAD_TIMEOUT_S)
-        if literal.is_binary and not literal.end:
-            # Other clients can only read it if it is encoded (RFC 3516, 4.4).
+        if _needs_encoding(literal):
             message = b"".join([piece async for piece in pieces])
             yield await self._context.environment.run_in_thread(encode_binary_parts, message)
             return
@@ -81,6 +83,11 @@ class AppendCommand:
         uid = await self._mailbox.add(folder_id, new_entry)
         await writer.settle()
         return uid
+
+
+def _needs_encoding(literal: Literal) -> bool:
+    """Other clients can only read a binary message if it is encoded (RFC 3516, 4.4)."""
+    return literal.is_binary and not literal.end
 
 
 def _parse_arguments(arguments: Arguments) -> tuple[str, frozenset[str], float | None]:

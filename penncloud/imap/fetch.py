@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import aclosing
 from functools import partial
 from typing import Final, Literal, TypeVar
+from weakref import WeakValueDictionary
 
 from attrs import field, frozen
 from twisted.internet.defer import DeferredSemaphore
@@ -60,6 +61,8 @@ MAX_NAMES_CHARS: Final = 32 * 1024
 # Memory for the indexes of messages, and messages that are indexed at the same time.
 MAX_KEPT_BYTES: Final = 16 * 1024 * 1024
 _CONCURRENT_INDEXING: Final = 3
+# Commands of one user that hold whole messages in memory at the same time.
+MAX_HOLDING_PER_USER: Final = 4
 # Smaller messages are indexed in the reactor's thread.
 _MAX_DIRECT_BYTES: Final = 64 * 1024
 
@@ -195,8 +198,13 @@ class MessageReader:
         self._bodies = bodies
         # By id and added fields, because copies of a message can begin with different ones.
         self._indexes: OrderedDict[tuple[str, bytes, bool], MessageIndex] = OrderedDict()
-        self.kept_bytes = 0
+        self._kept_bytes = 0
+        self._holding: WeakValueDictionary[str, DeferredSemaphore] = WeakValueDictionary()
         self._slots = DeferredSemaphore(_CONCURRENT_INDEXING)
+
+    def holding(self, user: str) -> DeferredSemaphore:
+        """Return what a command acquires while it holds whole messages. The user's sessions share it."""
+        return self._holding.setdefault(user, DeferredSemaphore(MAX_HOLDING_PER_USER))
 
     async def pieces(self, entry: Entry, start: int, end: int) -> AsyncIterator[bytes]:
         """Yield the bytes of a message from `start` to `end`. Raises NoSuchMessage."""
@@ -248,9 +256,9 @@ class MessageReader:
         # Another session may have added it meanwhile.
         if key not in self._indexes and found.size_bytes <= MAX_KEPT_BYTES:
             self._indexes[key] = found
-            self.kept_bytes += found.size_bytes
-            while self.kept_bytes > MAX_KEPT_BYTES:
-                self.kept_bytes -= self._indexes.popitem(last=False)[1].size_bytes
+            self._kept_bytes += found.size_bytes
+            while self._kept_bytes > MAX_KEPT_BYTES:
+                self._kept_bytes -= self._indexes.popitem(last=False)[1].size_bytes
         return found
 
 

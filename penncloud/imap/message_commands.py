@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from contextlib import nullcontext
 from typing import Final
 
 from attrs import define, field
@@ -302,6 +303,13 @@ class MessageCommands:
 
     async def _send_responses(self, uids: list[int], items: list[Item]) -> None:
         batch: list[AsyncIterator[bytes]] = []
+        # Only decoded content is held in memory. Other content is sent while it is read.
+        is_decoded = any(item.name.startswith("BINARY") for item in items)
+        holding = (
+            self._context.reader.holding(self.selected.mailbox.name)
+            if is_decoded
+            else nullcontext()
+        )
         sections = sum(item.section is not None for item in items)
         async for flags, entry in self._read_messages(uids, items):
             number = self.selected.number_of(flags.uid)
@@ -320,7 +328,8 @@ class MessageCommands:
                 await message.check_encodings(items)
                 await self._write_batch(batch)
                 batch = []
-                await self._write_large(response)
+                async with holding:
+                    await self._write_large(response)
                 continue
             batch.append(response)
             if len(batch) == _CONCURRENT_RESPONSES:

@@ -15,6 +15,7 @@ from typing import Final
 
 from attrs import define, evolve, field, frozen
 
+from penncloud.imap.connection import ConnectionLost
 from penncloud.imap.fetch import MessageReader, message_size
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import MAX_DEPTH, Arguments, BadCommand, Refused, is_in_ranges
@@ -355,9 +356,11 @@ class Searcher:
     _reader: MessageReader
     _index: MailIndex
     _selected: SelectedFolder
+    _is_client_gone: Callable[[], bool] = lambda: False
 
     async def find(self, search: Search) -> AsyncIterator[Candidate]:
-        """Yield the messages that match, in their order."""
+        """Yield the messages that match, in their order. Raises ConnectionLost."""
+        self._check_client()
         indexed: IndexedMessages | None = None
         if search.texts and len(self._selected.uids) > _MAX_WITHOUT_INDEX:
             indexed = await find_texts(
@@ -379,6 +382,7 @@ class Searcher:
 
     async def _decide(self, search: Search, candidates: list[Candidate]) -> list[Candidate]:
         """Return the messages that match, in their order."""
+        self._check_client()
         key, run_in_thread = search.key, self._environment.run_in_thread
         found: dict[int, bool | None] = {}
         unknown = await run_in_thread(_evaluate, key, candidates, found)
@@ -398,9 +402,14 @@ class Searcher:
             return size if search.texts else min(size, MAX_HEADER_BYTES)
 
         for batch in in_batches(unknown, size_of):
+            self._check_client()
             contents = await gather(self._read(each, size_of(each)) for each in batch)
             await run_in_thread(_evaluate_contents, search, batch, contents, found)
         return [each for each in candidates if found[each.number]]
+
+    def _check_client(self) -> None:
+        if self._is_client_gone():
+            raise ConnectionLost("nobody waits for the result of the search")
 
     async def _read(self, candidate: Candidate, size: int) -> bytes:
         """Return the beginning of a message as it is stored, without added fields."""

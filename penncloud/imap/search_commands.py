@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from typing import Final, TypeVar
 
 from attrs import frozen
@@ -113,8 +114,15 @@ class SearchCommands:
             self._connection.enabled.add("CONDSTORE")  # RFC 7162, 3.1
         context, mailbox = self._context, self._selected.mailbox
         index = MailIndex(context.table, context.bodies, context.environment, mailbox)
-        searcher = Searcher(context.environment, context.reader, index, self._selected)
-        return _Found([each.flags async for each in searcher.find(search)], search.has_modseq)
+        searcher = Searcher(
+            context.environment,
+            context.reader,
+            index,
+            self._selected,
+            lambda: self._connection.is_lost,
+        )
+        async with context.reader.holding(mailbox.name) if search.texts else nullcontext():
+            return _Found([each.flags async for each in searcher.find(search)], search.has_modseq)
 
     def _number(self, command: Command, uid: int) -> int:
         """Return the number by which the response to this command names a message."""

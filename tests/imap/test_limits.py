@@ -5,11 +5,14 @@ from functools import partial
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from twisted.internet import reactor
+from twisted.internet.defer import Deferred, DeferredSemaphore
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.imap import fetch, keywords, search, structure, threads
 from penncloud.imap.connection import Connection
 from penncloud.imap.listing import ListRequest, list_names
+from penncloud.imap.server import ImapConnections
 from penncloud.services.mail import contents, mime
 from penncloud.services.mail.folders import Folder
 from tests.imap.world import HELLO, RawClient, SessionTestCase
@@ -211,6 +214,54 @@ class SearchTests(CommandCase):
             for number, each in references.items()
         }
         self.assertEqual(threads.format_threads(messages), "(2)(3 1)")
+
+
+class HoldingTests(CommandCase):
+    async def test_commands_that_hold_messages_wait_for_others_of_their_user(self):
+        await self.select(HELLO + b"x" * 70_000)
+        slots = DeferredSemaphore(1)
+        self.patch(fetch.MessageReader, "holding", lambda _, user: {"bob": slots}[user])
+        for command in ("FETCH 1 BINARY.SIZE[1]", "SEARCH BODY x", "APPEND Sent ~{1+}\r\nx"):
+            await slots.acquire()
+            await self.check("FETCH 1 BODY.PEEK[]")
+            await self.check("SEARCH SUBJECT x")
+            answer = Deferred.fromCoroutine(self.check(command))
+            await self.until_waiting(slots)
+            self.assertNoResult(answer)
+            slots.release()
+            await answer
+
+    async def test_search_ends_when_its_client_is_gone(self):
+        await self.select(HELLO)
+        slots, evaluated, lost = DeferredSemaphore(1), [], Deferred()
+        self.patch(fetch.MessageReader, "holding", lambda *_: slots)
+        self.patch(search, "_evaluate", lambda *_: evaluated.append(1))
+        remove = ImapConnections.remove
+        self.patch(ImapConnections, "remove", lambda *given: (remove(*given), lost.callback(None)))
+        await slots.acquire()
+        self.client.sendLine(b"x SEARCH BODY x")
+        await self.until_waiting(slots)
+        self.client.transport.loseConnection()
+        await lost
+        slots.release()
+        self.assertEqual((evaluated, slots.tokens), ([], 1))
+
+    def until_waiting(self, slots):
+        waits = Deferred()
+
+        def acquire():
+            del slots.acquire
+            reactor.callLater(0, waits.callback, None)
+            return slots.acquire()
+
+        slots.acquire = acquire
+        return waits
+
+    def test_each_user_has_slots_of_their_own(self):
+        reader = fetch.MessageReader(None, None)
+        slots = reader.holding("bob")
+        self.assertIs(reader.holding("bob"), slots)
+        self.assertIsNot(reader.holding("alice"), slots)
 
 
 class ListTests(CommandCase):

@@ -32,6 +32,7 @@
       recipients                  JSON `[day, count]`: recipients of the user's mail on the last day
       image-senders               senders whose remote images are always shown, see `image_senders`
       recent-recipients           JSON list of the last people to whom the user has written, see `recipients`
+      converted/BOX/POSITION      id of the message with this position in version 0.2, see `mailbox_upgrade`
       given-up/ID                 tombstone of message ID, see `tombstones`
 
 UIDs count up in each folder, as IMAP requires; columns contain them as 16 hexadecimal digits. A message
