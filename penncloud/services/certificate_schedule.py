@@ -30,7 +30,7 @@ _log = Logger()
 
 
 class Schedule(msgspec.Struct, frozen=True):
-    """What the authority has suggested for a certificate. Times are in Unix time."""
+    """The renewal window that the authority has suggested for a certificate. Times are in Unix time."""
 
     certificate: str  # its fingerprint
     ask_at: float = 0.0

@@ -98,7 +98,7 @@ class RenewalState(msgspec.Struct, frozen=True):
 
     @property
     def remedy(self) -> str:
-        """What an administrator can do about the error."""
+        """Advice for the administrators on correcting the error."""
         return _REMEDIES.get(self.error_type, _DEFAULT_REMEDY)
 
 

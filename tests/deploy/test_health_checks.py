@@ -195,6 +195,7 @@ class HostTests(SynchronousTestCase):
             (certificate, RenewalState(), 30 * DAY_S, "ok", "valid for 60 days"),
             (certificate, failed, 61 * DAY_S, "warn", "not renewed: cloud.example.org: connection"),
             (certificate, failed, 80 * DAY_S, "bad", "valid for 10 days; not renewed"),
+            (certificate, RenewalState(), 91 * DAY_S, "bad", "expired 1.0 days ago"),
             (None, None, 0.0, "warn", "none yet"),
             (None, failed, 0.0, "bad", "connection refused"),
         ):
