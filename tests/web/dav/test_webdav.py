@@ -98,11 +98,9 @@ class FileTests(DavCase):
         self.assertEqual(len(found), 1101)
 
     async def test_depth(self) -> None:
-        """Only one level can be listed at a time."""
-        answer = await self.check(403, "PROPFIND", "/dav/", depth="infinity")
-        self.assertIn("propfind-finite-depth", answer.text)
+        """Other depths than 0, 1 and infinity are refused."""
+        answer = await self.check(400, "PROPFIND", "/dav/", depth="2")
         self.assertEqual(answer.header("content-type"), "application/xml; charset=utf-8")
-        await self.check(400, "PROPFIND", "/dav/", depth="2")
 
     async def test_part_of_a_file(self) -> None:
         await self.check(201, "PUT", "/dav/x", b"0123456789")
