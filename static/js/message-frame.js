@@ -45,4 +45,12 @@ export function fitFrames(root) {
   }
 }
 
+document.addEventListener("toggle", ({ target }) => {
+  const template = target.querySelector(".thread details[open] > template");
+  if (template) {
+    template.replaceWith(template.content);
+    fitFrames(target);
+  }
+}, true);
+
 fitFrames(document);
