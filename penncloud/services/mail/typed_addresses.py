@@ -220,7 +220,8 @@ def _name(tokens: _Tokens) -> str:
 
 
 def _typed(tokens: _Tokens) -> str:
-    return " ".join(" ".join(each.typed for each in tokens).replace(" ,", ",").split())[:100]
+    """Return the beginning of the text, for a question."""
+    return " ".join(" ".join(each.typed for each in tokens[:200]).replace(" ,", ",").split())[:100]
 
 
 def _is_lower(tokens: _Tokens) -> bool:
