@@ -444,6 +444,10 @@ class Home:
         """Move entries. Between the folders of different owners, they are copied and then deleted."""
         return await self._transfers.move(items, target_id, new_name, overwrite)
 
+    async def undelete_target(self, item: Item, target_id: str, name: str) -> bool:
+        """Restore the file that a client has just deleted to move `item` onto it. Return whether it has."""
+        return await self._transfers.undelete_target(item, target_id, name)
+
     async def rename(self, item: Item, new_name: str, target_id: str | None = None) -> Entry:
         target_id = item.folder if target_id is None else target_id
         return (await self.move([item], target_id, new_name)).single()

@@ -20,7 +20,6 @@ from penncloud.services.files.entries import (
     Backup,
     Entry,
     FilesError,
-    Folder,
     NameTaken,
     NoSuchEntry,
     SharedEntry,
@@ -36,6 +35,8 @@ from penncloud.services.quotas import QuotaExceeded
 _PARKED: Final = ".shared-{id}.tmp"
 # The latest entries of the trash among which a file is looked for that a program has deleted to replace it.
 _MAX_DELETED: Final = 100
+# Maximum time between the two requests of a client that deletes a file to move another one onto it.
+_REPLACING_S: Final = 5.0
 
 
 @frozen
@@ -103,6 +104,14 @@ class Transfers:
         await place.tree.rename(Item(ROOT, entry.name), successor.name)
         return True
 
+    async def undelete_target(self, item: Item, target_id: str, name: str) -> bool:
+        source = await self._places.place(item.folder, to_edit=True)
+        target = await self._places.place(target_id, to_edit=True)
+        _, file = await source.tree.find_item(evolve(item, folder=source.folder_id))
+        return file.is_own_file and await self._undelete(
+            source, file, target, clean_name(name), _REPLACING_S
+        )
+
     async def put_back(self, name: str) -> bool:
         """Give a shared file in the root its name back if it was just set aside, and return whether it was.
 
@@ -131,8 +140,9 @@ class Transfers:
             return await self._move_shared(entry, target, name, overwrite)
         if not entry.is_folder and await target.tree.find(target.folder_id, name) is None:
             is_back = target_id == ROOT and await self.put_back(name)
-            if is_back or await self._undelete(source, folder, entry, target, name):
-                overwrite = True
+            if not is_back and is_temporary(folder.names, entry.name, name):
+                is_back = await self._undelete(source, entry, target, name, SAVING_S)
+            overwrite = overwrite or is_back
         place, destination = await self._destination(entry, target, name, overwrite)
         if place.tree.row == source.tree.row:
             result = await place.tree.move(
@@ -172,14 +182,12 @@ class Transfers:
         return await Copier(place.tree, own).copy_file(file, copy.folder, copy.name, backup=backup)
 
     async def _undelete(
-        self, source: Place, folder: Folder, file: Entry, target: Place, name: str
+        self, source: Place, file: Entry, target: Place, name: str, within_s: float
     ) -> bool:
-        """Restore the file that a program has deleted to rename its temporary `file`. Return whether it has.
+        """Restore the file that a program has deleted to give its name to `file`. Return whether it has.
 
-        Such a program writes the temporary file first. One that arrives after the deletion is unrelated.
+        Such a program writes `file` first. One that arrives after the deletion is unrelated.
         """
-        if not is_temporary(folder.names, file.name, name):
-            return False
         tree = target.tree
         for trashed in (await tree.trash.entries(limit=_MAX_DELETED)).entries:
             old = trashed.entry
@@ -189,7 +197,7 @@ class Transfers:
                 is_older = file.version < trashed.version
             else:
                 is_older = (file.uploaded or 0) <= trashed.deleted
-            is_recent = tree.now() - trashed.deleted <= SAVING_S
+            is_recent = tree.now() - trashed.deleted <= within_s
             if old.is_folder or trashed.actor != tree.actor or not (is_older and is_recent):
                 return False
             if old.owner and await self._places.find_shared(old.id) is None:

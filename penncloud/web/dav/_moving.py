@@ -28,9 +28,12 @@ async def move(call: Call) -> tuple[Target, Entry]:
     source = await _movable(call)
     target = await _destination(call, has_contents=source.is_folder)
     await call.check_locks(call.path, changes_folder=True, is_tree=True)
-    moved = await call.home.move(
-        [call.item(source)], target.folder.id, target.name, overwrite=_may_overwrite(call)
-    )
+    item, overwrite = call.item(source), _may_overwrite(call)
+    # rclone never moves onto a file: it deletes that one first.
+    is_rclone = (call.request.getHeader("user-agent") or "").startswith("rclone/")
+    if is_rclone and overwrite and target.existing is None:
+        await call.home.undelete_target(item, target.folder.id, target.name)
+    moved = await call.home.move([item], target.folder.id, target.name, overwrite=overwrite)
     entry = moved.single()
     await call.remove_locks(call.path)
     if entry.owner:
