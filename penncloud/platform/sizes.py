@@ -1,4 +1,4 @@
-"""Sizes and quotas as people type them: `1,5`, `500 MB`, `2GiB`, `unlimited`."""
+"""Sizes and quotas as people read and type them: `1,5`, `500 MB`, `2GiB`, `unlimited`."""
 
 from __future__ import annotations
 
@@ -84,6 +84,18 @@ def quota_text(quota: int | None) -> str:
     if not quota:
         return "default" if quota is None else "none"
     return f"{quota / GB:.15g}"
+
+
+def size_text(size_bytes: int) -> str:
+    """Return a size in decimal units, for example "1.5 MB"."""
+    if size_bytes < 1000:
+        return f"{size_bytes} B"
+    size = float(size_bytes)
+    for unit in ("kB", "MB", "GB", "TB"):
+        size /= 1000
+        if size < 999.5:
+            return f"{size:.1f} {unit}" if size < 9.95 else f"{size:.0f} {unit}"
+    return f"{size / 1000:.1f} PB"
 
 
 def _plain(text: str) -> str:

@@ -20,9 +20,9 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.sizes import size_text
 from penncloud.services.accounts import find_account
 from penncloud.services.concurrency import gather
-from penncloud.services.sizes import size_text
 from penncloud.store.table import (
     AddToCell,
     Conflict,

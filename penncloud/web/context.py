@@ -18,6 +18,7 @@ from prometheus_client import CollectorRegistry
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
+from penncloud.platform.sizes import size_text
 from penncloud.services.accounts import Accounts
 from penncloud.services.admin import ServerControl
 from penncloud.services.audit import AuditLog
@@ -35,7 +36,6 @@ from penncloud.services.mail.queue import Queue
 from penncloud.services.previews.renderer import Renderer
 from penncloud.services.quotas import Quotas
 from penncloud.services.sessions import Sessions
-from penncloud.services.sizes import size_text
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 from penncloud.web.events import Events

@@ -7,11 +7,11 @@ from collections.abc import AsyncGenerator
 from urllib.parse import quote
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.sizes import size_text
 from penncloud.services.files import ROOT, FilesError
 from penncloud.services.mail import mime
 from penncloud.services.mail.contents import Item
 from penncloud.services.previews.renderer import CannotRender
-from penncloud.services.sizes import size_text
 from penncloud.web.application import see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence
