@@ -10,6 +10,7 @@ from typing import Final
 
 import webencodings
 
+from penncloud.platform.typed_text import BYTE_ORDER_MARKS
 from penncloud.services.charsets import browser_charset, decode_unlabelled
 
 # Labels that neither browsers nor Python know, without punctuation and "x-".
@@ -73,13 +74,6 @@ _PYTHON_CODECS: Final = {
 }
 # Defaults of scripts that send UTF-8. Real text in these is hardly ever valid UTF-8.
 _OFTEN_UTF8: Final = frozenset({"cp1250", "cp1252", "iso8859-2", "iso8859-15"})
-_BYTE_ORDER_MARKS: Final = (
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
 _JIS_KANJI: Final = re.compile(rb"\x1b\$[B@]")
 _JIS_SHIFT: Final = re.compile(rb"(\x1b\$[B@]|\x1b\([BHIJ]|[\x0e\x0f])")
 _HALF_WIDTH_KANA: Final = bytes(n | 0x80 if 0x21 <= n <= 0x5F else n for n in range(256))
@@ -118,9 +112,9 @@ def decode_bytes(data: bytes, charset: str, *, is_cut: bool = False, may_guess: 
     character set is guessed, or else taken to be UTF-8 or windows-1252. `is_cut`: `data` may end in the
     middle of a character.
     """
-    for mark, codec in _BYTE_ORDER_MARKS:
+    for mark, codec in BYTE_ORDER_MARKS.items():
         if data.startswith(mark):
-            return data[len(mark) :].decode(codec, "replace")
+            return data.decode(codec, "replace")
     codec = codec_of(charset) if charset else ""
     if codec.startswith("iso2022_jp") or (codec in ("", "utf-8") and _is_jis(data)):
         return _decode_jis(data, codec or "iso2022_jp", is_cut=is_cut)
