@@ -52,7 +52,8 @@ class PostgresServer:
 
     def start(self) -> None:
         """Start the server and wait until it accepts connections."""
-        options = f"-p {self._port} -k {self._directory} -c listen_addresses=127.0.0.1"
+        # With fsync, a start after `kill` syncs each file of all databases, and pg_ctl may give up waiting.
+        options = f"-p {self._port} -k {self._directory} -c listen_addresses=127.0.0.1 -c fsync=off"
         log = f"--log={self._directory}/log"
         self._run("pg_ctl", ["start", "--wait", log, f"--options={options}"])
 
