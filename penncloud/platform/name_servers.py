@@ -12,7 +12,6 @@ import socket
 from collections.abc import Sequence
 from typing import Any, Final
 
-import dns.asyncbackend
 import dns.asyncresolver
 import dns.exception
 import dns.flags
@@ -23,6 +22,7 @@ import dns.rcode
 import dns.rdatatype
 import dns.resolver
 from attrs import frozen
+from dns.asyncbackend import Backend  # type: ignore[attr-defined]
 from twisted.internet.defer import Deferred, TimeoutError
 from twisted.internet.endpoints import TCP4ClientEndpoint, TCP6ClientEndpoint, connectProtocol
 from twisted.internet.error import CannotListenError, ConnectError, ConnectingCancelledError
@@ -98,7 +98,7 @@ class NameServers:
                 await server.close()
 
 
-class _Timers(dns.asyncbackend.Backend):
+class _Timers(Backend):
     def __init__(self, reactor: Any, deadline: float) -> None:
         self._reactor = reactor
         self._deadline = deadline

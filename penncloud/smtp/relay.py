@@ -16,7 +16,7 @@ from twisted.internet.ssl import optionsForClientTLS
 from twisted.logger import Logger
 
 from penncloud.platform.config import Smtp, parse_address
-from penncloud.platform.dns import DnsClient
+from penncloud.platform.dns import DnsClient, LookupFailed, host_addresses
 from penncloud.platform.environment import Environment
 from penncloud.platform.tls import UnverifiedTls
 from penncloud.smtp.client import ClientSession, Outcome, Reply, Timeouts, Transaction
@@ -59,13 +59,12 @@ class Relay:
         try:
             hosts = [dns_name(smart_host)] if smart_host else await self._router.hosts(domain)
         except NoRoute as error:
-            return dict.fromkeys(pending, _routing_reply([error]))
+            return dict.fromkeys(pending, _routing_reply([error], is_smart_host=bool(smart_host)))
         for host in hosts:
             if not pending:
                 break
             try:
-                # The smart host may have a private address: the administrator has chosen it.
-                addresses = await self._router.addresses(host, allow_private=bool(smart_host))
+                addresses = await self._addresses(host)
             except NoRoute as error:
                 routing_errors.append(error)
                 continue
@@ -91,11 +90,24 @@ class Relay:
                     ]
                     break  # the host's other addresses would give the same replies
         if routing_errors and len(routing_errors) == len(hosts):
-            return dict.fromkeys(pending, _routing_reply(routing_errors))
+            return dict.fromkeys(
+                pending, _routing_reply(routing_errors, is_smart_host=bool(smart_host))
+            )
         not_tried = Reply(450, "4.4.0", "No server could be contacted")
         return {
             recipient: replies.get(recipient, not_tried) for recipient in transaction.recipients
         }
+
+    async def _addresses(self, host: str) -> list[str]:
+        """Raises NoRoute. The smart host may have a private address: the administrator has chosen it."""
+        if not self._config.smart_host:
+            return await self._router.addresses(host)
+        try:
+            return await host_addresses(self._environment.reactor, host)
+        except LookupFailed as error:
+            if not self._config.resolver:
+                raise NoRoute("4.4.3", str(error)) from error
+        return await self._router.addresses(host, allow_private=True)
 
     async def _send_to(
         self, host: str, address: str, port: int, transaction: Transaction
@@ -156,7 +168,9 @@ class Relay:
         )
 
 
-def _routing_reply(errors: list[NoRoute]) -> Reply:
+def _routing_reply(errors: list[NoRoute], *, is_smart_host: bool) -> Reply:
     """Return the reply if no host could be contacted. It is temporary if one of the errors is."""
     error = min(errors, key=lambda each: each.is_permanent)
+    if is_smart_host:  # The mail waits until the administrator has corrected the name.
+        return Reply(450, "4.4.3", f"Smart host: {error}")
     return Reply(550 if error.is_permanent else 450, error.status, str(error))

@@ -38,6 +38,11 @@ from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd
 
 _log = Logger()
 
+_ADDRESS_LISTS = frozenset({b"to", b"cc", b"reply-to"})
+_SINGLE_FIELDS = frozenset(
+    {b"from", b"sender", b"date", b"subject", b"message-id", b"in-reply-to", b"references"}
+)
+
 # Replies to errors of the outbox: reply code and enhanced status code.
 _REFUSALS: dict[type[PennCloudError], tuple[int, str]] = {
     TooManyToday: (450, "4.7.1"),
@@ -264,4 +269,31 @@ class _SubmissionHeader(HeaderFilter):
         self._end_field()
         names = {name for name, _ in self.headers.fields}
         self._fields += [text.encode() for name, text in self._missing.items() if name not in names]
+        self._fields = _without_repetitions(self._fields)
         return super()._finish()
+
+
+def _without_repetitions(fields: list[bytes]) -> list[bytes]:
+    """Join or drop repeated fields that may occur only once (RFC 5322, 3.6), because Gmail refuses them.
+
+    Fields that contradict each other stay.
+    """
+    result: list[bytes] = []
+    positions: dict[bytes, int] = {}
+    for each in fields:
+        name, _, value = each.partition(b":")
+        name = name.strip().lower()
+        at = positions.setdefault(name, len(result))
+        if at == len(result) or name not in _ADDRESS_LISTS | _SINGLE_FIELDS:
+            result.append(each)
+            continue
+        first = result[at].partition(b":")[2].strip()
+        if not first:
+            result[at] = each
+        elif value.strip() in (b"", first):
+            continue
+        elif name in _ADDRESS_LISTS:
+            result[at] = result[at].rstrip(b", \t\r\n") + b",\r\n " + value.lstrip()
+        else:
+            result.append(each)
+    return result

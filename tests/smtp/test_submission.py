@@ -118,6 +118,15 @@ class SubmissionTests(TestCase):
         self.assertNotIn(b"carol", raw)
         self.assertNotIn(b"dora", raw)
 
+    async def test_repeated_fields_are_joined(self) -> None:
+        message = (
+            b"To: a@x.org\r\nCc:\r\nSubject: s\r\nTO: b@x.org\r\nSubject:s\r\nCc: c@x.org\r\n\r\nx"
+        )
+        await self.run_client(lambda c: c.sendmail("alice@penncloud", ["bob@penncloud"], message))
+        ((found,), _) = await self.world.local_delivery.mailbox("bob").page("inbox")
+        content = await self.world.bodies.read_all(found.entry.id, 10_000)
+        self.assertIn(b"\nTo: a@x.org,\r\n b@x.org\r\nCc: c@x.org\r\nSubject: s\r\nFrom: ", content)
+
     async def test_postmaster_without_a_domain(self) -> None:
         """This address is valid in every domain (RFC 5321, 4.5.1)."""
         await self.run_client(
