@@ -166,3 +166,15 @@ class PartsTests(SpaceCase):
         self.run_now(self.send_parts("ann", [50, 50], destination))
         self.run_now(self.files.partial_uploads("ann").finish("up", ROOT, "full", overwrite=True))
         self.assertEqual(self.used(), 100)
+
+
+class DeletingAllVersionsTests(FilesCase):
+    def test_many_versions_take_few_writes(self) -> None:
+        for number in range(130):
+            for content in (b"old", b"new"):
+                self.run_now(self.home.create_file(ROOT, str(number), content, overwrite=True))
+        space = self.world.files.tree("ann").space
+        self.world.table.mutations_left = 3
+        self.run_now(space.delete_all_versions())
+        use = self.run_now(space.use())
+        self.assertEqual((use.versions, use.files, use.usage.total), (0, 390, 390))

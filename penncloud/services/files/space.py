@@ -6,12 +6,12 @@ arrived, and only if it then fits. Writes of other people delete none, and no wr
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Final
 
 from attrs import evolve, frozen
 
 from penncloud.services.blobs import Blobs
+from penncloud.services.concurrency import retry_on_conflict
 from penncloud.services.files.trash import Trash
 from penncloud.services.files.tree import Tree
 from penncloud.services.files.versions import (
@@ -21,10 +21,11 @@ from penncloud.services.files.versions import (
     version_sizes,
 )
 from penncloud.services.quotas import QuotaExceeded, Quotas, Usage
-from penncloud.store.table import Conflict
 
 # Versions among which a write looks for the oldest. They are held in memory.
 _MAX_COMPARED: Final = 50_000
+# Versions that are held in memory while all of them are deleted.
+_BATCH_VERSIONS: Final = 120
 
 
 @frozen
@@ -111,13 +112,17 @@ class Space:
         await delete_versions(self._tree.table, self._tree.row, versions[:count], self._blobs)
         return evolve(usage, files=usage.files - freed)
 
+    @retry_on_conflict
     async def delete_all_versions(self) -> None:
         """Delete the earlier contents of all files."""
         table, row = self._tree.table, self._tree.row
+        batch: list[tuple[str, FileVersion]] = []
         async for version in all_versions(table, row):
-            # Conflict: another request has deleted or restored it.
-            with suppress(Conflict):
-                await delete_versions(table, row, [version], self._blobs)
+            batch.append(version)
+            if len(batch) == _BATCH_VERSIONS:
+                await delete_versions(table, row, batch, self._blobs)
+                batch = []
+        await delete_versions(table, row, batch, self._blobs)
 
     async def _oldest_versions(self) -> list[tuple[str, FileVersion]]:
         """Return the versions that this writer may delete, with the ids of their files, oldest first."""
