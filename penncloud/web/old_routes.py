@@ -9,6 +9,7 @@ import re
 from typing import Final
 
 from attrs import frozen
+from msgspec.structs import replace
 from werkzeug.routing import BaseConverter
 
 from penncloud.services.admin import Administration, StoppedServers
@@ -26,10 +27,6 @@ from penncloud.web.request import WebRequest
 _POSITION: Final = "[0-9a-f]{16}"
 # One form deletes at most the messages of one page.
 _MAX_DELETED: Final = 50
-_SERVER_KEYS: Final = (
-    *("id", "role", "address", "pid", "state", "enabled"),
-    *("seen_s", "actions", "mail", "workers"),
-)
 
 
 class _Box(BaseConverter):
@@ -69,7 +66,7 @@ class _OldPages:
     async def servers(self, request: WebRequest) -> bytes:
         overview = await self._administration.overview()
         freshness = f"Stale: {overview.age_s:.0f} seconds old." if overview.stale else "Live."
-        servers = [{key: getattr(one, key) for key in _SERVER_KEYS} for one in overview.servers]
+        servers = [replace(server, proxy_token="") for server in overview.servers]
         return json_response(
             request, {"freshness": freshness, "stale": overview.stale, "servers": servers}
         )

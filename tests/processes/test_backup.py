@@ -5,8 +5,6 @@ import re
 import shutil
 import subprocess
 import sys
-from email import message_from_bytes
-from email.policy import default
 from functools import partial
 from pathlib import Path
 
@@ -18,10 +16,6 @@ from tests.waiting import PATIENCE_S, wait_until
 
 PASSWORD = "alice's password"
 CHUNK_BYTES = 500_000
-# Made by `penncloud backup` of version 0.2.0, with a user, two files, two chat messages and a mail.
-BACKUP_0_2 = Path(__file__).parent / "backup-0.2"
-# Made by version 0.1.0 in the same way, with a second user, bob, a folder, and a mail from alice to bob.
-BACKUP_0_1 = Path(__file__).parent / "backup-0.1"
 
 
 class BackupTests(SynchronousTestCase):
@@ -73,34 +67,6 @@ class BackupTests(SynchronousTestCase):
         alice.log_in(PASSWORD)
         alice.post_chat("fourth", os.urandom(16).hex())
         self.assertEqual(alice.chat_messages(), ["first", "second", "third", "fourth"])
-
-    def test_restore_backups_of_earlier_versions(self) -> None:
-        cluster = self.cluster("--storage=1")
-        self.restore(cluster, str(BACKUP_0_2))
-        self.check_data_of_alice(cluster)
-        self.restore(cluster, str(BACKUP_0_1))
-        alice = self.check_data_of_alice(cluster)
-        self.assertEqual(alice.download("Photos/cat.bin"), bytes(range(256)))
-        self.assertIn(b"Lunch?", alice.get("/mail/sent"))
-        bob = self.user(cluster, "bob")
-        bob.log_in("bob's password")
-        self.assertEqual(list(bob.inbox()), ["Lunch?"])
-
-    def check_data_of_alice(self, cluster: RunningCluster) -> User:
-        """Log in as alice, and check the data that both backups of earlier versions contain."""
-        alice = self.user(cluster)
-        alice.log_in(PASSWORD)
-        self.assertEqual(
-            alice.download("numbers.txt"), b"".join(b"%d\n" % n for n in range(14_000))
-        )
-        self.assertEqual(alice.download("Grüße & more.txt"), b"Hello")
-        self.assertEqual(alice.chat_messages(), ["first", "second"])
-        [[path]] = alice.inbox().values()
-        message = message_from_bytes(alice.raw_message(path), policy=default)
-        self.assertEqual(message["subject"], "Photos")
-        [attachment] = message.iter_attachments()
-        self.assertEqual(attachment.get_content(), bytes(range(256)) * 8)
-        return alice
 
     def user(self, cluster: RunningCluster, name: str = "alice") -> User:
         return User(f"http://localhost:{cluster.document.http[0].port}", name, timeout_s=PATIENCE_S)

@@ -1,9 +1,10 @@
 """Upgrade from the previous release, machine by machine, while the cloud is in use.
 
-`penncloud-0.2.0.tar.xz` is the code of that release, which runs with the present dependencies. Replace it
+`penncloud-0.3.0.tar.xz` is the code of that release, which runs with the present dependencies. Replace it
 after each release:
 
-    git archive b0d5a97 penncloud static twisted | xz -9e >tests/processes/penncloud-0.2.0.tar.xz
+    git archive 66ecd9a6 penncloud static twisted ':!static/vendor' |
+        xz -9e >tests/processes/penncloud-0.3.0.tar.xz
 """
 
 from __future__ import annotations
@@ -23,12 +24,12 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.configuration import to_toml
 from tests.certificates import TestAuthority
-from tests.processes.cluster import ROOT, RunningCluster, free_ports
+from tests.processes.cluster import ROOT, free_ports
 from tests.processes.role_process import start_role
 from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
 
-RELEASE = Path(__file__).parent / "penncloud-0.2.0.tar.xz"
+RELEASE = Path(__file__).parent / "penncloud-0.3.0.tar.xz"
 PASSWORD = "alice's password"
 STORE = ("coordinator", "storage")
 # Roles of each machine. They have the loopback addresses 127.0.0.1, 127.0.0.2 ...
@@ -142,6 +143,7 @@ class UpgradeTests(SynchronousTestCase):
         self.directory = Path(self.mktemp()).absolute()
         self.directory.mkdir()
         shutil.unpack_archive(RELEASE, self.directory / "release")
+        shutil.copytree(ROOT / "static/vendor", self.directory / "release/static/vendor")
         self.authority = TestAuthority(str(self.directory))
         self.machines = self.create_machines()
         for machine in self.machines:
@@ -177,8 +179,6 @@ class UpgradeTests(SynchronousTestCase):
             machine.stop()
             machine.start(ROOT)
             self.wait_for_rounds(load)
-            if machine is self.machines[0]:
-                self.assertIn("incompatible version", self.status_error(second))
         load.stop()
 
         confirmed = {str(number) for number in range(load.confirmed)}
@@ -207,9 +207,3 @@ class UpgradeTests(SynchronousTestCase):
 
         wait_until(done, lambda: errors[-1], PATIENCE_S)
         return results[0]
-
-    def status_error(self, machine: Machine) -> str:
-        """Return the error of the present `penncloud status` with the coordinator of a machine."""
-        coordinator = f"--coordinators={machine.address}:{machine.ports['coordinator']}"
-        command = ["status", coordinator, f"--tls-dir={self.authority.out}", "--timeout=1"]
-        return RunningCluster("unused").command(command, expect=None).stderr.decode()

@@ -1,0 +1,140 @@
+"""A small cloud that runs with the code of any release, and clients for it. All calls block."""
+
+import contextlib
+import imaplib
+import json
+import os
+import smtplib
+import socket
+import subprocess
+import sys
+import threading
+import time
+from base64 import b64encode
+from pathlib import Path
+
+from tests.processes.cluster import ROOT, RunningCluster, free_ports, program_environment
+from tests.processes.user import User
+from tests.waiting import PATIENCE_S
+
+DOMAIN = "example.org"
+# Runs several commands and prints their outputs. Forking saves most of the time that a command needs.
+_COMMANDS = """
+import json, os, sys
+import penncloud.cli.mail, penncloud.cli.user
+for arguments in json.loads(sys.argv[1]):
+    if os.fork() == 0:
+        sys.argv[1:] = arguments
+        penncloud.cli.main()
+    # These two report their findings with the exit code.
+    if os.wait()[1] and not {"dns", "doctor"} & set(arguments):
+        sys.exit(f"failed: {arguments}")
+    os.write(1, b"\\0")
+"""
+_CLOCK = "import time\ntime.time = lambda real=time.time: real() + {}\n"
+
+
+def password_of(name):
+    return f"{name}'s password"
+
+
+class Cloud(contextlib.ExitStack):
+    """The cloud in `directory`/data. Its clock starts at `now`, if that is given.
+
+    Its name server knows no names, and its smart host refuses connections, so that mail stays in the queue.
+    """
+
+    def __init__(self, directory, code=ROOT, now=None):
+        super().__init__()
+        self.data = Path(directory).absolute() / "data"
+        self.cluster = RunningCluster(str(self.data))
+        self._environment = program_environment(code)
+        self._offset_s = 0 if now is None else now - time.time()
+        clock = self.data.with_name("clock")
+        clock.mkdir(parents=True)
+        (clock / "sitecustomize.py").write_text(_CLOCK.format(self._offset_s))
+        self._environment["PYTHONPATH"] += f"{os.pathsep}{clock}"
+        self.callback(self.cluster.kill_all)
+
+    def now(self):
+        return time.time() + self._offset_s
+
+    def start(self, *options):
+        smart_host = self.enter_context(socket.socket())
+        smart_host.bind(("127.0.0.1", 0))
+        first = free_ports()
+        self.run(
+            *("up", "--detach"),
+            *(f"--base-port={first}", f"--smtp-port={first + 29}"),
+            f"--set=smtp.smart_host=127.0.0.1:{smart_host.getsockname()[1]}",
+            f"--set=smtp.resolver=127.0.0.1:{self._start_name_server()}",
+            *options,
+        )
+
+    def _start_name_server(self):
+        server = self.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        server.bind(("127.0.0.1", 0))
+
+        def answer():
+            with contextlib.suppress(OSError):
+                while True:
+                    query, client = server.recvfrom(4096)
+                    server.sendto(query[:2] + b"\x81\x83" + query[4:], client)  # NXDOMAIN
+
+        threading.Thread(target=answer, daemon=True).start()
+        return server.getsockname()[1]
+
+    def run(self, *arguments):
+        """Run a `penncloud` command, and return its output."""
+        return self._python(["-m", "penncloud.cli", *arguments, f"--data={self.data}"])
+
+    def run_all(self, *lines):
+        """Run commands whose arguments are separated by spaces, and return their outputs."""
+        commands = [[*line.split(), f"--data={self.data}", "--timeout=60"] for line in lines]
+        return self._python(["-c", _COMMANDS, json.dumps(commands)]).split("\0")[:-1]
+
+    def _python(self, arguments):
+        done = subprocess.run(
+            [sys.executable, *arguments],
+            input="",
+            capture_output=True,
+            text=True,
+            env=self._environment,
+            cwd=self.data.parent,
+            timeout=2 * PATIENCE_S,
+            check=False,
+        )
+        assert done.returncode == 0, f"{arguments[-3:]}: {done.stdout}{done.stderr}"
+        return done.stdout
+
+    def user(self, name, cookies=None):
+        """Return a browser, which is logged in only if `cookies` has a session."""
+        url = f"http://localhost:{self.cluster.document.lb[0].port + 1}"
+        return User(url, name, dict(cookies or {}), timeout_s=PATIENCE_S)
+
+    def deliver(self, recipient, message):
+        with smtplib.SMTP("127.0.0.1", self.cluster.document.smtp[0].port, "localhost") as client:
+            client.sendmail("zoe@example.com", [f"{recipient}@{DOMAIN}"], message)
+
+    def imap(self, name, password):
+        client = imaplib.IMAP4("127.0.0.1", self.cluster.document.imap[0].port)
+        client.login(name, password)
+        return client
+
+
+class App:
+    """A sync client, which sends a password with each request."""
+
+    def __init__(self, cloud, name, password):
+        self._user = cloud.user(name)
+        self._headers = {
+            "authorization": "Basic " + b64encode(f"{name}:{password}".encode()).decode(),
+            "ocs-apirequest": "true",
+            "accept": "*/*",
+        }
+
+    def request(self, method, path, body=b"", **headers):
+        headers = self._headers | {name.replace("_", "-"): text for name, text in headers.items()}
+        answer = self._user.request(method, path, [body], headers)
+        assert answer.status < 300, f"{method} {path}: {answer.status} {answer.body[:300]}"
+        return answer.body

@@ -1,0 +1,65 @@
+"""Nothing that a release has offered disappears. See docs/compatibility.md before you change a list."""
+
+import os
+
+from twisted.internet import reactor
+from twisted.trial.unittest import SynchronousTestCase, TestCase
+
+from penncloud.store.wire.messages import Malformed
+from penncloud.store.wire.replies import ReplyDecoder, encode_reply
+from penncloud.store.wire.requests import RequestDecoder, encode_request
+from tests.compatibility import offered
+from tests.compatibility.cloud import Cloud
+from tests.processes.cluster import ROOT
+from tests.web.frontend import start_frontend
+
+REQUESTS = (
+    *("GET;r;c", "PUTV;a%3Bb;%00;1;v", "CPUT;r;c;1;1;a;b", "CPUV;r;c;7;1;v", "DELE;r;c"),
+    "MUTA;r;7|IFV;c;0|IFE;c;1;v|PUT;c;1;v|DEL;d|APP;e/;1;v|ADD;n;5;9|APN;f/;n;1;v",
+    *("SCAN;r;a;b;100", "SCANR;r;;;1;3", "SCANT;1;;;2;16", "WATCH;r", "UNWATCH;r"),
+    *("RQID;client;1", "TRAC;7c9e21f04b5d8a63", "WHERE;r;c", "MAP"),
+)
+REPLIES = (
+    *("+OK;17", "+OK;24;1;5", "+VAL;17;1;v", "+CELLS;1;0|r;c;23;1;1;v", "!CHANGED;r;26"),
+    *("+AT;2;1;127.0.0.1:8701", "+MAP;3;1|1;0;4294967296;1;127.0.0.1:8700"),
+    *("-MISSING", "-MISMATCH;0;-1;", "-RANGE;n;5", "-MOVED;127.0.0.1:8701;2", "-BUSY;50"),
+    *("-UNKNOWN", "-ERR;COMMAND;unknown command"),
+)
+ERROR_CODES = (
+    *("COMMAND", "DAMAGED", "DISK", "FORBIDDEN", "FORMAT", "FRAMING"),
+    *("FULL", "INTEGER", "LIMIT", "LINE", "RQID", "SIZE"),
+)
+
+
+class OfferedTests(TestCase):
+    async def test_everything_that_a_release_offered_is_still_offered(self):
+        frontend = start_frontend(reactor)
+        present = {*offered.of_code(), *offered.routes(frontend.site.application)}
+        await frontend.stop()
+        with Cloud(self.mktemp()) as cloud:
+            cloud.start("--single", "--tls=off")
+            present.update(offered.of_cloud(cloud))
+        promised = set(offered.LIST.read_text().splitlines())
+        self.assertEqual(sorted(promised - present), [])
+        if os.environ.get("UPDATE_OFFERED"):
+            offered.LIST.write_text("".join(f"{line}\n" for line in sorted(present)))
+
+
+class WireTests(SynchronousTestCase):
+    def test_messages_are_read_and_written_as_before(self):
+        for samples, decoder, encode in (
+            (REQUESTS, RequestDecoder, encode_request),
+            (REPLIES, ReplyDecoder, encode_reply),
+        ):
+            for sample in samples:
+                data = f"{sample}|".replace("|", "\r\n").encode()
+                (message,) = decoder().feed(data)
+                self.assertNotIsInstance(message, Malformed)
+                self.assertEqual(encode(message), data)
+
+    def test_error_codes_are_documented_and_used(self):
+        page = (ROOT / "docs/wire-protocol.md").read_text()
+        source = "".join(path.read_text() for path in (ROOT / "penncloud/store").rglob("*.py"))
+        for code in ERROR_CODES:
+            self.assertIn(f"`{code}`", page)
+            self.assertTrue(f'"{code}"' in source, code)

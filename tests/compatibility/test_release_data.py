@@ -1,0 +1,136 @@
+"""Data directories, backups and configuration files of all releases, see `make_release_data.py`.
+
+The cloud's clock is set to the time at which the data was made, so that nothing has expired.
+"""
+
+import json
+import re
+import shutil
+from pathlib import Path
+
+from pyotp import TOTP
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.platform.config import read_file
+from penncloud.platform.toml_files import warn
+from penncloud.taps._options import role_options
+from tests.compatibility.cloud import Cloud, password_of
+from tests.compatibility.make_release_data import RELEASES, post_form
+from tests.compatibility.survey import digest, messages, survey
+from tests.processes.user import RequestFailed
+from tests.waiting import PATIENCE_S, wait_until
+
+
+def differences(old, new, path=""):
+    """Yield where `new` lacks or changes something. Only JSON objects with "id" may get more keys."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        for key in old.keys() if "id" in old else old.keys() | new.keys():
+            yield from differences(old.get(key), new.get(key), f"{path} > {key}")
+    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
+        for index, pair in enumerate(zip(old, new, strict=True)):
+            yield from differences(*pair, f"{path} > {index}")
+    elif old != new:
+        yield f"{path}: {old!r} is now {new!r}"
+
+
+class ReleaseMixin:
+    def setUp(self):
+        self.directory = Path(self.mktemp()).absolute()
+        shutil.unpack_archive(RELEASES / "{}.{}.tar.xz".format(*self.release), self.directory)
+        self.expected = json.loads((self.directory / "expected.json").read_text())
+
+    def test_the_example_configuration_is_accepted(self):
+        self.addCleanup(warn.cache_clear)
+        for role in ("coordinator", "storage", "http", "smtp", "lb"):
+            options = role_options(role)()
+            options.update({"id": "a", "cluster-coordinators": "127.0.0.1:1"})
+            options["config"] = str(self.directory / "example.toml")
+            cluster, _ = options.read()
+            limit = 26_214_400 if self.release == (0, 1) else 35_000_000
+            self.assertEqual(cluster.max_message_bytes, limit)
+
+    def test_the_data_directory_and_the_backup_are_read_completely(self):
+        self.cloud = self.enterContext(Cloud(self.directory, now=self.expected["time"] + 60))
+        self.cloud.start("--single", "--tls=off")
+        self.check_configuration()
+        self.check_data()
+        # This also makes the data differ from the backup.
+        self.check_changes()
+        backup = str(self.directory / "backup")
+        self.assertIn(": ok", self.cloud.run("backup", backup, "--verify=all"))
+        self.cloud.run("restore", backup, "--replace", "--stop-frontends")
+        wait_until(self.is_serving, "the frontend is not restarted", PATIENCE_S)
+        self.check_data()
+        self.check_changes()
+
+    def is_serving(self):
+        document = self.cloud.cluster.document
+        return all(self.cloud.cluster.is_listening(one.id) for one in document.servers)
+
+    def browser(self, name):
+        user = self.cloud.user(name, self.expected["logins"][name]["cookies"])
+        user._read_csrf_token("/account")
+        return user
+
+    def check_configuration(self):
+        balancer = read_file(str(self.cloud.data / "etc/lb-1.toml"))
+        self.assertEqual(balancer["cluster"]["max_message_bytes"], 5_000_000)
+        if self.release == (0, 1):
+            self.assertEqual(balancer["lb"]["trusted_proxies"], ["192.0.2.7"])
+
+    def check_data(self):
+        found = survey(self.cloud, self.release, self.expected["logins"])
+        if changed := sorted(differences(self.expected["data"], found)):
+            self.fail("\n".join(changed))
+        alice = self.browser("alice")
+        for link, message in self.expected["links"].items():
+            answer = alice.request("GET", f"{link}/raw")
+            content = alice.get(answer.headers["Location"]) if answer.status == 303 else answer.body
+            self.assertEqual(digest(content), message.removeprefix("unread "), link)
+        self.cloud.user("alice").log_in(password_of("alice"))
+        self.assertRaises(RequestFailed, self.cloud.user("carol").log_in, password_of("carol"))
+
+    def check_changes(self):
+        """New data is added after the old."""
+        alice = self.browser("alice")
+        alice.post_chat("new", "0" * 32)
+        self.assertEqual(alice.chat_messages()[-2:], ["two\nlines", "new"])
+        alice.upload("new.txt", b"new")
+        self.assertEqual(alice.download("new.txt"), b"new")
+        self.cloud.deliver("bob", b"Subject: New\r\n\r\n")
+        self.assertEqual(next(iter(self.browser("bob").inbox())), "New")
+        self.assertEqual(len(messages(alice, "/mail/search?q=from:zoe+subject:photos")), 1)
+
+
+class Release01Tests(ReleaseMixin, SynchronousTestCase):
+    release = (0, 1)
+
+
+class Release02Tests(ReleaseMixin, SynchronousTestCase):
+    release = (0, 2)
+
+
+class Release03Tests(ReleaseMixin, SynchronousTestCase):
+    release = (0, 3)
+
+    def check_changes(self):
+        super().check_changes()
+        self.check_second_factors()
+        self.check_trash()
+
+    def check_second_factors(self):
+        factors = self.expected["second_factors"]
+        for code in (TOTP(factors["secret"]).at(self.cloud.now()), factors["codes"][0]):
+            bob = self.cloud.user("bob")
+            self.assertRaises(RequestFailed, bob.log_in, password_of("bob"))
+            bob.post_form("/login/code", {"code": code})
+            self.assertIn(b"Key ring", bob.get("/account/two-factor"))
+
+    def check_trash(self):
+        alice = self.browser("alice")
+        page = alice.get("/file/trash").decode()
+        ids = set(re.findall(r'name="id" value="([^"]+)"', page))
+        for one in ids:
+            post_form(alice, "/file/trash/restore", {"id": one})
+        self.assertEqual(alice.download("deleted.txt"), b"deleted")
+        self.assertEqual(alice.download("Old/inside.txt"), b"in a deleted folder")
