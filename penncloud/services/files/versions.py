@@ -47,7 +47,9 @@ class FileVersion(msgspec.Struct, frozen=True, omit_defaults=True):
     size: int
     blob: BlobRef
     checksum: str = ""
-    number: int = 0  # not stored
+    # These are not stored. They are equal unless the cell has been restored from a backup.
+    number: int = 0
+    cell_version: int = 0
 
     def of(self, entry: Entry) -> Entry:
         """Return the file as it was with this content."""
@@ -102,7 +104,7 @@ def delete_version(file_id: str, version: FileVersion, blobs: Blobs) -> list[Sub
 def take_version(file_id: str, version: FileVersion) -> list[SubOperation]:
     """Return operations that remove a version, if it still exists, but not its content."""
     column = appended_column(_prefix(file_id), version.number)
-    return [IfVersion(column, version.number), DeleteCell(column)]
+    return [IfVersion(column, version.cell_version), DeleteCell(column)]
 
 
 def superfluous_versions(versions: Sequence[FileVersion], now: float) -> list[FileVersion]:
@@ -132,4 +134,5 @@ def _prefix(file_id: str) -> bytes:
 
 def _decode(cell: Cell) -> FileVersion:
     version = msgspec.json.decode(cell.value, type=FileVersion)
-    return msgspec.structs.replace(version, number=cell.version)
+    number = int(cell.col.rpartition(b"/")[2], 16)
+    return msgspec.structs.replace(version, number=number, cell_version=cell.version)
