@@ -14,7 +14,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.config import read_file
 from penncloud.platform.toml_files import warn
 from penncloud.taps._options import role_options
-from tests.compatibility.cloud import Cloud, password_of
+from tests.compatibility.cloud import App, Cloud, password_of
 from tests.compatibility.make_release_data import RELEASES, post_form
 from tests.compatibility.survey import digest, messages, survey
 from tests.processes.user import RequestFailed
@@ -31,6 +31,11 @@ def differences(old, new, path=""):
             yield from differences(*pair, f"{path} > {index}")
     elif old != new:
         yield f"{path}: {old!r} is now {new!r}"
+
+
+def without_renewed(data):
+    """Remove what a restore changes, so that apps read folders again: UIDVALIDITY and ETags of folders."""
+    return json.loads(re.sub(r'UIDVALIDITY \d+|(?<=[0-9a-f]{24})-\d+(?=\\")', "", json.dumps(data)))
 
 
 class ReleaseMixin:
@@ -60,7 +65,7 @@ class ReleaseMixin:
         self.assertIn(": ok", self.cloud.run("backup", backup, "--verify=all"))
         self.cloud.run("restore", backup, "--replace", "--stop-frontends")
         wait_until(self.is_serving, "the frontend is not restarted", PATIENCE_S)
-        self.check_data()
+        self.check_data(is_restored=True)
         self.check_changes()
 
     def is_serving(self):
@@ -78,9 +83,10 @@ class ReleaseMixin:
         if self.release == (0, 1):
             self.assertEqual(balancer["lb"]["trusted_proxies"], ["192.0.2.7"])
 
-    def check_data(self):
+    def check_data(self, is_restored=False):
         found = survey(self.cloud, self.release, self.expected["logins"])
-        if changed := sorted(differences(self.expected["data"], found)):
+        pair = (self.expected["data"], found)
+        if changed := sorted(differences(*(map(without_renewed, pair) if is_restored else pair))):
             self.fail("\n".join(changed))
         alice = self.browser("alice")
         for link, message in self.expected["links"].items():
@@ -113,10 +119,24 @@ class Release02Tests(ReleaseMixin, SynchronousTestCase):
 class Release03Tests(ReleaseMixin, SynchronousTestCase):
     release = (0, 3)
 
+    def setUp(self):
+        """Correct the answers of 0.3 that later releases have changed on purpose."""
+        super().setUp()
+        text = json.dumps(self.expected).replace(" 1-Feb", "01-Feb")
+        self.expected = json.loads(text)
+        for name in self.expected["logins"]:
+            for href, properties in self.expected["data"][name]["dav"].items():
+                properties.setdefault("owner-id", "alice" if "/files/" in href else name)
+                properties["permissions"] = properties["permissions"].replace("M", "")
+                # Each user has favourites of their own.
+                if "/files/" in href and (name == "bob" or "favorite" not in properties):
+                    properties["favorite"] = "0"
+
     def check_changes(self):
         super().check_changes()
         self.check_second_factors()
         self.check_trash()
+        self.check_versions()
 
     def check_second_factors(self):
         factors = self.expected["second_factors"]
@@ -124,7 +144,16 @@ class Release03Tests(ReleaseMixin, SynchronousTestCase):
             bob = self.cloud.user("bob")
             self.assertRaises(RequestFailed, bob.log_in, password_of("bob"))
             bob.post_form("/login/code", {"code": code})
-            self.assertIn(b"Key ring", bob.get("/account/two-factor"))
+            bob._read_csrf_token("/account")
+        post_form(bob, "/account/two-factor/password", {"password": password_of("bob")})
+        self.assertIn(b"Key ring", bob.get("/account/two-factor"))
+
+    def check_versions(self):
+        app = App(self.cloud, "alice", self.expected["logins"]["alice"]["app_password"])
+        dav = self.expected["data"]["alice"]["dav"]
+        _, older = (href for href in dav if "/versions/" in href)
+        app.request("MOVE", older, destination="/remote.php/dav/versions/alice/restore/target")
+        self.assertEqual(self.browser("alice").download("Work/notes.txt"), b"first version")
 
     def check_trash(self):
         alice = self.browser("alice")
