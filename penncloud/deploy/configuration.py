@@ -80,7 +80,7 @@ def parse_setting(text: str) -> Setting:
             f"--set {name.strip()}: contains a password, which other users can read on the command line;"
             " write it to ~/.pgpass"
         )
-    kind = SECTIONS.get(section_name)
+    kind: type[Any] | None = SECTIONS.get(section_name)
     if not equals or not dot or kind is None:
         raise ConfigurationError(
             f"--set {text}: expected SECTION.KEY=VALUE, where SECTION is one of {', '.join(SECTIONS)}"
