@@ -40,6 +40,12 @@ _SCRIPTS: Final = {
     "torture": ("minutes", "nemesis", "seed", "data", "report", "storage", "members", "member"),
 }
 _RENAMED_IN_SCRIPTS: Final = {"members": "clients", "member": "client"}
+_RENAMED_SCENARIOS: Final = {
+    "strangers": "stale-reads",
+    "reigns": "short-terms",
+    "members": "membership",
+    "calm": "no-faults",
+}
 
 
 def add_to(commands: Any) -> None:
@@ -104,6 +110,8 @@ def _run_script(arguments: argparse.Namespace) -> int:
     command = [str(script), *["--trace"] * getattr(arguments, "trace", False)]
     for option in _SCRIPTS[arguments.script]:
         value = getattr(arguments, option)
+        if option == "scenario":
+            value = _RENAMED_SCENARIOS.get(value, value)
         if value is not None:
             # The script runs in the directory of the checkout.
             value = Path(value).absolute() if value and option in ("data", "report") else value

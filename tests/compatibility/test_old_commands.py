@@ -75,8 +75,8 @@ class ScriptTests(WarningCase):
         return arguments
 
     def test_simulate_runs_the_script(self):
-        arguments = self.command_of("simulate --seeds 3 --from 5 --trace")
-        self.assertEqual(arguments, ["--trace", "--seeds=3", "--from=5"])
+        arguments = self.command_of("simulate --seeds 3 --from 5 --trace --scenario calm")
+        self.assertEqual(arguments, ["--trace", "--seeds=3", "--from=5", "--scenario=no-faults"])
 
     def test_torture_runs_the_script_with_its_names_and_absolute_paths(self):
         self.assertEqual(

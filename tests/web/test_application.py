@@ -79,7 +79,8 @@ class AdmissionTests(FrontendTests):
         app = self.frontend.site.application
         open_paths = set()
         for rule in app.url_map.iter_rules():
-            path = re.sub("<.*?>", "1", rule.rule.replace("<any(inbox, sent):box>", "inbox"))
+            path = rule.rule.replace("<box:box>", "inbox").replace("<position:message>", "0" * 16)
+            path = re.sub("<.*?>", "1", path)
             for method in rule.methods or ():
                 route = app.find_route(method.encode(), path.encode())
                 assert route is not None, f"{method} {path}"
