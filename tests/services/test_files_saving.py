@@ -200,6 +200,14 @@ class ProgramTests(SavingCase):
             self.run_as(user, "DELETE a.doc~")
             self.assertEqual(self.run_now(self.world.files.tree(user).trash.size()), 3)
 
+    def test_backup_of_a_shared_file_deletes_no_versions_of_the_recipient(self) -> None:
+        self.run_as("bob", "PUT mine", b"12345")
+        self.run_as("bob", "PUT mine", b"67890")
+        self.run_now(self.world.table.mutate(user_row("bob"), [Account("", 0, quota=11).put]))
+        self.run_as("bob", "MOVE a.doc a.doc~; PUT a.doc")
+        self.check_file(b"new", [b"first", b"old"])
+        self.assertIn(b"12345", self.contents("bob"))
+
     def test_program_takes_its_failed_save_back(self) -> None:
         for user in ("ann", "bob"):
             for middle in ("", "PUT a.doc; ", "PUT a.doc; DELETE a.doc; "):

@@ -88,3 +88,10 @@ class AnyNameTests(SavingCase):
     def test_next_temporary_file_inherits_nothing(self):
         self.run_as("ann", "MOVE a.doc b.part; MOVE b.part b; PUT b.part; DELETE b")
         self.fails(self.world.files.open_link(self.token), NoSuchLink)
+
+    def test_recipient_who_takes_the_steps_by_hand_publishes_nothing(self):
+        self.run_as("bob", "MOVE a.doc from-ann.doc; PUT a.doc", b"private")
+        self.world.time += 20
+        self.run_as("bob", "DELETE from-ann.doc")
+        self.assertEqual(self.contents("ann"), {b"first", b"old"})
+        self.assertIn(b"private", self.contents("bob"))

@@ -37,6 +37,8 @@ _PARKED: Final = ".shared-{id}.tmp"
 _MAX_DELETED: Final = 100
 # Maximum time between the two requests of a client that deletes a file to move another one onto it.
 _REPLACING_S: Final = 5.0
+# A person needs longer than this to rename a file, write another one and delete the first.
+_BY_PROGRAM_S: Final = 15.0
 
 
 @frozen
@@ -96,6 +98,9 @@ class Transfers:
                 return False
             with place.errors_as_seen():
                 return await place.tree.merge_with_successor(original)
+        # A person who removes a share in this way must not send a private file to its owner.
+        if entry.renamed is None or place.tree.now() - entry.renamed.time > _BY_PROGRAM_S:
+            return False
         try:
             await self._places.locate(item)
         except NoSuchEntry:
@@ -126,9 +131,12 @@ class Transfers:
             return False
         await own.rename(Item(ROOT, aside.entry.name), name)
         if aside.entry.name != _PARKED.format(id=aside.entry.id):
-            # Saving must not depend on the space of a user who does not own the file.
-            with suppress(QuotaExceeded):
-                await self._back_up(name, Item(ROOT, aside.entry.name))
+            # Saving must neither need space nor delete versions of a user who does not own the file.
+            place, original = await self._places.locate(Item(ROOT, name))
+            _, file = await place.tree.find_item(original)
+            if (await own.space.usage(file.size)).can_store(file.size):
+                with suppress(QuotaExceeded):
+                    await self._back_up(name, Item(ROOT, aside.entry.name))
         return True
 
     async def _move(
