@@ -206,7 +206,8 @@ class ProgramTests(SavingCase):
         self.run_now(self.world.table.mutate(user_row("bob"), [Account("", 0, quota=11).put]))
         self.run_as("bob", "MOVE a.doc a.doc~; PUT a.doc")
         self.check_file(b"new", [b"first", b"old"])
-        self.assertIn(b"12345", self.contents("bob"))
+        bob = self.world.files.home("bob")
+        self.assertEqual(len(self.run_now(bob.versions(self.run_now(bob.lookup(["mine"]))))), 1)
 
     def test_program_takes_its_failed_save_back(self) -> None:
         for user in ("ann", "bob"):

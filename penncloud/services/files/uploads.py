@@ -264,6 +264,8 @@ class UploadTree(Tree):
             )
         )
         folder, (name, replaced), usage, aside = found
+        if replaced is None and aside is not None and aside.entry.owner:
+            raise NameTaken(aside.entry)  # `Home` stores it in the tree of the owner.
         now = self.now()
         entry = Entry(
             new_id(self._environment) if replaced is None else replaced.id,
@@ -298,8 +300,6 @@ class UploadTree(Tree):
                 created=replaced.created if file.created is None else file.created,
             )
         elif aside is not None:
-            if aside.entry.owner:
-                raise NameTaken(aside.entry)  # `Home` stores it in the tree of the owner.
             entry, operations = aside.hand_over(entry, new_id(self._environment), now)
             sizes.append((aside.folder, 0))
         recent = add_to_recent(entry, now)
