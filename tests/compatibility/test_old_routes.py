@@ -54,6 +54,9 @@ class OldMailboxTests(MailCase):
         self.assertEqual(await self.target(f"/mail/sent/{SECOND}/raw"), "/mail/sent")
         self.assertEqual(await self.target(f"/mail/inbox/{SECOND}", self.alice), "/mail")
 
+    async def test_a_link_to_older_messages_shows_the_folder(self):
+        self.assertIn(SECOND, (await self.bob.get(f"/mail?before={FIRST}")).text)
+
     async def test_mark(self):
         await self.bob.post(f"/mail/inbox/{FIRST}/mark", {"as": "unread"})
         self.assertEqual([one.entry.subject for one in await self.mailbox.unread(5)], [FIRST])

@@ -91,6 +91,8 @@ class MailboxPages:
 
     async def folder(self, request: WebRequest, folder_id: str) -> bytes:
         before = request.query.text("before", "")
+        if re.fullmatch("[0-9a-f]{16}", before):
+            before = ""  # A link to a list of version 0.2.
         if before and not _POSITION.fullmatch(before):
             raise WebError(400, "Invalid message position.")
         target = request.query.text("to", "")
