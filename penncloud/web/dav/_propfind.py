@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from contextlib import aclosing
 
 from attrs import evolve
 
@@ -12,7 +12,7 @@ from penncloud.services.files.favourites import FAVOURITE, is_shared
 from penncloud.services.files.locks import Path
 from penncloud.web.dav._call import Call
 from penncloud.web.dav._conditions import check_conditions
-from penncloud.web.dav._errors import DavError
+from penncloud.web.dav._depth import covered
 from penncloud.web.dav._properties import (
     LOCKDISCOVERY,
     OWNER_ID,
@@ -25,9 +25,6 @@ from penncloud.web.dav._properties import (
     requested_names,
 )
 from penncloud.web.dav._xml import MultistatusStream, PropertyQuery
-
-# Entries of a folder that are read at a time.
-_PAGE_ENTRIES: Final = 500
 
 
 class Describer:
@@ -89,22 +86,8 @@ async def propfind(call: Call, describer: Describer) -> None:
     depth = call.depth("1")
     entry = await call.entry()
     check_conditions(request, entry)
-    # RFC 4918, 10.2: a file has no depth.
-    if depth == "infinity" and entry.is_folder:
-        raise DavError(
-            403, "Folders can only be listed one at a time.", "<d:propfind-finite-depth/>"
-        )
     stream = MultistatusStream(request)
-    found = [(call.path, entry)]
-    cursor: str | None = None
-    while True:
-        if depth == "1" and entry.is_folder:
-            page = await call.home.list(entry.id, cursor, _PAGE_ENTRIES)
-            found += [((*call.path, each.name), each) for each in page.entries]
-            cursor = page.cursor
-        await describer.describe(found, stream)
-        if cursor is None:
-            break
-        await stream.flush()
-        found = []
+    async with aclosing(covered(call.home, call.path, entry, depth)) as pages:
+        async for found in pages:
+            await describer.describe(found, stream)
     await stream.finish()

@@ -139,8 +139,9 @@ class ChunkedUploads:
 
         async def join(target: Target, **options: Any) -> Entry:
             try:
-                parts = await uploads.parts(await uploads.find(upload_id))
-                if not _is_complete(parts, size):
+                upload = await uploads.find(upload_id)
+                parts = await uploads.parts(upload)
+                if not _is_complete(parts, upload.size if size is None else size):
                     raise WebError(400, "Some chunks are missing.")
                 await self._check_checksum(request, parts)
                 return await uploads.finish(upload_id, target.folder.id, target.name, **options)
@@ -193,7 +194,8 @@ def _is_complete(parts: Sequence[Part], size: int | None) -> bool:
         if "-" in part.name and part.number != position:
             return False
         position += part.blob.size
-    return size in (None, position)
+    # Without any chunk, the client has probably ignored their refusals.
+    return bool(parts) if size is None else size == position
 
 
 def _total_length(request: WebRequest) -> int | None:
