@@ -10,6 +10,7 @@ from urllib.parse import quote as percent_encode
 from attrs import define, field, frozen
 
 from penncloud.imap.syntax import quote
+from penncloud.services.charsets import limits_guesses
 from penncloud.services.mail import mime
 from penncloud.services.mail.addresses import NamedAddress, parse_address_groups
 from penncloud.services.mail.headers import Headers, raw_parameters
@@ -59,6 +60,7 @@ class MessageIndex:
         return len(self.body_structure) + len(self.body) + _OVERHEAD_BYTES * (1 + len(self.parts))
 
 
+@limits_guesses
 def index_message(message: bytes, is_rev2: bool) -> MessageIndex:
     """Accepts any bytes. `is_rev2`: parts of the type message/global are messages, too (RFC 9051, E)."""
     structure = mime.parse(message)

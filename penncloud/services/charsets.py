@@ -4,10 +4,20 @@ from __future__ import annotations
 
 import codecs
 import re
-from typing import Final
+from collections.abc import Callable
+from contextvars import ContextVar
+from functools import wraps
+from typing import Final, ParamSpec, TypeVar
 
 from penncloud.platform.typed_text import BYTE_ORDER_MARKS
 
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+
+# Guesses by statistics for one message. Each takes about a millisecond.
+MAX_GUESSES: Final = 100
+# The results so far, while a function with `limits_guesses` runs.
+_guesses: Final[ContextVar[list[str] | None]] = ContextVar("guesses", default=None)
 # The cost of a guess is bounded, because only this much of a text is examined.
 _SAMPLE_BYTES: Final = 4096
 # The charsets among which a guess chooses: Python's name, and the name for browsers.
@@ -69,6 +79,25 @@ _LETTER_ROWS: Final = re.compile(
 )
 
 
+def limits_guesses(function: Callable[_P, _T]) -> Callable[_P, _T]:
+    """Decorate a function that decodes many texts of one message, such as all of its header fields.
+
+    After `MAX_GUESSES`, further texts get the last result. Decorated functions that it calls share the limit.
+    """
+
+    @wraps(function)
+    def limited(*args: _P.args, **kwargs: _P.kwargs) -> _T:
+        if _guesses.get() is not None:
+            return function(*args, **kwargs)
+        token = _guesses.set([])
+        try:
+            return function(*args, **kwargs)
+        finally:
+            _guesses.reset(token)
+
+    return limited
+
+
 def decode_unlabelled(data: bytes, *, is_cut: bool = False) -> str:
     """Return a text in an unknown charset. Bytes that are invalid in it become U+FFFD.
 
@@ -120,6 +149,15 @@ def _guess(data: bytes, is_cut: bool) -> str:
     sample = _LONG_ASCII.sub(rb"\1 \2", data[start : start + 16 * _SAMPLE_BYTES])[:_SAMPLE_BYTES]
     if _is_western(sample.decode("cp1252", "replace")):
         return "cp1252"
+    guesses = _guesses.get()
+    if guesses is None:
+        return _detect(sample)
+    if len(guesses) < MAX_GUESSES:
+        guesses.append(_detect(sample))
+    return guesses[-1]
+
+
+def _detect(sample: bytes) -> str:
     # Its models need about 30 MB of memory, so it is loaded only for such texts.
     import chardet
 

@@ -15,6 +15,7 @@ from typing import Final
 
 from attrs import define, evolve, field, frozen
 
+from penncloud.services.charsets import limits_guesses
 from penncloud.services.mail import broken_multiparts, html, mime, part_types, smime, tnef
 from penncloud.services.mail.headers import Headers, decode_text, parse_headers
 from penncloud.services.mail.layout import Layout
@@ -118,6 +119,7 @@ class Contents:
         return next((item for item in items if item.part.number == number), None)
 
 
+@limits_guesses
 def read(
     message: bytes, structure: mime.Structure | None = None, budget: Budget | None = None
 ) -> Contents:

@@ -17,6 +17,7 @@ from itertools import groupby, islice
 
 from attrs import frozen
 
+from penncloud.services.charsets import limits_guesses
 from penncloud.services.mail.addresses import (
     MAX_NAME_PARTS,
     NamedAddress,
@@ -92,6 +93,7 @@ class Headers:
         value = self.raw(name)
         return "" if value is None else decode_text(value, self.charset)
 
+    @limits_guesses
     def addresses(self, name: str, at_most: int = 1000) -> list[NamedAddress]:
         """Return the addresses in a field such as To. Entries without an address have only a name.
 

@@ -13,6 +13,7 @@ from itertools import pairwise
 
 from attrs import define, evolve, field, frozen
 
+from penncloud.services.charsets import limits_guesses
 from penncloud.services.mail import flowed, transfer_encodings
 from penncloud.services.mail.charset_labels import codec_of, decode_bytes, header_charset
 from penncloud.services.mail.headers import (
@@ -312,6 +313,7 @@ class _Parser:
         return self._message.find(b"\n", at, self._stop) + 1 or self._stop
 
 
+@limits_guesses
 def parse(
     message: bytes, start: int = 0, end: int | None = None, budget: Budget | None = None
 ) -> Structure:

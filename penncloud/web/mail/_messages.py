@@ -15,6 +15,7 @@ from attrs import define, frozen
 from twisted.internet.defer import DeferredSemaphore
 
 from penncloud.platform.environment import Environment
+from penncloud.services.charsets import limits_guesses
 from penncloud.services.mail import contents, html, mime, plain_text
 from penncloud.services.mail.addresses import NamedAddress
 from penncloud.services.mail.bodies import NoSuchMessage
@@ -213,6 +214,7 @@ class _Viewer:
     _as_text: bool
     _remaining_chars: int = MAX_TEXT_CHARS
 
+    @limits_guesses
     def view(self, shown: Contents) -> MessageView:
         shows_html = shown.has_html and not self._as_text
         sources = _html_sources(shown) if shows_html else []

@@ -8,6 +8,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.services.charsets import limits_guesses
 from penncloud.services.folding import fold
 from penncloud.services.mail import contents
 from penncloud.services.mail.headers import Headers, decode_text, parse_headers
@@ -43,13 +44,14 @@ class MessageTexts:
             return self.bodies
         return self.filenames if name == FILENAME else field_values(self.headers, name)
 
-    def header_lines(self) -> Iterator[str]:
-        """Yield the fields of all header sections as "name: value", and the names of attachments."""
-        for headers in (self.headers, *self.inner_headers):
-            yield from header_lines(headers)
-        yield from self.filenames
+    @limits_guesses
+    def header_lines(self) -> list[str]:
+        """Return the fields of all header sections as "name: value", and the names of attachments."""
+        sections = (self.headers, *self.inner_headers)
+        return [*(line for each in sections for line in header_lines(each)), *self.filenames]
 
 
+@limits_guesses
 def read_texts(message: bytes) -> MessageTexts:
     """Return the texts of a message. Accepts any bytes."""
     found = contents.read(message)
@@ -78,6 +80,7 @@ def listed_headers(entry: Entry) -> Headers | None:
     return headers if headers.fields else None
 
 
+@limits_guesses
 def field_values(headers: Headers, name: str) -> list[str]:
     """Return the folded values of all fields with this name."""
     return [_decode(value, headers.charset) for known, value in headers.fields if known == name]
