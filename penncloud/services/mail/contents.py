@@ -34,6 +34,8 @@ from penncloud.services.media_types import UNKNOWN
 MAX_NESTING: Final = 20
 # Characters of two texts that are compared to find out whether one repeats the other.
 _COMPARED_CHARS: Final = 200_000
+# What each text counts in addition to its characters.
+_TEXT_OVERHEAD_CHARS: Final = 100
 # Bytes of a text that is examined to find out whether it is empty.
 _MAX_BLANK_BYTES: Final = 1000
 # Parts of reports (RFC 6522) that people can read.
@@ -52,6 +54,7 @@ class Budget(mime.Budget):
 
     copied_bytes: int = 256 * 1024 * 1024  # of containers that have to be decoded
     rtf_bytes: int = 1024 * 1024  # compressed
+    compared_chars: int = 4 * _COMPARED_CHARS
 
 
 @frozen
@@ -217,7 +220,7 @@ class _Reader:
             if converted is not None:
                 self._budget.rtf_bytes -= converted.rtf_bytes
                 inner = self._nested(converted.message, depth)
-                _merge(contents, item, inner)
+                _merge(contents, item, inner, self._budget)
                 if converted.is_complete and not inner.is_cut:
                     return
         elif part.content_type == SMIME:
@@ -227,11 +230,14 @@ class _Reader:
             # Other signed files, such as invoices, contain no MIME entity.
             if signed is not None and _is_entity(signed, part):
                 contents.is_signed = True
-                _merge(contents, item, self._nested(signed, depth))
+                _merge(contents, item, self._nested(signed, depth), self._budget)
                 return
         elif part.content_type == UNSPLIT:
             _merge(
-                contents, item, self._nested(broken_multiparts.to_mime(item.source, part), depth)
+                contents,
+                item,
+                self._nested(broken_multiparts.to_mime(item.source, part), depth),
+                self._budget,
             )
             return
         else:
@@ -287,7 +293,7 @@ def _is_shown_file(item: Item, contents: Contents) -> bool:
     return is_text and part.disposition == "inline" and not part.content_id
 
 
-def _merge(outer: Contents, container: Item, inner: Contents) -> None:
+def _merge(outer: Contents, container: Item, inner: Contents, budget: Budget) -> None:
     """Put the contents of a part in its place."""
     outer.opened |= inner.opened | {container.part.number}
     outer.items += inner.items
@@ -296,9 +302,9 @@ def _merge(outer: Contents, container: Item, inner: Contents) -> None:
     outer.is_signed |= inner.is_signed
     outer.is_encrypted |= inner.is_encrypted
     outer.is_cut |= inner.is_cut
-    if container.part.content_type == TNEF:
+    if container.part.content_type == TNEF and budget.compared_chars > 0:
         # Outlook usually sends the same text without formatting next to winmail.dat.
-        own, packed = _words(outer.plain), _words(inner.plain)
+        own, packed = _words(outer.plain, budget), _words(inner.plain, budget)
         if packed and own <= packed and not outer.has_html:
             outer.formatted = inner.formatted
             outer.plain = outer.plain if own == packed else inner.plain
@@ -315,13 +321,15 @@ def _merge(outer: Contents, container: Item, inner: Contents) -> None:
         texts[at:at] = added
 
 
-def _words(texts: list[Item]) -> set[str]:
+def _words(texts: list[Item], budget: Budget) -> set[str]:
     found: set[str] = set()
     remaining = _COMPARED_CHARS
     for each in texts:
         if remaining > 0:
             found.update(re.findall(r"\w+", each.plain_text(remaining)))
-            remaining -= each.part.end - each.part.start
+            size = each.part.end - each.part.start + _TEXT_OVERHEAD_CHARS
+            budget.compared_chars -= min(size, remaining)
+            remaining -= size
     return found
 
 

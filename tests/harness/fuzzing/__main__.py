@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import hashlib
+import io
 import logging
 import multiprocessing
 import os
@@ -13,6 +14,7 @@ import subprocess
 import sys
 import time
 import traceback
+from contextlib import redirect_stderr
 from pathlib import Path
 from random import Random
 
@@ -74,7 +76,8 @@ def _guided(name, target, seconds, directory):
     for number, sample in enumerate(target.samples):
         (corpus / f"sample-{number}").write_bytes(sample)
     flags = [f"-max_total_time={seconds}", "-max_len=2048", "-verbosity=0", "-print_final_stats=1"]
-    flags.append(f"-artifact_prefix={directory}/findings/{name}-")
+    # libFuzzer's own report of slow inputs counts the time of other processes, too.
+    flags += [f"-artifact_prefix={directory}/findings/{name}-", "-report_slow_units=1000"]
     atheris.Setup([name, str(corpus), *flags], _guarded(name, target.run, directory / "findings"))
     atheris.Fuzz()
 
@@ -101,7 +104,7 @@ def _run_stage(options):
     if options.stage == "guided":
         import atheris
 
-        with atheris.instrument_imports(include=["penncloud"]):
+        with atheris.instrument_imports(include=["penncloud"]), redirect_stderr(io.StringIO()):
             targets = _targets()
         function, share = _guided, 1 - _STRETCHED_SHARE
     else:

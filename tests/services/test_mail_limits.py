@@ -1,4 +1,4 @@
-"""Guessing a character set takes long, so a message cannot demand it for each of its fields."""
+"""Steps that take long are limited for a whole message, not for each of its parts."""
 
 import base64
 
@@ -6,11 +6,11 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.imap.structure import index_message
 from penncloud.services import charsets
-from penncloud.services.mail import contents, mime
+from penncloud.services.mail import contents, html, mime
 from penncloud.services.mail.headers import Headers
 from penncloud.services.mail.search.texts import field_values, read_texts
 from penncloud.web.mail._messages import _Viewer
-from tests.services.mail_forms import multi, part
+from tests.services.mail_forms import multi, part, tnef, winmail
 
 TEXT = "привет, как дела"
 RAW = TEXT.encode("cp1251")
@@ -55,3 +55,12 @@ class GuessLimitTests(SynchronousTestCase):
         self.limited(mime.parse, multi("mixed", *[b"Content-ID: %b\r\n\r\n" % RAW] * 10))
         charsets.decode_unlabelled(RAW)
         self.assertEqual(len(self.samples), 4)
+
+
+class WinmailTests(SynchronousTestCase):
+    def test_long_text_is_compared_with_few_files_and_the_others_are_shown(self):
+        converted, as_text = [], html.as_text
+        self.patch(html, "as_text", lambda *given: converted.append(1) or as_text(*given))
+        files = [winmail(tnef({0x1000: f"text{number}"})) for number in range(20)]
+        found = contents.read(multi("mixed", part("text/html", "a" * 200_000), *files))
+        self.assertEqual((len(converted), len(found.plain)), (4, 21))
