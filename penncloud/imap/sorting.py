@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Callable, Mapping, Sequence
-from datetime import UTC
-from email.utils import parsedate_to_datetime
 from typing import Any, Final
 
 from attrs import frozen
@@ -14,7 +12,7 @@ from attrs import frozen
 from penncloud.imap.fetch import message_size
 from penncloud.imap.structure import envelope_addresses
 from penncloud.imap.syntax import Arguments, BadCommand
-from penncloud.services.mail.headers import Headers
+from penncloud.services.mail.headers import Headers, parse_date
 from penncloud.services.mail.mailbox_cells import Entry
 
 # Characters of a subject that are compared.
@@ -53,11 +51,8 @@ def base_subject(headers: Headers) -> tuple[str, bool]:
 
 def sent_time(entry: Entry, headers: Headers) -> float:
     """Return the time of the field Date, or without a valid one that of arrival (RFC 5256, 2.2)."""
-    try:
-        date = parsedate_to_datetime(headers.text("date")[:100])
-        return date.replace(tzinfo=date.tzinfo or UTC).timestamp()
-    except (ValueError, OverflowError):
-        return entry.date
+    sent = parse_date(headers.text("date"))
+    return entry.date if sent is None else sent
 
 
 def _first_mailbox(name: str) -> Callable[[Entry, Headers], str]:

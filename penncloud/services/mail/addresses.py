@@ -57,10 +57,6 @@ class Address:
             local = '"' + re.sub(r'(["\\])', r"\\\1", local) + '"'
         return f"{local}@{self.domain}" if self.domain else local
 
-    @property
-    def is_ascii(self) -> bool:
-        return str(self).isascii()
-
 
 @frozen
 class NamedAddress:

@@ -12,6 +12,7 @@ import codecs
 import re
 import unicodedata
 from collections.abc import Mapping
+from datetime import UTC
 from email.utils import parsedate_to_datetime
 from itertools import groupby, islice
 
@@ -260,7 +261,9 @@ def clean_text(text: str) -> str:
 def parse_date(text: str) -> float | None:
     """Return the time in a Date field in Unix seconds, or None if it is invalid."""
     try:
-        return parsedate_to_datetime(text[:100]).timestamp()
+        date = parsedate_to_datetime(text[:100])
+        # "-0000" and unknown zones mean UTC (RFC 5322, 3.3 and 4.3), not the zone of this machine.
+        return date.replace(tzinfo=date.tzinfo or UTC).timestamp()
     except (ValueError, OverflowError):
         return None
 

@@ -26,7 +26,7 @@ from penncloud.platform.environment import Environment
 from penncloud.services.concurrency import gather
 from penncloud.services.mail.bodies import Bodies, BodyWriter
 from penncloud.services.mail.folders import BadFolder, same_name
-from penncloud.services.mail.headers import parse_headers
+from penncloud.services.mail.headers import parse_date, parse_headers
 from penncloud.services.mail.imports.folder_names import creatable_name
 from penncloud.services.mail.imports.source import (
     Skipped,
@@ -35,7 +35,6 @@ from penncloud.services.mail.imports.source import (
     SourceMessage,
     Unreadable,
     failed_message,
-    parse_date,
 )
 from penncloud.services.mail.mailbox import MAX_IMPORTED, Mailbox, NewEntry, mailbox_reference
 from penncloud.services.mail.summary import summarize

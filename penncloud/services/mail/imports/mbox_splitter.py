@@ -14,12 +14,12 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.services.mail.headers import parse_date
 from penncloud.services.mail.imports.source import (
     EMPTY_LINE,
     FIELD_NAME,
     Unreadable,
     count_usual_fields,
-    parse_date,
 )
 from penncloud.services.mail.summary import HEAD_BYTES
 

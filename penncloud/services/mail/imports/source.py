@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from email.utils import mktime_tz, parsedate_tz
 from tempfile import SpooledTemporaryFile
 from typing import Final, Protocol
 
@@ -186,12 +185,3 @@ def as_keywords(words: Iterable[str]) -> frozenset[str]:
     return frozenset(
         _NOT_IN_KEYWORD.sub("_", word)[:_MAX_KEYWORD_CHARS] for word in encoded if word
     )
-
-
-def parse_date(text: str) -> float | None:
-    """Return the Unix time of a date of a mail or mbox file, or None if it is invalid."""
-    parsed = parsedate_tz(text)
-    try:
-        return None if parsed is None else float(mktime_tz(parsed))
-    except (ValueError, OverflowError):
-        return None
