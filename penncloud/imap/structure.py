@@ -15,8 +15,8 @@ from penncloud.services.mail import mime
 from penncloud.services.mail.addresses import NamedAddress, parse_address_groups
 from penncloud.services.mail.headers import Headers, raw_parameters
 
-# Messages attached to each other. Deeper ones are described as files, and so are those that follow when the
-# attached messages have used up one `mime.Budget` or `MAX_ENVELOPES_BYTES`.
+# Messages attached to each other. Deeper ones are described as files. So are all further ones once the budget
+# of attached messages or `MAX_ENVELOPES_BYTES` is used up.
 MAX_NESTED_MESSAGES: Final = 10
 # Of the envelopes of attached messages, and of the fields from which their addresses are read.
 MAX_ENVELOPES_BYTES: Final = 512 * 1024

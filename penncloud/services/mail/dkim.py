@@ -124,13 +124,13 @@ class BodyDigest:
 
 def split_fields(header: bytes) -> list[bytes]:
     """Return the fields of a header section, each with its continuation lines and final CRLF."""
-    fields: list[bytes] = []
+    fields: list[list[bytes]] = []
     for line in header.splitlines(keepends=True):
         if line[:1] in (b" ", b"\t") and fields:
-            fields[-1] += line
+            fields[-1].append(line)
         elif line.strip(b"\r\n"):
-            fields.append(line)
-    return fields
+            fields.append([line])
+    return [b"".join(lines) for lines in fields]
 
 
 # -- signing -------------------------------------------------------------------------------------------
