@@ -37,4 +37,8 @@ assert.equal((await read("/streamed")).length, 100000);
 await client.deleteFile("/a");
 const names = (await client.getDirectoryContents("/")).map((each) => each.basename);
 assert.deepEqual(names, ["copy", "moved", "streamed"]);
+await client.createDirectory("/copy/deep");
+await client.putFileContents("/copy/deep/file", "");
+const deep = await client.getDirectoryContents("/", { deep: true });
+assert.ok(deep.some((each) => each.filename === "/copy/deep/file"));
 process.stdout.write(JSON.stringify(await client.getQuota()));
