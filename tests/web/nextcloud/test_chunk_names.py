@@ -46,3 +46,13 @@ class ChunkNameTests(ClientCase):
         await self.check(201, "MKCOL", _UPLOAD)
         for name in ("first", "-1", "1-", "1-2-3", "9" * 17):
             await self.check(400, "PUT", f"{_UPLOAD}/{name}", b"a")
+
+    async def test_upload_without_chunks_is_an_empty_file_only_if_that_is_announced(self) -> None:
+        await self.check(201, "PUT", f"{FILES}/a", b"old")
+        await self.check(201, "MKCOL", _UPLOAD)
+        await self.finish(400, "a")
+        self.assertEqual((await self.check(200, "GET", f"{FILES}/a")).body, b"old")
+        await self.check(
+            204, "MOVE", f"{_UPLOAD}/.file", destination=f"{FILES}/a", oc_total_length="0"
+        )
+        self.assertEqual((await self.check(200, "GET", f"{FILES}/a")).body, b"")
