@@ -2,6 +2,7 @@
 
 import base64
 
+import regex
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.imap.structure import index_message
@@ -9,6 +10,7 @@ from penncloud.services import charsets
 from penncloud.services.mail import contents, html, mime
 from penncloud.services.mail.headers import Headers
 from penncloud.services.mail.search.texts import field_values, read_texts
+from penncloud.services.mail.search.words import parse_phrase
 from penncloud.web.mail._messages import _Viewer
 from tests.services.mail_forms import multi, part, tnef, winmail
 
@@ -64,3 +66,16 @@ class WinmailTests(SynchronousTestCase):
         files = [winmail(tnef({0x1000: f"text{number}"})) for number in range(20)]
         found = contents.read(multi("mixed", part("text/html", "a" * 200_000), *files))
         self.assertEqual((len(converted), len(found.plain)), (4, 21))
+
+
+class PhraseTests(SynchronousTestCase):
+    def test_pattern_is_compiled_once_and_only_for_a_text_with_its_first_word(self):
+        compiled, compile_ = [], regex.compile
+        self.patch(
+            regex, "compile", lambda *given, **more: compiled.append(1) or compile_(*given, **more)
+        )
+        phrase = parse_phrase("one two")
+        self.assertEqual((phrase.is_in("three"), len(compiled)), (False, 0))
+        self.assertEqual(
+            (phrase.is_in("one, two"), phrase.is_in("two one"), len(compiled)), (True, False, 1)
+        )

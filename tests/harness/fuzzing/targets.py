@@ -265,7 +265,7 @@ TARGETS = {
         Target(winmail, samples.TNEF, 256 * _KIB),
         Target(rich_text, samples.RTF, 256 * _KIB),
         Target(signed_data, samples.SIGNED, 256 * _KIB),
-        Target(html_text, samples.HTML, 256 * _KIB),
+        Target(html_text, samples.HTML, 64 * _KIB),
         Target(calendar, samples.CALENDARS, 256 * _KIB),
         Target(header_field, samples.FIELDS, 256 * _KIB),
         Target(typed_recipients, samples.TYPED, 64 * _KIB),

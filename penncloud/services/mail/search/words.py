@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from functools import cached_property
 from itertools import pairwise
 from typing import Final
 
@@ -99,12 +100,17 @@ class Phrase:
     words: Sequence[str]
     is_prefix: bool
     is_exact: bool
-    _pattern: regex.Pattern[str]
+    _pattern: str
     _first: str
+
+    @cached_property
+    def _compiled(self) -> regex.Pattern[str]:
+        # This takes milliseconds for each word, and most searches are answered by the index.
+        return regex.compile(self._pattern, regex.VERSION1, cache_pattern=False)
 
     def is_in(self, text: str) -> bool:
         """Return whether a folded text contains the phrase."""
-        return self._first in text and self._pattern.search(text) is not None
+        return self._first in text and self._compiled.search(text) is not None
 
 
 def parse_phrase(text: str, *, is_prefix: bool = False) -> Phrase | None:
@@ -132,7 +138,7 @@ def parse_phrase(text: str, *, is_prefix: bool = False) -> Phrase | None:
         [each[:MAX_WORD_CHARS] for each in words],
         is_prefix,
         words == [kept] and len(kept) < MAX_WORD_CHARS,
-        regex.compile(pattern, regex.VERSION1, cache_pattern=False),
+        pattern,
         tokens[0][0],
     )
 
@@ -148,7 +154,7 @@ def _address(address: str, *, is_prefix: bool) -> Phrase:
         [address[:MAX_WORD_CHARS]],
         is_prefix or not has_dot,
         (is_prefix or has_dot) and len(address) < MAX_WORD_CHARS,
-        regex.compile(pattern, regex.VERSION1, cache_pattern=False),
+        pattern,
         address,
     )
 
