@@ -26,7 +26,8 @@ from tests.processes.cluster import ROOT
 LIST = Path(__file__).with_name("offered.txt")
 ROLES = ("coordinator", "storage", "http", "smtp", "imap", "lb", "single")
 _SCRIPTS = ("up", "test", "simulate", "torture")
-_MODULES = ("table", "client.connect", "client.cluster_table", "client.directory")
+_CLIENT = (ROOT / "penncloud/store/client").glob("[a-z]*.py")
+_MODULES = ("table", *(f"client.{path.stem}" for path in _CLIENT))
 
 
 def commands(parser, prefix="cli"):

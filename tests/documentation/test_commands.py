@@ -46,6 +46,10 @@ EXECUTED_BY = {
         "tests.ec2.test_ec2.DeployTests.test_commands"
     ),
     r"restic -r \S+ init": "tests.interop.suite_rclone.RcloneTests.test_restic",
+    r"rclone touch": "tests.web.dav.test_current_rclone.CurrentRcloneTests",
+    r"(node add|node drain|up) --within|status --json": "tests.compatibility.test_old_commands.OptionTests",
+    r"penncloud (simulate|torture)": "tests.compatibility.test_old_commands.ScriptTests",
+    r"twistd penncloud-(ROLE|http --admin-password)": "tests.compatibility.test_old_keys.ServerOptionTests",
     r"rclone serve webdav": "tests.documentation.test_commands.ScriptTests.test_benchmarks",
     r"scripts/torture( .*)?": "tests.processes.test_torture.TortureTests.test_short_run",
 }
@@ -53,6 +57,8 @@ NOT_EXECUTED = {
     r"apt install .*": "needs the network",
     r"pip install -e '\.\[bench\]'": "needs the network, because no test uses these packages",
     r"scripts/test( .*)?|scripts/interop|\.ci/run": "runs these tests",
+    r"UPDATE_OFFERED=1 .*|\S+ -m tests\.compatibility\.make_release_data .*": "changes files of the tests",
+    r"scripts/fuzz( .*)?": "installs atheris. tests.harness.fuzzing runs its targets",
     r"scripts/check-install": "downloads Debian and runs tests",
     r"wapiti .*": "scans for a minute, and Debian 12 does not have version 3.2",
     r"kill -9|nc -N|scripts/ec2": "only names a program",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import shutil
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -35,7 +36,7 @@ from tests.services.unreliable_table import UnreliableTable
 from tests.store.client.fake_s3 import GOOGLE, FakeS3, listing
 from tests.store.table_contract import raised
 
-EARLIER_BACKUPS = sorted((Path(__file__).parents[1] / "processes").glob("backup-0.*"))
+EARLIER_BACKUPS = sorted((Path(__file__).parents[1] / "compatibility/releases").glob("*.tar.xz"))
 LARGE_TEXT = "A line of a long message.\n" * (INLINE_BYTES // 20)
 
 
@@ -171,14 +172,22 @@ class ReferenceTests(TestCase):
 
     def test_contents_of_earlier_releases_are_checked(self) -> None:
         self.assertTrue(EARLIER_BACKUPS)
-        for directory in EARLIER_BACKUPS:
-            repository = Repository(directory)
+        for archive in EARLIER_BACKUPS:
+            directory = Path(self.mktemp())
+            shutil.unpack_archive(archive, directory)
+            repository = Repository(directory / "backup")
             manifest = repository.latest()
             self.assertEqual(verify_backup(repository, manifest), {})
             cells = list(repository.all_cells(manifest.name, manifest.tablets))
             contents = {(c.row, c.col) for c in cells if c.col in (b"data", b"raw")}
             others = [cell for cell in cells if (cell.row, cell.col) not in contents]
-            self.assertEqual(set(find_gaps(others.copy, repository.value)), contents)
+            # The contents of deleted files wait for the cleanup.
+            deleted = {
+                (b"blob/%b/0" % c.col.removeprefix(b"garbage/"), b"data")
+                for c in others
+                if c.col.startswith(b"garbage/")
+            }
+            self.assertEqual(set(find_gaps(others.copy, repository.value)), contents - deleted)
 
 
 class BucketTests(TestCase):

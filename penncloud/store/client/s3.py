@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping
+from contextlib import aclosing
 from functools import partial
 from typing import Any, Final, TypeVar
 from urllib.parse import parse_qs, quote, urlencode, urlsplit
@@ -31,15 +32,17 @@ from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.rpc.backoff import Backoff
+from penncloud.store.client import s3_responses
 from penncloud.store.client.s3_responses import (
     NOT_S3,
     ListPage,
     Response,
     S3Error,
-    StoredObject,
     Transient,
 )
 from penncloud.store.table import StorageFailed, StorageFull, Unavailable
+
+StoredObject = s3_responses.StoredObject  # offered under this name
 
 DEFAULT_DEADLINE_S: Final = 30.0
 # An attempt that takes longer is repeated.
@@ -156,8 +159,15 @@ class Bucket:
         read = partial(self._check, allow_missing=True)
         await self._request("DELETE", key, read, deadline_s=deadline_s)
 
-    async def list_objects(self, prefix: str) -> AsyncIterator[list[StoredObject]]:
-        """Yield all objects with a prefix, in pages."""
+    async def list_page(self, prefix: str, after: str) -> tuple[list[StoredObject], bool]:
+        """Return the first page of `list_objects`, and whether there are more."""
+        async with aclosing(self.list_objects(prefix, after)) as pages:
+            return await anext(pages, []), await anext(pages, None) is not None
+
+    async def list_objects(
+        self, prefix: str, after: str = ""
+    ) -> AsyncGenerator[list[StoredObject], None]:
+        """Yield the objects with a prefix whose keys are greater than `after`, in pages."""
         prefix = self._url.prefix + prefix
 
         def read(response: Response) -> ListPage:
@@ -165,6 +175,8 @@ class Bucket:
             return ListPage.parse(response, prefix)
 
         query: Mapping[str, str] | None = {"list-type": "2"}
+        if after:
+            query = {"list-type": "2", "start-after": self._url.prefix + after}
         # Queries and last keys of the earlier pages, to notice a server that repeats itself.
         seen: set[str] = set()
         previous: set[StoredObject] = set()
