@@ -131,6 +131,7 @@ class DirectoryCommandTests(SynchronousTestCase):
                     "id": 4,
                     "range": [0, 2**31],
                     "epoch": 2,
+                    "cfg": 2,
                     "primary": "storage-1",
                     "members": ["storage-1", "storage-2"],
                     "learners": [],

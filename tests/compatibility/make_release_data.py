@@ -6,11 +6,11 @@ Run it once after each release, and first add the new kinds of data here and in 
 has the release's example configuration, and `expected.json` with what the release itself has read.
 """
 
+import argparse
 import json
 import re
 import shutil
 import subprocess
-import sys
 import tarfile
 import tempfile
 from email.message import EmailMessage
@@ -256,4 +256,8 @@ def _add_second_factors(user):
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("version")
+    parser.add_argument("commit")
+    arguments = parser.parse_args()
+    main(arguments.version, arguments.commit)

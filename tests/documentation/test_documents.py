@@ -27,7 +27,7 @@ _MODULES = {
     "scripts/torture": ["tests.harness.torture"],
 }
 _OWN_COMMAND = re.compile(r"(?:\S*/bin/)?(?:python -m |(?=penncloud |scripts/|\.ci/))([^|]*)")
-_PLACEHOLDERS = {"GB": "1", "VERSION": "0.4"}
+_PLACEHOLDERS = {"GB": "1"}
 
 
 def _module_and_arguments(command: str) -> list[str]:
