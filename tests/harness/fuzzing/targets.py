@@ -268,7 +268,7 @@ TARGETS = {
         Target(html_text, samples.HTML, 64 * _KIB),
         Target(calendar, samples.CALENDARS, 256 * _KIB),
         Target(header_field, samples.FIELDS, 256 * _KIB),
-        Target(typed_recipients, samples.TYPED, 64 * _KIB),
+        Target(typed_recipients, samples.TYPED, typed_addresses.MAX_TYPED_BYTES),
         Target(search_query, samples.QUERIES, query.MAX_CHARS),
         Target(dav_xml, samples.DAV_XML, 128 * _KIB),
         Target(dav_header, samples.DAV_HEADERS, 32 * _KIB),
