@@ -273,6 +273,6 @@ TARGETS = {
         Target(dav_xml, samples.DAV_XML, 128 * _KIB),
         Target(dav_header, samples.DAV_HEADERS, 32 * _KIB),
         Target(form, samples.FORMS, 256 * _KIB),
-        Target(mbox, samples.MBOXES, 256 * _KIB),
+        Target(mbox, samples.MBOXES, 64 * _KIB),
     )
 }
