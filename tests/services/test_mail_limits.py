@@ -9,6 +9,7 @@ from penncloud.imap.structure import index_message
 from penncloud.services import charsets
 from penncloud.services.mail import contents, html, mime
 from penncloud.services.mail.headers import Headers
+from penncloud.services.mail.invitation import parse_invitation
 from penncloud.services.mail.search.texts import field_values, read_texts
 from penncloud.services.mail.search.words import parse_phrase
 from penncloud.web.mail._messages import _Viewer
@@ -79,3 +80,11 @@ class PhraseTests(SynchronousTestCase):
         self.assertEqual(
             (phrase.is_in("one, two"), phrase.is_in("two one"), len(compiled)), (True, False, 1)
         )
+
+
+class InvitationTests(SynchronousTestCase):
+    def test_event_with_a_very_long_zone_is_shown(self):
+        event = (
+            f"BEGIN:VEVENT\nSUMMARY:Tea\nDTSTART;TZID={'e/' * 2000}x:20260504T100000\nEND:VEVENT\n"
+        )
+        self.assertEqual(parse_invitation(f"BEGIN:VCALENDAR\n{event}").start.zone, "e/" * 50)

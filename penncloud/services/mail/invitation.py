@@ -136,12 +136,13 @@ def _time(parameters: Mapping[str, str], value: str) -> EventTime | None:
         return EventTime(time.date())
     if match[3]:
         return EventTime(time.replace(tzinfo=UTC))
-    zone = parameters.get("TZID", "")
+    # ZoneInfo imports a package for each "/" in a name, recursively.
+    zone = parameters.get("TZID", "")[:100]
     try:
         return EventTime(time.replace(tzinfo=ZoneInfo(zone)))
     except (ValueError, KeyError, OSError):
         # Outlook has names of its own, such as "W. Europe Standard Time".
-        return EventTime(time, clean_text(zone)[:100])
+        return EventTime(time, clean_text(zone))
 
 
 def _end(event: Mapping[str, tuple[Mapping[str, str], str]], start: EventTime) -> EventTime | None:

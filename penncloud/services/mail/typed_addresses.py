@@ -360,8 +360,9 @@ class _Reader:
         for cell in filter(_has_address, cells):
             self._read_pieces(_split(cell, ","), "list")
         if context == "alone":
+            row = _typed([each for cell in cells for each in cell])
             for cell in filter(_is_lower, others):
-                self._ask_if_local(_name(cell), _typed([each for cell in cells for each in cell]))
+                self._ask_if_local(_name(cell), row)
         names = [name for name in map(_name, others) if not re.search("[0-9/]", name)][:2]
         if names and len(self.entries) == first + 1 and not self.entries[-1].name:
             name = names[0] if " " in "".join(names) else " ".join(names)
