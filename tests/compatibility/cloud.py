@@ -53,7 +53,8 @@ class Cloud(contextlib.ExitStack):
         clock = self.data.with_name("clock")
         clock.mkdir(parents=True)
         (clock / "sitecustomize.py").write_text(_CLOCK.format(self._offset_s))
-        self._environment["PYTHONPATH"] += f"{os.pathsep}{clock}"
+        # First, because the path of trial's workers contains Debian's own sitecustomize.py.
+        self._environment["PYTHONPATH"] = f"{clock}{os.pathsep}{self._environment['PYTHONPATH']}"
         self.callback(self.cluster.kill_all)
 
     def now(self):
