@@ -32,7 +32,7 @@ _OPTIONS: Final = ("MIN", "MAX", "ALL", "COUNT", "SAVE")
 # Messages whose header fields are parsed together, and messages that are read at the same time.
 _BATCH: Final = 1000
 _CONCURRENT_READS: Final = 16
-# Beginnings of Python's names for the character sets of searches. Its other codecs are none.
+# Prefixes of the accepted codec names. Python also has codecs that are not character sets.
 _CHARSETS: Final = ("utf-8", "iso", "cp", "euc", "gb", "big5", "shift_jis", "koi8", "tis", "mac")
 
 

@@ -50,7 +50,7 @@ def base_subject(headers: Headers) -> tuple[str, bool]:
 
 
 def sent_time(entry: Entry, headers: Headers) -> float:
-    """Return the time of the field Date, or without a valid one that of arrival (RFC 5256, 2.2)."""
+    """Return the time in the field Date, or the arrival time if it is invalid (RFC 5256, 2.2)."""
     sent = parse_date(headers.text("date"))
     return entry.date if sent is None else sent
 
