@@ -23,7 +23,7 @@ from typing import Any
 from penncloud.cli._cluster import with_table
 from penncloud.cli._main import parser as commands
 from penncloud.platform.environment import Environment
-from penncloud.services.concurrency import TaskPool, gather
+from penncloud.services.base.concurrency import TaskPool, gather
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.mailbox import Mailbox, NewEntry
 from penncloud.services.mail.mailbox_cells import SEEN

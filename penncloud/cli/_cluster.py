@@ -19,8 +19,8 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.rpc.endpoints import address_text
-from penncloud.services.audit import AuditLog
-from penncloud.services.user_names import user_name, user_names
+from penncloud.services.base.audit import AuditLog
+from penncloud.services.identity.user_names import user_name, user_names
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
 from penncloud.store.table import Table, Unavailable

@@ -12,10 +12,10 @@ from penncloud.deploy.local_cluster import LocalCluster
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.accounts import Accounts
-from penncloud.services.chat import Chat
+from penncloud.services.base.addresses import NamedAddress
+from penncloud.services.chat.rooms import Chat
 from penncloud.services.files import ROOT, Files
-from penncloud.services.mail.addresses import NamedAddress
+from penncloud.services.identity.accounts import Accounts
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.local_delivery import LocalDelivery

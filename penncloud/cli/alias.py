@@ -14,8 +14,8 @@ from penncloud.cli._cluster import (
 )
 from penncloud.cli._command import DONE, add_command, add_group, format_table
 from penncloud.platform.environment import Environment
+from penncloud.services.identity.user_names import bare_address
 from penncloud.services.mail.aliases import Aliases
-from penncloud.services.user_names import bare_address
 from penncloud.store.table import Table
 
 

@@ -33,8 +33,8 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.resources import version
 from penncloud.rpc.endpoints import address_text, client_endpoint, internal_endpoint
-from penncloud.services.accounts import ADMIN, Accounts
-from penncloud.services.certificates import read_certificate, read_renewal_state
+from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
+from penncloud.services.identity.accounts import ADMIN, Accounts
 from penncloud.services.mail.dns_records import RecordChecker
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.client.directory import NodeInfo

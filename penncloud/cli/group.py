@@ -15,8 +15,8 @@ from penncloud.cli._cluster import (
 )
 from penncloud.cli._command import DONE, add_command, add_group, format_table
 from penncloud.platform.environment import Environment
-from penncloud.services.accounts import Accounts, check_not_foreign
-from penncloud.services.groups import Groups
+from penncloud.services.identity.accounts import Accounts, check_not_foreign
+from penncloud.services.identity.groups import Groups
 from penncloud.store.table import Table
 
 

@@ -16,7 +16,8 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.typed_text import read_stdin_line
-from penncloud.services.accounts import NoSuchAccount, find_account
+from penncloud.services.identity.accounts import NoSuchAccount, find_account
+from penncloud.services.identity.quotas import Quotas
 from penncloud.services.mail.imports import (
     Counts,
     ImapAccount,
@@ -26,7 +27,6 @@ from penncloud.services.mail.imports import (
     Source,
     SourceFolder,
 )
-from penncloud.services.quotas import Quotas
 from penncloud.store.table import Table
 
 # Lines about files that are not mail. A directory can have thousands of them.

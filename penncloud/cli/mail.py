@@ -24,8 +24,8 @@ from penncloud.deploy.layout import Layout
 from penncloud.platform.config import Http, Smtp, parse_address, read_file, section
 from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.platform.environment import Environment
-from penncloud.services.accounts import NoSuchAccount, find_account
-from penncloud.services.concurrency import TaskPool
+from penncloud.services.base.concurrency import TaskPool
+from penncloud.services.identity.accounts import NoSuchAccount, find_account
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.dkim_keys import DkimKeys, KeyNotPublished
 from penncloud.services.mail.dns_records import RecordCheck, RecordChecker

@@ -39,12 +39,18 @@ from penncloud.platform.dns import DnsClient, LookupFailed, configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
-from penncloud.services.accounts import ADMIN, Accounts, NameTaken, check_not_foreign, is_valid_name
-from penncloud.services.certificate_orders import OrderFailed
-from penncloud.services.certificate_renewal import CertificateRenewal
-from penncloud.services.mail.addresses import BadAddress, ascii_domain
-from penncloud.services.passwords import BadPassword, check_password
-from penncloud.services.user_names import user_name
+from penncloud.services.base.addresses import BadAddress, ascii_domain
+from penncloud.services.cluster.certificate_orders import OrderFailed
+from penncloud.services.cluster.certificate_renewal import CertificateRenewal
+from penncloud.services.identity.accounts import (
+    ADMIN,
+    Accounts,
+    NameTaken,
+    check_not_foreign,
+    is_valid_name,
+)
+from penncloud.services.identity.passwords import BadPassword, check_password
+from penncloud.services.identity.user_names import user_name
 from penncloud.store.table import Table
 
 _UNIT: Final = unit_name(SINGLE)

@@ -36,9 +36,9 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import choose_reactor
-from penncloud.services.accounts import ADMIN
-from penncloud.services.mail.addresses import BadAddress, parse_address
-from penncloud.services.passwords import check_password
+from penncloud.services.base.addresses import BadAddress, parse_address
+from penncloud.services.identity.accounts import ADMIN
+from penncloud.services.identity.passwords import check_password
 
 _SERVER_NAMES = {
     "coordinator": "coordinators",

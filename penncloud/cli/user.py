@@ -19,11 +19,11 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.sizes import GB, parse_quota, quota_text
 from penncloud.platform.typed_text import read_stdin_line
-from penncloud.services.accounts import Account, Accounts, NoSuchAccount
-from penncloud.services.app_passwords import AppPasswords
-from penncloud.services.invitations import Invitations
-from penncloud.services.quotas import Quotas
-from penncloud.services.two_factor import TwoFactor
+from penncloud.services.identity.accounts import Account, Accounts, NoSuchAccount
+from penncloud.services.identity.app_passwords import AppPasswords
+from penncloud.services.identity.invitations import Invitations
+from penncloud.services.identity.quotas import Quotas
+from penncloud.services.identity.two_factor import TwoFactor
 from penncloud.store.table import Table
 
 

@@ -7,7 +7,7 @@ from typing import Final, Literal
 
 import msgspec
 
-from penncloud.services.certificates import PublicCertificate, RenewalState
+from penncloud.services.cluster.certificates import PublicCertificate, RenewalState
 from penncloud.store.client.directory import ClusterView, NodeInfo
 
 Level = Literal["ok", "warn", "bad"]

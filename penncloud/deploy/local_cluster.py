@@ -55,8 +55,8 @@ from penncloud.platform.lockfile import DirectoryLock
 from penncloud.platform.supervisor import Launch, SupervisedProcess
 from penncloud.platform.tls import ADMIN, Credentials, UnverifiedTls
 from penncloud.rpc.endpoints import address_text, client_endpoint
-from penncloud.services.accounts import Accounts
-from penncloud.services.user_names import user_name
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.user_names import user_name
 from penncloud.store.client.connect import check_store, connect_table
 from penncloud.store.table import Table, Unavailable
 

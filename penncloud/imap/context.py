@@ -9,7 +9,7 @@ from penncloud.imap.fetch import MessageReader
 from penncloud.imap.syntax import Refused
 from penncloud.platform.config import Imap
 from penncloud.platform.environment import Environment
-from penncloud.services.authentication import Authenticator
+from penncloud.services.identity.authentication import Authenticator
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import same_name
 from penncloud.services.mail.local_delivery import LocalDelivery

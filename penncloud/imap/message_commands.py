@@ -24,7 +24,7 @@ from penncloud.imap.syntax import (
     resolve_sequence_set,
 )
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.folders import Folder
 from penncloud.services.mail.mailbox_cells import SEEN, Entry

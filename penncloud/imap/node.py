@@ -18,16 +18,16 @@ from penncloud.platform.listening import listen, port_of
 from penncloud.platform.proxy_protocol import ForwardedConnections
 from penncloud.platform.tls import over_tls
 from penncloud.rpc.registration import identity, new_incarnation
-from penncloud.services.accounts import Accounts
-from penncloud.services.authentication import Authenticator
-from penncloud.services.certificates import (
+from penncloud.services.cluster.certificates import (
     CertificateUpdates,
     create_server_certificate,
     read_certificate,
 )
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.identity.quotas import Quotas
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.quotas import Quotas
 from penncloud.store.client.connect import StoreTable
 from penncloud.store.client.directory import ServerDirectory, ServerRegistration
 

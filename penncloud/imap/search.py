@@ -20,8 +20,8 @@ from penncloud.imap.fetch import MessageReader, message_size
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import MAX_DEPTH, Arguments, BadCommand, Refused, is_in_ranges
 from penncloud.platform.environment import Environment
-from penncloud.services.concurrency import gather
-from penncloud.services.folding import fold
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.folding import fold
 from penncloud.services.mail import mime
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.headers import MAX_HEADER_BYTES, Headers, parse_headers

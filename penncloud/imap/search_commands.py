@@ -18,7 +18,7 @@ from penncloud.imap.sorting import parse_order, sort_messages
 from penncloud.imap.syntax import Arguments, BadCommand, Refused, format_sequence_set, ranges_of
 from penncloud.imap.threads import format_threads, thread_fields
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.headers import Headers, parse_headers
 from penncloud.services.mail.mailbox_cells import Entry

@@ -27,6 +27,8 @@ from penncloud.imap.selected import ClientState, SelectedFolder, parse_client_st
 from penncloud.imap.syntax import Arguments, BadCommand, Refused
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.folders import (
     BadFolder,
@@ -36,8 +38,6 @@ from penncloud.services.mail.folders import (
     NoSuchFolder,
 )
 from penncloud.services.mail.mailbox import Mailbox
-from penncloud.services.quotas import QuotaExceeded
-from penncloud.services.throttle import TooManyAttempts
 from penncloud.store.table import Subscription, Unavailable
 
 if TYPE_CHECKING:

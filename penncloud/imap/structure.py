@@ -10,9 +10,9 @@ from urllib.parse import quote as percent_encode
 from attrs import define, field, frozen
 
 from penncloud.imap.syntax import quote
-from penncloud.services.charsets import limits_guesses
+from penncloud.services.base.addresses import NamedAddress, parse_address_groups
+from penncloud.services.base.charsets import limits_guesses
 from penncloud.services.mail import mime
-from penncloud.services.mail.addresses import NamedAddress, parse_address_groups
 from penncloud.services.mail.headers import Headers, raw_parameters
 
 # Messages attached to each other. Deeper ones are described as files. So are all further ones once the budget

@@ -16,7 +16,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.registration import CERTIFICATE_PATH
-from penncloud.services.certificates import PublicCertificate
+from penncloud.services.cluster.certificates import PublicCertificate
 
 _TIMEOUT_S: Final = 10.0
 

@@ -22,7 +22,7 @@ from penncloud.platform.http_server import ClientChannel, ClientSite
 from penncloud.platform.listening import listen, port_of
 from penncloud.platform.tls import over_tls
 from penncloud.rpc.registration import identity
-from penncloud.services.certificates import (
+from penncloud.services.cluster.certificates import (
     CertificateUpdates,
     create_server_certificate,
     public_names,

@@ -15,8 +15,8 @@ from urllib.parse import quote
 
 from attrs import frozen
 
+from penncloud.services.base.addresses import BadAddress, NamedAddress, ascii_domain
 from penncloud.services.mail import mime
-from penncloud.services.mail.addresses import BadAddress, NamedAddress, ascii_domain
 from penncloud.services.mail.compose import address_field, unstructured
 from penncloud.services.mail.dkim import split_fields
 from penncloud.services.mail.headers import Headers, parse_parameters

@@ -11,7 +11,7 @@ from attrs import define
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
-from penncloud.services.mail.addresses import NamedAddress
+from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.compose import OutgoingMessage
 from penncloud.services.mail.compose import headers as compose_headers

@@ -17,8 +17,8 @@ from penncloud.platform import tracing
 from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import both, gather
-from penncloud.services.mail.addresses import Address
+from penncloud.services.base.addresses import Address
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.mail.bodies import BodyWriter
 from penncloud.services.mail.folders import INBOX, JUNK
 from penncloud.services.mail.local_delivery import LocalDelivery

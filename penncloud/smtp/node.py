@@ -23,22 +23,22 @@ from penncloud.platform.listening import PortTaken, listen, port_of
 from penncloud.platform.proxy_protocol import ForwardedConnections
 from penncloud.platform.tls import over_tls
 from penncloud.rpc.registration import MailStatus, identity, new_incarnation
-from penncloud.services.accounts import Accounts
-from penncloud.services.authentication import Authenticator
-from penncloud.services.certificates import (
+from penncloud.services.base.addresses import BadAddress, ascii_domain
+from penncloud.services.base.cleanup import PeriodicCleanup
+from penncloud.services.cluster.certificates import (
     CertificateUpdates,
     create_server_certificate,
     read_certificate,
 )
-from penncloud.services.cleanup import PeriodicCleanup
-from penncloud.services.mail.addresses import BadAddress, ascii_domain
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.identity.quotas import Quotas
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.garbage_collector import GarbageCollector
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Queue
-from penncloud.services.quotas import Quotas
 from penncloud.smtp.dsn import StatusNotifier
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.queue_runner import QueueRunner

@@ -12,7 +12,7 @@ from twisted.mail.smtp import IMessage, IMessageDelivery
 from zope.interface import implementer
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.mail.addresses import Address
+from penncloud.services.base.addresses import Address
 from penncloud.smtp.commands import MailCommand, Refusal
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery, IncomingMessage
 from penncloud.smtp.submission import UserDelivery, UserMessage

@@ -10,15 +10,15 @@ from twisted.internet.defer import Deferred, TimeoutError
 
 from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
-from penncloud.services.concurrency import gather
-from penncloud.services.mail import dmarc, spf
-from penncloud.services.mail.addresses import (
+from penncloud.services.base.addresses import (
     Address,
     BadAddress,
     NamedAddress,
     ascii_domain,
     parse_address_list,
 )
+from penncloud.services.base.concurrency import gather
+from penncloud.services.mail import dmarc, spf
 from penncloud.services.mail.dkim import (
     DNS_NAME,
     BodyDigest,

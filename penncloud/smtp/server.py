@@ -35,8 +35,8 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.timeouts import BatchedTimeoutMixin, Timeout
+from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.mail.outbox import MAX_RECIPIENTS
-from penncloud.services.throttle import TooManyAttempts
 from penncloud.smtp.commands import MailCommand, Refusal, parse_mail, parse_rcpt
 from penncloud.smtp.data import DataDecoder
 from penncloud.smtp.inbound_delivery import InboundDelivery

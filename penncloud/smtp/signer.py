@@ -11,7 +11,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.dns import LookupFailed
 from penncloud.platform.environment import Environment
-from penncloud.services.mail.addresses import comparable
+from penncloud.services.base.addresses import comparable
 from penncloud.services.mail.dkim import BodyDigest, SigningKey, sign
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.headers import parse_headers

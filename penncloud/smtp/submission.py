@@ -10,8 +10,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.authentication import Authenticator
-from penncloud.services.mail.addresses import (
+from penncloud.services.base.addresses import (
     Address,
     BadAddress,
     NamedAddress,
@@ -19,6 +18,8 @@ from penncloud.services.mail.addresses import (
     parse_address,
     parse_address_list,
 )
+from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.compose import address_field
 from penncloud.services.mail.headers import Headers, decode_text
 from penncloud.services.mail.local_delivery import LocalDelivery
@@ -31,7 +32,6 @@ from penncloud.services.mail.outbox import (
     TooManyToday,
     UnknownRecipients,
 )
-from penncloud.services.quotas import QuotaExceeded
 from penncloud.smtp.commands import Refusal, qualified
 from penncloud.smtp.inbound_delivery import Envelope, HeaderFilter
 from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd

@@ -5,17 +5,17 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from penncloud.services.accounts import (
+from penncloud.services.base.addresses import BadAddress, parse_address
+from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.accounts import (
     Account,
     AccountChanged,
     BadName,
     NameTaken,
 )
-from penncloud.services.app_passwords import AppPasswords, TooManyPasswords
-from penncloud.services.invitations import InvalidInvitation, Invitations
-from penncloud.services.mail.addresses import BadAddress, parse_address
-from penncloud.services.passwords import MIN_CHARACTERS, BadPassword
-from penncloud.services.throttle import TooManyAttempts
+from penncloud.services.identity.app_passwords import AppPasswords, TooManyPasswords
+from penncloud.services.identity.invitations import InvalidInvitation, Invitations
+from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.web.application import Application, json_response, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError

@@ -8,11 +8,16 @@ from typing import Final
 from attrs import define
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.accounts import BadName, NameTaken, NoSuchAccount
-from penncloud.services.groups import Groups, NoSuchGroup
+from penncloud.services.base.natural_order import natural_key
+from penncloud.services.identity.accounts import BadName, NameTaken, NoSuchAccount
+from penncloud.services.identity.groups import Groups, NoSuchGroup
+from penncloud.services.identity.user_names import (
+    AmbiguousNames,
+    bare_address,
+    user_name,
+    user_names,
+)
 from penncloud.services.mail.aliases import CATCH_ALL, Alias, Aliases, BadAlias
-from penncloud.services.natural_order import natural_key
-from penncloud.services.user_names import AmbiguousNames, bare_address, user_name, user_names
 from penncloud.web.application import Application, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence

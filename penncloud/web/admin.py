@@ -16,7 +16,7 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.admin import (
+from penncloud.services.cluster.admin import (
     ACTIONS,
     Action,
     Administration,
@@ -25,7 +25,7 @@ from penncloud.services.admin import (
     StoppedServers,
     hash_range,
 )
-from penncloud.services.cell_browser import (
+from penncloud.services.cluster.cell_browser import (
     BadAddress,
     CellBrowser,
     Cursor,

@@ -25,9 +25,9 @@ from twisted.python.failure import Failure
 from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.quotas import QuotaExceeded
-from penncloud.services.sessions import Session
-from penncloud.services.throttle import TooManyAttempts
+from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.identity.sessions import Session
 from penncloud.store.table import InvalidRequest, StorageFull
 from penncloud.web.body import BodySlots
 from penncloud.web.context import WebContext

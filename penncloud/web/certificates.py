@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.rpc.registration import CERTIFICATE_PATH
-from penncloud.services.certificates import find_challenge_response, read_certificate
+from penncloud.services.cluster.certificates import find_challenge_response, read_certificate
 from penncloud.web.application import Application, json_response
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError

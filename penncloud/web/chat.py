@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
-from penncloud.services.chat import BadMessage, Chat, is_cursor
-from penncloud.services.sessions import Session
+from penncloud.services.chat.rooms import BadMessage, Chat, is_cursor
+from penncloud.services.identity.sessions import Session
 from penncloud.web.application import Application, json_response, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError

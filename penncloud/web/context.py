@@ -19,13 +19,15 @@ from penncloud.platform.config import Cluster, Http
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.sizes import size_text
-from penncloud.services.accounts import Accounts
-from penncloud.services.admin import ServerControl
-from penncloud.services.audit import AuditLog
-from penncloud.services.authentication import Authenticator
-from penncloud.services.cell_browser import RawCells
+from penncloud.services.base.addresses import NamedAddress, comparable, parse_address_list
+from penncloud.services.base.audit import AuditLog
+from penncloud.services.cluster.admin import ServerControl
+from penncloud.services.cluster.cell_browser import RawCells
 from penncloud.services.files import Files
-from penncloud.services.mail.addresses import NamedAddress, comparable, parse_address_list
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.identity.quotas import Quotas
+from penncloud.services.identity.sessions import Sessions
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import Folder
 from penncloud.services.mail.local_delivery import LocalDelivery
@@ -34,8 +36,6 @@ from penncloud.services.mail.notices import Notices
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Queue
 from penncloud.services.previews.renderer import Renderer
-from penncloud.services.quotas import Quotas
-from penncloud.services.sessions import Sessions
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 from penncloud.web.events import Events

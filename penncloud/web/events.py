@@ -23,7 +23,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
-from penncloud.services.sessions import Session, Sessions
+from penncloud.services.identity.sessions import Session, Sessions
 from penncloud.store.table import Subscription, Table, Unavailable
 from penncloud.web.errors import ClientGone, WebError
 from penncloud.web.request import WebRequest

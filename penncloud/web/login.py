@@ -6,9 +6,9 @@ import math
 from typing import Final
 from urllib.parse import urlencode
 
-from penncloud.services.accounts import Account
-from penncloud.services.throttle import TooManyAttempts
-from penncloud.services.two_factor import PENDING_LOGIN_S
+from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.two_factor import PENDING_LOGIN_S
 from penncloud.web.application import see_other
 from penncloud.web.context import WebContext
 from penncloud.web.devices import describe_device

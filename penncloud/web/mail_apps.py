@@ -15,7 +15,7 @@ from attrs import frozen
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Http
-from penncloud.services.mail.addresses import BadAddress, parse_address
+from penncloud.services.base.addresses import BadAddress, parse_address
 from penncloud.services.mail.dns_records import SERVICE_PORTS
 from penncloud.web.application import Application
 from penncloud.web.context import WebContext

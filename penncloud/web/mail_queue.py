@@ -8,7 +8,7 @@ from typing import Any, Final
 from attrs import define, frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.headers import parse_headers
 from penncloud.services.mail.queue import Item, NotChanged, Queue, Recipient
 from penncloud.web.application import Application, see_other

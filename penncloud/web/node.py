@@ -21,11 +21,13 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.metrics import Family
 from penncloud.rpc.registration import MailStatus, Worker, identity, new_incarnation
-from penncloud.services.accounts import ADMIN, Accounts, BadName, NameTaken
-from penncloud.services.certificate_renewal import CertificateRenewal
-from penncloud.services.certificate_warnings import CertificateWarnings
-from penncloud.services.cleanup import PeriodicCleanup
+from penncloud.services.base.cleanup import PeriodicCleanup
+from penncloud.services.cluster.certificate_renewal import CertificateRenewal
+from penncloud.services.cluster.certificate_warnings import CertificateWarnings
 from penncloud.services.files import Files
+from penncloud.services.identity.accounts import ADMIN, Accounts, BadName, NameTaken
+from penncloud.services.identity.passwords import DEFAULT_PASSWORD, BadPassword
+from penncloud.services.identity.user_names import user_name
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.bulk_changes import BulkChanges
 from penncloud.services.mail.local_delivery import LocalDelivery
@@ -36,8 +38,6 @@ from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Queue
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
-from penncloud.services.passwords import DEFAULT_PASSWORD, BadPassword
-from penncloud.services.user_names import user_name
 from penncloud.store.client.directory import ServerRegistration
 from penncloud.web.server import Backend
 

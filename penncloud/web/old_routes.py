@@ -12,7 +12,7 @@ from attrs import frozen
 from msgspec.structs import replace
 from werkzeug.routing import BaseConverter
 
-from penncloud.services.admin import Administration, StoppedServers
+from penncloud.services.cluster.admin import Administration, StoppedServers
 from penncloud.services.mail.folders import INBOX, TRASH
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import MAX_UID, SEEN

@@ -9,9 +9,9 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.connection_table import client_key
-from penncloud.services.accounts import InvalidLink
-from penncloud.services.passwords import MIN_CHARACTERS, BadPassword
-from penncloud.services.throttle import TooManyAttempts
+from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.accounts import InvalidLink
+from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.web.application import Application, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError

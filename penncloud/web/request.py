@@ -28,7 +28,7 @@ from twisted.web.server import Request
 from penncloud.platform import tracing
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.http_server import ClientChannel
-from penncloud.services.sessions import Session, csrf_token
+from penncloud.services.identity.sessions import Session, csrf_token
 from penncloud.web.body import Body
 from penncloud.web.errors import ClientGone, WebError
 from penncloud.web.forms import Form, parse_form

@@ -21,12 +21,12 @@ from penncloud.platform.resources import static_dir
 from penncloud.platform.supervisor import GRACE_S
 from penncloud.platform.tls import ServerCertificate, over_tls
 from penncloud.rpc.registration import Worker
-from penncloud.services.accounts import Accounts
-from penncloud.services.admin import ServerControl
-from penncloud.services.authentication import Authenticator
-from penncloud.services.cell_browser import RawCells
-from penncloud.services.certificates import public_names
-from penncloud.services.sessions import Sessions
+from penncloud.services.cluster.admin import ServerControl
+from penncloud.services.cluster.cell_browser import RawCells
+from penncloud.services.cluster.certificates import public_names
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.identity.sessions import Sessions
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 from penncloud.web import (

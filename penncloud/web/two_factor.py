@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from penncloud.services.accounts import Account
-from penncloud.services.passkeys import InvalidPasskey, Passkeys
-from penncloud.services.throttle import TooManyAttempts
-from penncloud.services.two_factor import TRUSTED_DEVICE_S, TwoFactor, WrongCode
+from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.passkeys import InvalidPasskey, Passkeys
+from penncloud.services.identity.two_factor import TRUSTED_DEVICE_S, TwoFactor, WrongCode
 from penncloud.web.application import Application, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.devices import describe_device

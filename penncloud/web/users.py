@@ -9,13 +9,13 @@ from urllib.parse import urlencode
 from attrs import define, frozen
 
 from penncloud.platform.sizes import BadSize, parse_quota, quota_text
-from penncloud.services.accounts import Account, BadName, NameTaken, NoSuchAccount
-from penncloud.services.concurrency import gather
-from penncloud.services.groups import Group, Groups
-from penncloud.services.invitations import Invitations
-from penncloud.services.natural_order import natural_key
-from penncloud.services.passwords import MIN_CHARACTERS, BadPassword
-from penncloud.services.quotas import Usage
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.natural_order import natural_key
+from penncloud.services.identity.accounts import Account, BadName, NameTaken, NoSuchAccount
+from penncloud.services.identity.groups import Group, Groups
+from penncloud.services.identity.invitations import Invitations
+from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
+from penncloud.services.identity.quotas import Usage
 from penncloud.web.application import Application, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence

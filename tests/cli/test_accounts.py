@@ -15,7 +15,7 @@ from penncloud.deploy.configuration import write_configuration
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import Options, plan_topology
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.audit import AuditLog
+from penncloud.services.base.audit import AuditLog
 from tests.services.mail_world import MailWorld
 
 

@@ -14,7 +14,7 @@ from penncloud.cli._cluster import TableCommand
 from penncloud.cli._main import parser, run
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.accounts import Accounts
+from penncloud.services.identity.accounts import Accounts
 from tests.services.mail_world import MailWorld
 
 

@@ -11,8 +11,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.cli import mail
 from penncloud.cli._cluster import TableCommand
 from penncloud.cli._main import parser
-from penncloud.services.accounts import Accounts
-from penncloud.services.audit import AuditLog
+from penncloud.services.base.audit import AuditLog
+from penncloud.services.identity.accounts import Accounts
 from penncloud.services.mail.queue import Item
 from tests.services.mail_world import MailWorld
 

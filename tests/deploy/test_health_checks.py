@@ -15,7 +15,7 @@ from penncloud.deploy.health_checks import (
     server_version,
     worst_level,
 )
-from penncloud.services.certificates import PublicCertificate, RenewalState
+from penncloud.services.cluster.certificates import PublicCertificate, RenewalState
 from penncloud.store.client.directory import (
     ClusterView,
     CoordinatorInfo,

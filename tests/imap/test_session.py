@@ -11,11 +11,11 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.imap import session
 from penncloud.platform.config import Imap
-from penncloud.services import authentication
-from penncloud.services.app_passwords import AppPasswords
+from penncloud.services.base.throttle import Limit
+from penncloud.services.identity import authentication
+from penncloud.services.identity.app_passwords import AppPasswords
+from penncloud.services.identity.quotas import Quotas
 from penncloud.services.mail.mailbox_reader import MailboxReader
-from penncloud.services.quotas import Quotas
-from penncloud.services.throttle import Limit
 from penncloud.store.table import Unavailable
 from tests.harness.memory_table import MemoryTable
 from tests.imap.world import HELLO, PASSWORD, ImapWorld, RawClient, SessionTestCase

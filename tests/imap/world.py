@@ -19,8 +19,8 @@ from penncloud.imap.fetch import MessageReader
 from penncloud.imap.server import ImapConnections, ImapServer
 from penncloud.platform.config import Imap
 from penncloud.platform.listening import listen, port_of
-from penncloud.services.accounts import Accounts
-from penncloud.services.authentication import Authenticator
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.authentication import Authenticator
 from penncloud.services.mail.mailbox import Mailbox, NewEntry
 from penncloud.services.mail.summary import summarize
 from tests.services.mail_world import MailWorld

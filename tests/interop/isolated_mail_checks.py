@@ -19,7 +19,7 @@ from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.dns import configured_resolver
-from penncloud.services.mail.addresses import NamedAddress, parse_address
+from penncloud.services.base.addresses import NamedAddress, parse_address
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.dkim import BodyHash, split_fields
 from penncloud.services.mail.dkim_keys import DkimKeys

@@ -10,10 +10,10 @@ import requests
 from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import SkipTest
 
-from penncloud.services.certificate_renewal import CertificateRenewal
-from penncloud.services.certificate_schedule import read_schedule
-from penncloud.services.certificate_windows import certificate_id
-from penncloud.services.certificates import CURRENT, ROW, read_certificate
+from penncloud.services.cluster.certificate_renewal import CertificateRenewal
+from penncloud.services.cluster.certificate_schedule import read_schedule
+from penncloud.services.cluster.certificate_windows import certificate_id
+from penncloud.services.cluster.certificates import CURRENT, ROW, read_certificate
 from tests.lb.test_certificate import PebbleTestCase
 from tests.waiting import PATIENCE_S
 

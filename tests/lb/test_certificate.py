@@ -16,10 +16,10 @@ from twisted.trial.unittest import TestCase
 from penncloud.lb.node import LbNode
 from penncloud.platform.config import Cluster, Lb
 from penncloud.platform.process import real_environment
-from penncloud.services.certificate_orders import OrderFailed
-from penncloud.services.certificate_renewal import CertificateRenewal
-from penncloud.services.certificates import read_renewal_state
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
+from penncloud.services.cluster.certificate_orders import OrderFailed
+from penncloud.services.cluster.certificate_renewal import CertificateRenewal
+from penncloud.services.cluster.certificates import read_renewal_state
 from tests.harness.memory_directory import MemoryDirectory
 from tests.lb.test_frontends import http
 from tests.processes.cluster import free_ports

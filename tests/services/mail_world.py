@@ -10,8 +10,8 @@ from twisted.internet.defer import Deferred, maybeDeferred
 from twisted.internet.task import Clock
 
 from penncloud.platform.environment import Environment
-from penncloud.services.accounts import Account, Accounts
-from penncloud.services.mail.addresses import NamedAddress, parse_address
+from penncloud.services.base.addresses import NamedAddress, parse_address
+from penncloud.services.identity.accounts import Account, Accounts
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.garbage_collector import GarbageCollector

@@ -6,7 +6,7 @@ from argon2 import PasswordHasher
 from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.accounts import (
+from penncloud.services.identity.accounts import (
     Account,
     AccountChanged,
     Accounts,
@@ -16,8 +16,8 @@ from penncloud.services.accounts import (
     NoSuchAccount,
     user_row,
 )
-from penncloud.services.passwords import BadPassword
-from penncloud.services.sessions import MAX_PER_ACCOUNT, Session, Sessions
+from penncloud.services.identity.passwords import BadPassword
+from penncloud.services.identity.sessions import MAX_PER_ACCOUNT, Session, Sessions
 from penncloud.store.table import Cell, Page, Unavailable
 from tests.harness.memory_table import MemoryTable
 from tests.services.unreliable_table import UnreliableTable

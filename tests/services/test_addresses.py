@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.accounts import Accounts, NameTaken
-from penncloud.services.groups import Groups
-from penncloud.services.mail.addresses import parse_address
+from penncloud.services.base.addresses import parse_address
+from penncloud.services.identity.accounts import Accounts, NameTaken
+from penncloud.services.identity.groups import Groups
 from penncloud.services.mail.aliases import Aliases, BadAlias
 from penncloud.services.mail.local_delivery import LocalDelivery
 from tests.services.mail_world import MailWorld

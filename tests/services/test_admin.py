@@ -10,14 +10,14 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.admin import (
+from penncloud.services.base.audit import AuditLog
+from penncloud.services.cluster.admin import (
     Administration,
     NotApplicable,
     StoppedServers,
     describe_effect,
     list_servers,
 )
-from penncloud.services.audit import AuditLog
 from penncloud.store.client.directory import (
     ClusterView,
     CoordinatorInfo,

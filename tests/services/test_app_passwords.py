@@ -3,10 +3,10 @@ from __future__ import annotations
 from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.accounts import Accounts, NoSuchAccount
-from penncloud.services.app_passwords import MAX_PER_ACCOUNT
-from penncloud.services.authentication import Authenticator
-from penncloud.services.throttle import TooManyAttempts
+from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.accounts import Accounts, NoSuchAccount
+from penncloud.services.identity.app_passwords import MAX_PER_ACCOUNT
+from penncloud.services.identity.authentication import Authenticator
 from tests.harness.memory_table import MemoryTable
 from tests.store.table_contract import raised
 from tests.web.frontend import QUICK, environment_for

@@ -7,9 +7,9 @@ from twisted.internet.defer import Deferred, DeferredList
 from twisted.internet.task import Clock, deferLater
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.accounts import Accounts
-from penncloud.services.authentication import Authenticator
-from penncloud.services.throttle import TooManyAttempts
+from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.authentication import Authenticator
 from penncloud.store.table import Unavailable
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import QUICK, environment_for

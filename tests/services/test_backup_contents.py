@@ -23,7 +23,7 @@ from penncloud.services.backups import (
 )
 from penncloud.services.backups.contents import find_gaps
 from penncloud.services.backups.repository import SavedCell
-from penncloud.services.blobs import CHUNK_BYTES
+from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.files import ROOT, Files, Item
 from penncloud.services.files.partial_uploads import EXPIRE_S
 from penncloud.services.mail.bodies import INLINE_BYTES

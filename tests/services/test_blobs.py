@@ -11,7 +11,7 @@ from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.blobs import (
+from penncloud.services.base.blobs import (
     CHUNK_BYTES,
     EXPIRE_S,
     RENEW_S,
@@ -20,7 +20,7 @@ from penncloud.services.blobs import (
     Blobs,
     UploadExpired,
 )
-from penncloud.services.cleanup import PeriodicCleanup
+from penncloud.services.base.cleanup import PeriodicCleanup
 from penncloud.store.table import Conflict, PutCell, Unavailable
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import environment_for

@@ -9,8 +9,8 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services import base64url
-from penncloud.services.cell_browser import (
+from penncloud.services.base import base64url
+from penncloud.services.cluster.cell_browser import (
     BadAddress,
     CellBrowser,
     CellPage,

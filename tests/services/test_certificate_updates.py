@@ -6,7 +6,7 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster, Lb
-from penncloud.services.certificates import (
+from penncloud.services.cluster.certificates import (
     MAX_STARTUP_WAIT_S,
     CertificateUpdates,
     create_server_certificate,

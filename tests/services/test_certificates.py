@@ -3,8 +3,8 @@ from __future__ import annotations
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster
-from penncloud.services.certificate_schedule import is_due
-from penncloud.services.certificates import PublicCertificate
+from penncloud.services.cluster.certificate_schedule import is_due
+from penncloud.services.cluster.certificates import PublicCertificate
 
 DAY_S = 86400.0
 

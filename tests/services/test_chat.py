@@ -3,7 +3,7 @@ from __future__ import annotations
 from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.chat import MAX_CHARACTERS, BadMessage, Chat, is_cursor
+from penncloud.services.chat.rooms import MAX_CHARACTERS, BadMessage, Chat, is_cursor
 from tests.harness.memory_table import MemoryTable
 from tests.web.frontend import environment_for
 

@@ -8,8 +8,8 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock, deferLater
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.accounts import Account, Accounts
-from penncloud.services.fair_queue import FairQueue, QueueFull
+from penncloud.services.base.fair_queue import FairQueue, QueueFull
+from penncloud.services.identity.accounts import Account, Accounts
 from tests.harness.memory_table import MemoryTable
 from tests.web.frontend import QUICK, environment_for
 

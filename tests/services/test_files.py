@@ -10,7 +10,7 @@ from attrs import evolve
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.blobs import CHUNK_BYTES, EXPIRE_S, INLINE_BYTES, UploadExpired
+from penncloud.services.base.blobs import CHUNK_BYTES, EXPIRE_S, INLINE_BYTES, UploadExpired
 from penncloud.services.files import (
     ROOT,
     AlreadyStored,
@@ -31,7 +31,7 @@ from penncloud.services.files import (
 )
 from penncloud.services.files.entries import numbered_name
 from penncloud.services.files.trash import KEPT_S
-from penncloud.services.quotas import QuotaExceeded, Quotas
+from penncloud.services.identity.quotas import QuotaExceeded, Quotas
 from penncloud.store.table import PutCell, Unavailable
 from tests.services.files_case import ROW, FilesCase
 

@@ -20,7 +20,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.files import ROOT, FilesError, Item
 from penncloud.services.files.versions import version_sizes
-from penncloud.services.quotas import Quotas
+from penncloud.services.identity.quotas import Quotas
 from tests.services.files_case import ROW, FilesWorld
 from tests.services.files_model import FilesModel
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from penncloud.services.accounts import Accounts
 from penncloud.services.files import ROOT, Entry, Files, Item, NoSuchEntry, NoSuchLink
-from penncloud.services.quotas import Quotas
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.quotas import Quotas
 from tests.services.test_files_sharing import SharingCase
 
 

@@ -9,7 +9,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.accounts import Account, user_row
 from penncloud.services.files import (
     ROOT,
     Entry,
@@ -24,7 +23,8 @@ from penncloud.services.files import (
 from penncloud.services.files.aside import SAVING_S
 from penncloud.services.files.locks import Lock
 from penncloud.services.files.temporary_names import is_backup_name, is_temporary
-from penncloud.services.quotas import Quotas
+from penncloud.services.identity.accounts import Account, user_row
+from penncloud.services.identity.quotas import Quotas
 from penncloud.store.table import Unavailable
 from tests.services.files_case import FilesCase
 from tests.services.test_files_model import run_now

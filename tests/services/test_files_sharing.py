@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from penncloud.services.accounts import Accounts
 from penncloud.services.files import (
     ROOT,
     CannotShare,
@@ -17,6 +16,7 @@ from penncloud.services.files import (
     SharedEntry,
 )
 from penncloud.services.files import shares as shares_module
+from penncloud.services.identity.accounts import Accounts
 from tests.services.files_case import FilesCase
 
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from penncloud.services.accounts import Accounts
 from penncloud.services.files import ROOT, VISITOR, Destination, Home, Item, ReadOnly
 from penncloud.services.files.partial_uploads import EXPIRE_S
-from penncloud.services.quotas import QuotaExceeded, Quotas
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.quotas import QuotaExceeded, Quotas
 from tests.services.files_case import FilesCase
 from tests.web.frontend import QUICK
 

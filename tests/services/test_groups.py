@@ -3,8 +3,8 @@ from __future__ import annotations
 from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.accounts import Accounts, BadName, NameTaken, NoSuchAccount
-from penncloud.services.groups import Groups, NoSuchGroup
+from penncloud.services.identity.accounts import Accounts, BadName, NameTaken, NoSuchAccount
+from penncloud.services.identity.groups import Groups, NoSuchGroup
 from tests.harness.memory_table import MemoryTable
 from tests.store.table_contract import raised
 from tests.web.frontend import QUICK, environment_for

@@ -3,7 +3,7 @@ from __future__ import annotations
 from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.invitations import VALID_S, InvalidInvitation, Invitations
+from penncloud.services.identity.invitations import VALID_S, InvalidInvitation, Invitations
 from tests.harness.memory_table import MemoryTable
 from tests.store.table_contract import raised
 from tests.web.frontend import environment_for

@@ -7,7 +7,7 @@ from typing import Any
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.mailbox import NewEntry
 from penncloud.services.mail.settings import Filter, MailSettings, change_settings
 from penncloud.services.mail.summary import summarize

@@ -13,6 +13,7 @@ from attrs import frozen
 from imapclient import imap_utf7
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
+from penncloud.services.identity.quotas import QuotaExceeded, Quotas
 from penncloud.services.mail.imports import (
     Counts,
     ImapAccount,
@@ -26,7 +27,6 @@ from penncloud.services.mail.imports import (
 )
 from penncloud.services.mail.imports.folder_names import target_name
 from penncloud.services.mail.imports.source import PIECE_BYTES
-from penncloud.services.quotas import QuotaExceeded, Quotas
 from penncloud.store.table import Unavailable
 from tests.certificates import TestAuthority
 from tests.services import dovecot

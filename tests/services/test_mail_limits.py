@@ -6,7 +6,7 @@ import regex
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.imap.structure import index_message
-from penncloud.services import charsets
+from penncloud.services.base import charsets
 from penncloud.services.mail import contents, html, mime
 from penncloud.services.mail.headers import Headers
 from penncloud.services.mail.invitation import parse_invitation

@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.base.addresses import Address, BadAddress, parse_address, parse_address_list
 from penncloud.services.mail import headers, html, mime, plain_text
-from penncloud.services.mail.addresses import Address, BadAddress, parse_address, parse_address_list
 from penncloud.services.mail.invitation import parse_invitation
 from penncloud.services.mail.summary import summarize
 

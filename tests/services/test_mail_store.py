@@ -7,7 +7,7 @@ from attrs import evolve
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.mail.addresses import parse_address
+from penncloud.services.base.addresses import parse_address
 from penncloud.services.mail.bodies import INLINE_BYTES, BodyWriter, NoSuchMessage
 from penncloud.services.mail.compose import (
     Attachment,

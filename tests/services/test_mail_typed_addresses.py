@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.mail.addresses import NamedAddress
+from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.mail.typed_addresses import as_typed, one_line, read_typed
 
 USERS = ("grace", "bob", "ada")

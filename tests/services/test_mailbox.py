@@ -7,7 +7,7 @@ from typing import Any
 
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.drafts import Drafts
 from penncloud.services.mail.folders import BadFolder, FolderExists, NoSuchFolder

@@ -4,9 +4,9 @@ import random
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.base.natural_order import natural_key
 from penncloud.services.files import ROOT, sorting
 from penncloud.services.files.sorting import KnownOrders, list_sorted
-from penncloud.services.natural_order import natural_key
 from tests.services.files_case import FilesCase
 
 

@@ -10,8 +10,7 @@ from attrs import evolve
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.accounts import Accounts
-from penncloud.services.blobs import UploadExpired
+from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.files import (
     ROOT,
     AlreadyStored,
@@ -27,7 +26,8 @@ from penncloud.services.files import (
     WrongSize,
 )
 from penncloud.services.files.partial_uploads import EXPIRE_S
-from penncloud.services.quotas import QuotaExceeded, Quotas
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.quotas import QuotaExceeded, Quotas
 from penncloud.store.table import Unavailable
 from tests.services.files_case import ROW, FilesCase
 from tests.web.frontend import QUICK

@@ -7,16 +7,16 @@ from collections.abc import AsyncIterator
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.sizes import parse_quota, quota_text
-from penncloud.services.accounts import Accounts
 from penncloud.services.files import ROOT, Files, Item
-from penncloud.services.mail.mailbox_reader import mailbox_row
-from penncloud.services.mail.outbox import MailboxesFull
-from penncloud.services.quotas import (
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.quotas import (
     QuotaExceeded,
     Quotas,
     Usage,
     compute_used,
 )
+from penncloud.services.mail.mailbox_reader import mailbox_row
+from penncloud.services.mail.outbox import MailboxesFull
 from tests.services.files_case import ROW, FilesCase
 from tests.services.mail_world import MailWorld
 

@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.folding import fold
+from penncloud.services.base.folding import fold
 from penncloud.services.mail.search import searcher, terms
 from penncloud.services.mail.search.query import parse_query
 from penncloud.services.mail.search.words import (

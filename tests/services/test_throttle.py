@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.throttle import Limit, Throttle, TooManyAttempts
+from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
 from tests.harness.memory_table import MemoryTable
 
 LIMIT = Limit("test", 3, 60.0)

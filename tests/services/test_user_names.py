@@ -4,8 +4,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.accounts import is_valid_name
-from penncloud.services.user_names import AmbiguousNames, user_name, user_names
+from penncloud.services.identity.accounts import is_valid_name
+from penncloud.services.identity.user_names import AmbiguousNames, user_name, user_names
 
 DOMAINS = ["a.test", "Maße.test"]
 

@@ -20,8 +20,8 @@ from twisted.trial.unittest import SkipTest, TestCase
 from penncloud.platform.config import Cluster, Smtp
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.listening import PortTaken, port_of
-from penncloud.services.accounts import Accounts
-from penncloud.services.certificates import CURRENT, ROW, PublicCertificate
+from penncloud.services.cluster.certificates import CURRENT, ROW, PublicCertificate
+from penncloud.services.identity.accounts import Accounts
 from penncloud.smtp.node import TAKEOVER_INTERVAL_S, SmtpNode, StandbyPort
 from tests.certificates import TestAuthority
 from tests.harness.memory_directory import MemoryDirectory

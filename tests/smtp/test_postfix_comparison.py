@@ -11,8 +11,8 @@ from typing import Any
 from attrs import frozen
 from twisted.internet.threads import deferToThread
 
-from penncloud.services.accounts import Accounts
-from penncloud.services.authentication import Authenticator
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.authentication import Authenticator
 from penncloud.smtp.server import SubmissionServer
 from penncloud.smtp.submission import SubmissionService
 from tests.smtp import postfix

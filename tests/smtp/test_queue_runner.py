@@ -14,7 +14,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Smtp
 from penncloud.platform.dns import DnsClient
-from penncloud.services.mail.addresses import parse_address
+from penncloud.services.base.addresses import parse_address
 from penncloud.services.mail.dkim import BodyHash
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.garbage_collector import GarbageCollector

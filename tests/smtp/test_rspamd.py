@@ -11,9 +11,9 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.accounts import Accounts
-from penncloud.services.authentication import Authenticator
-from penncloud.services.mail.addresses import parse_address
+from penncloud.services.base.addresses import parse_address
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.authentication import Authenticator
 from penncloud.smtp import rspamd
 from penncloud.smtp.commands import Refusal
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery

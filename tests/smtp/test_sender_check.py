@@ -10,7 +10,7 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.dns import DnsClient
-from penncloud.services.mail.addresses import parse_address
+from penncloud.services.base.addresses import parse_address
 from penncloud.services.mail.bodies import INLINE_BYTES
 from penncloud.services.mail.dkim import BodyHash, SigningKey, sign, split_fields
 from penncloud.services.mail.mailbox_reader import MailboxMessage

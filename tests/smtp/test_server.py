@@ -19,7 +19,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster, Smtp
 from penncloud.platform.dns import DnsClient
-from penncloud.services.quotas import Quotas
+from penncloud.services.identity.quotas import Quotas
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.server import SmtpServer
 from penncloud.store.server.space import SMALL_BYTES

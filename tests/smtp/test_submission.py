@@ -18,8 +18,8 @@ from twisted.trial.unittest import TestCase
 from penncloud.platform.config import Smtp
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.listening import listen, port_of
-from penncloud.services.accounts import Accounts
-from penncloud.services.authentication import Authenticator
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.authentication import Authenticator
 from penncloud.services.mail.aliases import Aliases
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.relay import Relay

@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from penncloud.platform.config import Cluster
-from penncloud.services.mail.addresses import parse_address
+from penncloud.services.base.addresses import parse_address
 from tests.web.frontend import Answer
 from tests.web.test_application import FrontendTests
 

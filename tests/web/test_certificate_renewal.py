@@ -18,9 +18,9 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import Environment
-from penncloud.services.accounts import Accounts
-from penncloud.services.certificate_windows import parse_retry_after
-from penncloud.services.certificates import read_renewal_state
+from penncloud.services.cluster.certificate_windows import parse_retry_after
+from penncloud.services.cluster.certificates import read_renewal_state
+from penncloud.services.identity.accounts import Accounts
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.mailbox_reader import MailboxReader

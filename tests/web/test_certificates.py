@@ -8,7 +8,7 @@ from twisted.web.client import Agent, readBody
 from twisted.web.http_headers import Headers
 
 from penncloud.rpc.registration import CERTIFICATE_PATH, PROXY_TOKEN_HEADER
-from penncloud.services.certificates import CURRENT, ROW, PublicCertificate
+from penncloud.services.cluster.certificates import CURRENT, ROW, PublicCertificate
 from tests.web.frontend import start_frontend
 
 

@@ -13,7 +13,7 @@ from twisted.internet.endpoints import TCP4ClientEndpoint, connectProtocol
 from twisted.internet.protocol import Protocol, connectionDone
 from twisted.python.failure import Failure
 
-from penncloud.services.chat import Chat
+from penncloud.services.chat.rooms import Chat
 from penncloud.web import events
 from penncloud.web.events import MAX_PER_SESSION, parse_id
 from tests.web.frontend import Browser, Frontend

@@ -11,8 +11,8 @@ from twisted.internet.task import Clock
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.accounts import Accounts
-from penncloud.services.sessions import Session, Sessions
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.sessions import Session, Sessions
 from penncloud.store.table import Unavailable
 from penncloud.web.errors import ClientGone
 from penncloud.web.events import HEARTBEAT_S, Batch, Event, Events, RowHint

@@ -19,7 +19,7 @@ from twisted.trial.unittest import TestCase
 from zope.interface import implementer
 
 from penncloud.platform.config import Http
-from penncloud.services.blobs import CHUNK_BYTES
+from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.files import ROOT, Upload
 from penncloud.store.server.space import SMALL_BYTES
 from penncloud.store.table import PutCell

@@ -10,7 +10,7 @@ from urllib.parse import parse_qs, urlencode, urlsplit
 
 from twisted.web.client import ResponseFailed
 
-from penncloud.services.blobs import CHUNK_BYTES
+from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.files import ROOT
 from penncloud.store.table import Unavailable
 from penncloud.web.files import _zip

@@ -7,7 +7,7 @@ from io import BytesIO
 
 from PIL import Image
 
-from penncloud.services.blobs import GRACE_S, PREVIEW_ROWS
+from penncloud.services.base.blobs import GRACE_S, PREVIEW_ROWS
 from penncloud.services.files import ROOT, Files
 from tests.services.test_previews import image_file
 from tests.web.frontend import environment_for

@@ -10,8 +10,8 @@ from urllib.parse import urlencode
 
 from twisted.internet.defer import Deferred
 
+from penncloud.services.base.throttle import Limit
 from penncloud.services.files import ROOT
-from penncloud.services.throttle import Limit
 from penncloud.web.files import _shares
 from tests.web.frontend import Answer, Browser
 from tests.web.test_files import Client, FilesCase

@@ -2,7 +2,7 @@
 
 import re
 
-from penncloud.services.blobs import PREVIEW_ROWS
+from penncloud.services.base.blobs import PREVIEW_ROWS
 from tests.services.test_previews import image_file
 from tests.web.test_files_sharing import SharingCase
 

@@ -12,7 +12,7 @@ from twisted.internet import reactor
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.dns import DnsClient
-from penncloud.services.mail.addresses import parse_address
+from penncloud.services.base.addresses import parse_address
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import Mailbox, NewEntry

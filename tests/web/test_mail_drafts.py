@@ -9,7 +9,7 @@ from typing import Any
 
 from twisted.internet import reactor
 
-from penncloud.services.groups import Groups
+from penncloud.services.identity.groups import Groups
 from penncloud.services.mail.aliases import Aliases
 from tests.web.frontend import Answer, Browser, start_frontend
 from tests.web.test_mail import Files, MailCase, multipart

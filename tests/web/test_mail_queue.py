@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.mail.addresses import parse_address
+from penncloud.services.base.addresses import parse_address
 from penncloud.services.mail.outbox import Outbox, Submission
 from penncloud.services.mail.queue import Item, Queue, Recipient, row_of
 from penncloud.store.table import Unavailable

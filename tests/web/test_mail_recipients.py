@@ -7,7 +7,7 @@ import email.policy
 import html
 import json
 
-from penncloud.services.groups import Groups
+from penncloud.services.identity.groups import Groups
 from penncloud.services.mail.aliases import Aliases
 from penncloud.services.mail.mailbox import NewEntry
 from penncloud.services.mail.summary import summarize

@@ -18,7 +18,7 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.backups.repository import Manifest, Repository, SavedCell
-from penncloud.services.blobs import BlobRef, chunk_cells
+from penncloud.services.base.blobs import BlobRef, chunk_cells
 from penncloud.store.table import BLOB_ROWS
 
 _FILES: Final = b"files/"

@@ -38,7 +38,7 @@ from penncloud.services.backups.repository import (
     SavedCell,
     SavedTablet,
 )
-from penncloud.services.concurrency import gather, retry_on_conflict
+from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.store.client.snapshot import CellDeleted, Snapshot, TabletSnapshot
 from penncloud.store.client.table_directory import ROW as SERVERS
 from penncloud.store.server.backup_messages import SnapshotCell

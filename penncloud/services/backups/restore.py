@@ -21,7 +21,7 @@ from attrs import define, field, frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.backups.create import is_saved
 from penncloud.services.backups.repository import Digest, Manifest, Repository
-from penncloud.services.concurrency import TaskPool, gather
+from penncloud.services.base.concurrency import TaskPool, gather
 from penncloud.services.mail.mailbox import invalidate_uids
 from penncloud.services.mail.mailbox_cells import MAILBOX_ROWS
 from penncloud.store.client.snapshot import Snapshot

@@ -10,7 +10,7 @@ from attrs import define, field
 from penncloud.services.files.entries import Entry, FilesError, IntoItself, NameTaken, clean_name
 from penncloud.services.files.file_tree import FileTree, Item
 from penncloud.services.files.tree import list_all
-from penncloud.services.quotas import QuotaExceeded
+from penncloud.services.identity.quotas import QuotaExceeded
 
 
 @define

@@ -13,7 +13,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.blobs import BlobRef
+from penncloud.services.base.blobs import BlobRef
 
 # Id of the folder that contains everything else.
 ROOT: Final = "root"

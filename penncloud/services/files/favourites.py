@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.services.files.entries import Entry
 from penncloud.services.files.file_tree import FileTree, Item
 from penncloud.store.table import prefix_stop, scan_all

@@ -14,9 +14,9 @@ from typing import Final
 import msgspec
 from attrs import field, frozen
 
-from penncloud.services.blobs import BlobRef, BlobWriter
-from penncloud.services.charsets import browser_charset
-from penncloud.services.concurrency import retry_on_conflict
+from penncloud.services.base.blobs import BlobRef, BlobWriter
+from penncloud.services.base.charsets import browser_charset
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.files.aside import delete_old_marks, mark_aside
 from penncloud.services.files.entries import (
     MAX_PROPERTIES_BYTES,
@@ -63,7 +63,7 @@ from penncloud.services.files.versions import (
     take_version,
     version_sizes,
 )
-from penncloud.services.quotas import add_to_used, compute_used
+from penncloud.services.identity.quotas import add_to_used, compute_used
 from penncloud.store.table import (
     IfVersion,
     PutCell,

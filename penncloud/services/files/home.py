@@ -12,8 +12,8 @@ import msgspec
 from attrs import define, evolve
 
 from penncloud.platform.environment import Environment
-from penncloud.services.blobs import INLINE_BYTES, BlobRef, Blobs
-from penncloud.services.concurrency import both, gather
+from penncloud.services.base.blobs import INLINE_BYTES, BlobRef, Blobs
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.files.aside import find_aside
 from penncloud.services.files.entries import (
     ROOT,
@@ -39,7 +39,7 @@ from penncloud.services.files.trash import Trash, TrashPage
 from penncloud.services.files.tree import MOUNTS, Listing
 from penncloud.services.files.uploads import RecentUpload, Upload, UploadedContent
 from penncloud.services.files.versions import FileVersion
-from penncloud.services.quotas import Quotas, Usage
+from penncloud.services.identity.quotas import Quotas, Usage
 from penncloud.store.table import Table, scan_all
 
 

@@ -17,7 +17,7 @@ from typing import Final
 
 import msgspec
 
-from penncloud.services.concurrency import retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.files.entries import FilesError, ReadOnly
 from penncloud.services.files.tree import files_row
 from penncloud.store.table import Table

@@ -28,10 +28,10 @@ from twisted.internet.defer import Deferred, DeferredLock
 from twisted.logger import Logger
 
 from penncloud.platform.environment import RunInThread
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.folding import fold
 from penncloud.services.files.entries import ROOT, Entry
 from penncloud.services.files.tree import Tree
-from penncloud.services.folding import fold
 from penncloud.store.table import delete_all, scan_all
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 

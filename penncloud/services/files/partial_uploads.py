@@ -39,11 +39,11 @@ from attrs import define, frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.blobs import CHUNK_BYTES, BlobRef, Blobs, BlobWriter
-from penncloud.services.concurrency import gather, retry_on_conflict
+from penncloud.services.base.blobs import CHUNK_BYTES, BlobRef, Blobs, BlobWriter
+from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.files.entries import AlreadyStored, BadName, Entry, FilesError
 from penncloud.services.files.tree import files_row
-from penncloud.services.quotas import QuotaExceeded, add_to_used
+from penncloud.services.identity.quotas import QuotaExceeded, add_to_used
 from penncloud.store.table import (
     AddToCell,
     Cell,

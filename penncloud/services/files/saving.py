@@ -26,7 +26,7 @@ from penncloud.services.files.tree import (
 )
 from penncloud.services.files.uploads import UploadTree, add_to_recent
 from penncloud.services.files.versions import read_versions, take_version
-from penncloud.services.quotas import add_to_used
+from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import IfVersion, SubOperation
 
 # Entries of a temporary folder among which backups are looked for.

@@ -27,9 +27,8 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.services import base64url
-from penncloud.services.accounts import find_account
-from penncloud.services.concurrency import both, retry_on_conflict
+from penncloud.services.base import base64url
+from penncloud.services.base.concurrency import both, retry_on_conflict
 from penncloud.services.files.entries import ROOT, Entry, FilesError, NoSuchEntry
 from penncloud.services.files.folder_sizes import add_to_sizes
 from penncloud.services.files.trash import take_from_trash
@@ -43,6 +42,7 @@ from penncloud.services.files.tree import (
     if_unchanged,
     put_entry,
 )
+from penncloud.services.identity.accounts import find_account
 from penncloud.store.table import (
     Cell,
     Conflict,

@@ -19,11 +19,11 @@ from typing import Final, Literal, NamedTuple
 import msgspec
 from attrs import frozen
 
-from penncloud.services import base64url
+from penncloud.services.base import base64url
+from penncloud.services.base.natural_order import natural_key
 from penncloud.services.files.entries import Entry, FilesError, NoSuchEntry
 from penncloud.services.files.home import Home
 from penncloud.services.files.tree import Listing, Tree
-from penncloud.services.natural_order import natural_key
 
 Order = Literal["name", "size", "modified"]
 

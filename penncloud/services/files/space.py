@@ -10,8 +10,8 @@ from typing import Final
 
 from attrs import evolve, frozen
 
-from penncloud.services.blobs import Blobs
-from penncloud.services.concurrency import retry_on_conflict
+from penncloud.services.base.blobs import Blobs
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.files.trash import Trash
 from penncloud.services.files.tree import Tree
 from penncloud.services.files.versions import (
@@ -20,7 +20,7 @@ from penncloud.services.files.versions import (
     delete_versions,
     version_sizes,
 )
-from penncloud.services.quotas import QuotaExceeded, Quotas, Usage
+from penncloud.services.identity.quotas import QuotaExceeded, Quotas, Usage
 
 # Versions among which a write looks for the oldest. They are held in memory.
 _MAX_COMPARED: Final = 50_000

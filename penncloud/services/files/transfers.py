@@ -29,7 +29,7 @@ from penncloud.services.files.file_tree import BatchResult, Item
 from penncloud.services.files.places import Place, Places
 from penncloud.services.files.shares import Shares
 from penncloud.services.files.temporary_names import is_temporary, is_temporary_folder
-from penncloud.services.quotas import QuotaExceeded
+from penncloud.services.identity.quotas import QuotaExceeded
 
 # The name of a shared file while a program believes that it is in a temporary folder.
 _PARKED: Final = ".shared-{id}.tmp"

@@ -21,8 +21,8 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.services.blobs import Blobs
-from penncloud.services.concurrency import gather, retry_on_conflict
+from penncloud.services.base.blobs import Blobs
+from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.files.entries import (
     ROOT,
     Entry,
@@ -53,7 +53,7 @@ from penncloud.services.files.tree import (
     put_node,
 )
 from penncloud.services.files.versions import delete_version, read_versions
-from penncloud.services.quotas import add_to_used
+from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import (
     AddToCell,
     Cell,

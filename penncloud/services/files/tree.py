@@ -40,9 +40,8 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.services import base64url
-from penncloud.services.accounts import find_account
-from penncloud.services.concurrency import gather
+from penncloud.services.base import base64url
+from penncloud.services.base.concurrency import gather
 from penncloud.services.files.entries import (
     ROOT,
     BadName,
@@ -64,6 +63,7 @@ from penncloud.services.files.folder_sizes import (
     with_size,
     with_sizes,
 )
+from penncloud.services.identity.accounts import find_account
 from penncloud.store.table import (
     Cell,
     DeleteCell,

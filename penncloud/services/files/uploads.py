@@ -9,8 +9,9 @@ import msgspec
 from attrs import define, frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.services.blobs import BlobRef, Blobs, BlobWriter, UploadExpired
-from penncloud.services.concurrency import gather, retry_on_conflict
+from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter, UploadExpired
+from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.files.aside import SAVING_S, Aside, find_aside
 from penncloud.services.files.entries import (
     AlreadyStored,
@@ -41,8 +42,7 @@ from penncloud.services.files.versions import (
     read_versions,
     superfluous_versions,
 )
-from penncloud.services.idempotency import IdempotencyMarks
-from penncloud.services.quotas import QuotaExceeded, Quotas, add_to_used
+from penncloud.services.identity.quotas import QuotaExceeded, Quotas, add_to_used
 from penncloud.store.table import (
     AppendCell,
     Cell,

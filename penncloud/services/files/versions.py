@@ -15,9 +15,9 @@ from typing import Final
 
 import msgspec
 
-from penncloud.services.blobs import BlobRef, Blobs
+from penncloud.services.base.blobs import BlobRef, Blobs
 from penncloud.services.files.entries import Entry
-from penncloud.services.quotas import add_to_used
+from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import (
     AppendCell,
     Cell,

@@ -15,10 +15,10 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.accounts import find_account
-from penncloud.services.groups import group_members
-from penncloud.services.mail.addresses import Address, ascii_domain, lower_domain, parse_address
-from penncloud.services.names import ALIASES, find_name
+from penncloud.services.base.addresses import Address, ascii_domain, lower_domain, parse_address
+from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.groups import group_members
+from penncloud.services.identity.names import ALIASES, find_name
 from penncloud.store.table import Table, scan_all
 
 _ROW: Final = ALIASES

@@ -30,8 +30,8 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.blobs import BlobRef, Blobs, BlobWriter, UploadExpired
-from penncloud.services.concurrency import retry_on_conflict
+from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter, UploadExpired
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.mail.tombstones import MessageExpired
 from penncloud.store.table import (
     Cell,

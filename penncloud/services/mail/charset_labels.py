@@ -11,7 +11,7 @@ from typing import Final
 import webencodings
 
 from penncloud.platform.typed_text import BYTE_ORDER_MARKS
-from penncloud.services.charsets import browser_charset, decode_unlabelled
+from penncloud.services.base.charsets import browser_charset, decode_unlabelled
 
 # Labels that neither browsers nor Python know, without punctuation and "x-".
 _OTHER_LABELS: Final = {

@@ -17,7 +17,7 @@ from urllib.parse import quote
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.mail.addresses import NamedAddress
+from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.mail.headers import parse_parameters
 from penncloud.services.mail.mime import Part
 

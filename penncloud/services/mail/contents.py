@@ -15,7 +15,8 @@ from typing import Final
 
 from attrs import define, evolve, field, frozen
 
-from penncloud.services.charsets import limits_guesses
+from penncloud.services.base.charsets import limits_guesses
+from penncloud.services.base.media_types import UNKNOWN
 from penncloud.services.mail import broken_multiparts, html, mime, part_types, smime, tnef
 from penncloud.services.mail.headers import Headers, decode_text, parse_headers
 from penncloud.services.mail.layout import Layout
@@ -28,7 +29,6 @@ from penncloud.services.mail.part_types import (
     UNSPLIT,
 )
 from penncloud.services.mail.transfer_encodings import method_of
-from penncloud.services.media_types import UNKNOWN
 
 # Messages and other containers inside each other.
 MAX_NESTING: Final = 20

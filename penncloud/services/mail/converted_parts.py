@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 from urllib.parse import quote
 
-from penncloud.services.media_types import UNKNOWN
+from penncloud.services.base.media_types import UNKNOWN
 
 
 def multipart(parts: Iterable[bytes]) -> bytes:

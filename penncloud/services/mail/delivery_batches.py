@@ -10,7 +10,7 @@ from attrs import field, frozen
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.folders import INBOX, NoSuchFolder
 from penncloud.services.mail.mailbox import MAX_ADDED, Mailbox, NewEntry
 from penncloud.services.mail.settings import MailSettings, read_settings

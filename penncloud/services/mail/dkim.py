@@ -28,7 +28,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.mail.addresses import BadAddress, ascii_domain
+from penncloud.services.base.addresses import BadAddress, ascii_domain
 
 MIN_RSA_BITS: Final = 1024
 # A domain or selector in lower case.

@@ -25,8 +25,8 @@ from cryptography.hazmat.primitives.serialization import (
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import retry_on_conflict
-from penncloud.services.mail.addresses import ascii_domain
+from penncloud.services.base.addresses import ascii_domain
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.mail.dkim import SigningKey
 from penncloud.store.table import Cell, Table
 

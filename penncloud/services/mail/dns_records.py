@@ -12,7 +12,7 @@ from attrs import frozen
 
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.dns import DnsClient, LookupFailed
-from penncloud.services.mail.addresses import ascii_domain
+from penncloud.services.base.addresses import ascii_domain
 from penncloud.services.mail.dkim import SigningKey
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.dmarc import find_policy

@@ -14,7 +14,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.mail.addresses import parse_address_list
+from penncloud.services.base.addresses import parse_address_list
 from penncloud.services.mail.compose import address_field
 from penncloud.services.mail.folders import DRAFTS
 from penncloud.services.mail.local_delivery import LocalDelivery

@@ -18,13 +18,13 @@ from itertools import groupby, islice
 
 from attrs import frozen
 
-from penncloud.services.charsets import limits_guesses
-from penncloud.services.mail.addresses import (
+from penncloud.services.base.addresses import (
     MAX_NAME_PARTS,
     NamedAddress,
     parse_address_list,
     with_whole_names,
 )
+from penncloud.services.base.charsets import limits_guesses
 from penncloud.services.mail.charset_labels import codec_of, decode_bytes, decode_header_bytes
 from penncloud.services.mail.transfer_encodings import decode_base64
 

@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from penncloud.services.concurrency import retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.mail.mailbox_reader import mailbox_row
 from penncloud.store.table import Table
 

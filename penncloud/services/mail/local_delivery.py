@@ -9,10 +9,12 @@ from attrs import Factory, define, field, frozen
 from twisted.internet.defer import DeferredSemaphore
 
 from penncloud.platform.environment import Environment
-from penncloud.services.accounts import RESERVED, Account, Accounts
-from penncloud.services.concurrency import gather
-from penncloud.services.groups import Groups, group_members
-from penncloud.services.mail.addresses import Address, BadAddress, ascii_domain
+from penncloud.services.base.addresses import Address, BadAddress, ascii_domain
+from penncloud.services.base.concurrency import gather
+from penncloud.services.identity.accounts import RESERVED, Account, Accounts
+from penncloud.services.identity.groups import Groups, group_members
+from penncloud.services.identity.quotas import Quotas
+from penncloud.services.identity.user_names import user_name
 from penncloud.services.mail.aliases import CATCH_ALL, Aliases
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.delivery_batches import DeliveryBatches
@@ -20,8 +22,6 @@ from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.mailbox import Mailbox, NewEntry, mailbox_reference
 from penncloud.services.mail.settings import Vacation
 from penncloud.services.mail.tombstones import MessageExpired
-from penncloud.services.quotas import Quotas
-from penncloud.services.user_names import user_name
 from penncloud.store.table import Table
 
 # Mailboxes written at the same time for one message.

@@ -11,8 +11,9 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import gather, retry_on_conflict
-from penncloud.services.idempotency import IdempotencyMarks, day_of
+from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.idempotency import IdempotencyMarks, day_of
+from penncloud.services.identity.quotas import add_to_used
 from penncloud.services.mail import tombstones
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import (
@@ -66,7 +67,6 @@ from penncloud.services.mail.mailbox_reader import (
 )
 from penncloud.services.mail.summary import Summary
 from penncloud.services.mail.training import TrainingRequests
-from penncloud.services.quotas import add_to_used
 from penncloud.store.table import (
     AppendCell,
     Cell,

@@ -10,7 +10,7 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.folders import INBOX, Folder, find_folder
 from penncloud.services.mail.mailbox_cells import (
     CHANGE,

@@ -20,7 +20,8 @@ from typing import Final
 
 import msgspec
 
-from penncloud.services.concurrency import retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.identity.quotas import add_to_used
 from penncloud.services.mail.folders import default_folders
 from penncloud.services.mail.mailbox_cells import (
     FOLDERS,
@@ -34,7 +35,6 @@ from penncloud.services.mail.mailbox_cells import (
     change_counters,
     uid_of,
 )
-from penncloud.services.quotas import add_to_used
 from penncloud.store.table import (
     Conflict,
     DeleteCell,

@@ -13,7 +13,7 @@ from itertools import pairwise
 
 from attrs import define, evolve, field, frozen
 
-from penncloud.services.charsets import limits_guesses
+from penncloud.services.base.charsets import limits_guesses
 from penncloud.services.mail import flowed, transfer_encodings
 from penncloud.services.mail.charset_labels import codec_of, decode_bytes, header_charset
 from penncloud.services.mail.headers import (

@@ -7,7 +7,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
-from penncloud.services.mail.addresses import NamedAddress, parse_address
+from penncloud.services.base.addresses import NamedAddress, parse_address
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.outbox import Outbox
 

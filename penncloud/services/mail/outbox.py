@@ -24,8 +24,8 @@ from twisted.logger import Logger
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import retry_on_conflict
-from penncloud.services.mail.addresses import Address, NamedAddress, parse_address
+from penncloud.services.base.addresses import Address, NamedAddress, parse_address
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.mail.bodies import Bodies, BodyWriter
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.folders import SENT

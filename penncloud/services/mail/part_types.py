@@ -8,9 +8,9 @@ from typing import Final
 
 from attrs import evolve
 
+from penncloud.services.base.media_types import UNKNOWN, media_type
 from penncloud.services.mail import broken_multiparts, mime
 from penncloud.services.mail.headers import parse_headers
-from penncloud.services.media_types import UNKNOWN, media_type
 
 BODY_TYPES: Final = ("text/plain", "text/html")
 SIGNATURE_TYPES: Final = (

@@ -36,7 +36,7 @@ from twisted.internet.task import deferLater
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.idempotency import day_of, days_with_marks
+from penncloud.services.base.idempotency import day_of, days_with_marks
 from penncloud.services.mail.tombstones import (
     MessageExpired,
     delete_old_tombstones,

@@ -13,9 +13,9 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from penncloud.services.accounts import Accounts
-from penncloud.services.concurrency import retry_on_conflict
-from penncloud.services.mail.addresses import NamedAddress
+from penncloud.services.base.addresses import NamedAddress
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.identity.accounts import Accounts
 from penncloud.services.mail.mailbox_reader import mailbox_row
 from penncloud.store.table import Cell, Table
 

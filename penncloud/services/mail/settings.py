@@ -8,7 +8,7 @@ from typing import Final, Literal
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.mailbox_reader import mailbox_row
 from penncloud.services.mail.summary import Summary

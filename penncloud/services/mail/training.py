@@ -13,7 +13,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.services.idempotency import day_of
+from penncloud.services.base.idempotency import day_of
 from penncloud.store.table import (
     Cell,
     Conflict,

@@ -21,7 +21,7 @@ from urllib.parse import unquote
 
 from attrs import define, field, frozen
 
-from penncloud.services.mail.addresses import NamedAddress, comparable
+from penncloud.services.base.addresses import NamedAddress, comparable
 from penncloud.services.mail.headers import decode_text
 
 # Text in one field, as UTF-8. Encoded, it has to fit into a header field of a draft.

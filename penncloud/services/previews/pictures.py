@@ -13,7 +13,7 @@ from __future__ import annotations
 import contextlib
 from typing import Final, Literal
 
-from penncloud.services.blobs import PREVIEW_ROWS
+from penncloud.services.base.blobs import PREVIEW_ROWS
 from penncloud.services.files import Entry, FileTree, Home
 from penncloud.services.previews.renderer import CannotRender, Renderer
 from penncloud.store.table import PutCell, Table, Unavailable

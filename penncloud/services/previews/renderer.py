@@ -17,7 +17,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
-from penncloud.services.fair_queue import FairQueue
+from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.previews.render_child import CANNOT_RENDER, HAS_PASSWORD, TOO_LARGE
 
 _CHILD: Final = "penncloud.services.previews.render_child"

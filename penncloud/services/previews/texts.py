@@ -14,7 +14,7 @@ from pygments.formatters import HtmlFormatter
 from pygments.lexers import get_lexer_for_filename
 from pygments.util import ClassNotFound
 
-from penncloud.services.charsets import decode_unlabelled
+from penncloud.services.base.charsets import decode_unlabelled
 
 # Longer texts are shown without colours, which would slow down the browser.
 _MAX_COLOURED_CHARS: Final = 200_000

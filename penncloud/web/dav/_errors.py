@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.blobs import UploadExpired
+from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.files import (
     Changed,
     IntoItself,

@@ -9,7 +9,7 @@ from xml.etree.ElementTree import Element
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.blobs import UploadExpired
+from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.files import NoSuchEntry
 from penncloud.services.files.locks import MAX_TIMEOUT_S, Lock, Locked, NoSuchLock
 from penncloud.web.dav._call import Call

@@ -17,7 +17,7 @@ from attrs import define, frozen
 from penncloud.services.files import Entry
 from penncloud.services.files.favourites import FAVOURITE, Favourites
 from penncloud.services.files.locks import Lock, Path
-from penncloud.services.quotas import Usage
+from penncloud.services.identity.quotas import Usage
 from penncloud.web.dav._addresses import Root
 from penncloud.web.dav._times import CREATED, MODIFIED, creation_time
 from penncloud.web.dav._xml import PropertyQuery, Tag, escape

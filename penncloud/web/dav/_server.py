@@ -6,8 +6,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 from urllib.parse import quote
 
-from penncloud.services.blobs import UploadExpired
-from penncloud.services.concurrency import both
+from penncloud.services.base.blobs import UploadExpired
+from penncloud.services.base.concurrency import both
 from penncloud.services.files import Entry, Files, FilesError, NameTaken
 from penncloud.services.files.favourites import Favourites
 from penncloud.services.files.locks import Path

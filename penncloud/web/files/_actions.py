@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import urlencode
 
-from penncloud.services.concurrency import both
+from penncloud.services.base.concurrency import both
 from penncloud.services.files import (
     ROOT,
     BatchResult,

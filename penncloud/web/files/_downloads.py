@@ -13,8 +13,8 @@ from urllib.parse import quote
 from attrs import frozen
 from twisted.web.http import datetimeToString
 
+from penncloud.services.base.media_types import media_type
 from penncloud.services.files import Entry, FileTree, Home
-from penncloud.services.media_types import media_type
 from penncloud.web.errors import WebError
 from penncloud.web.files._entries import inline_type
 from penncloud.web.request import WebRequest

@@ -9,7 +9,8 @@ from urllib.parse import quote, urlencode
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
-from penncloud.services.blobs import UploadExpired
+from penncloud.services.base.blobs import UploadExpired
+from penncloud.services.base.media_types import media_type as media_type  # noqa: PLC0414
 from penncloud.services.files import (
     BadName,
     Changed,
@@ -23,7 +24,6 @@ from penncloud.services.files import (
     NoSuchUpload,
     TooDeep,
 )
-from penncloud.services.media_types import media_type as media_type  # noqa: PLC0414
 from penncloud.web.application import json_response
 from penncloud.web.context import iso_time, time_text
 from penncloud.web.errors import WebError, sentence

@@ -11,6 +11,9 @@ from urllib.parse import quote, urlencode
 import msgspec
 from attrs import define, field
 
+from penncloud.services.base.natural_order import natural_key
+from penncloud.services.base.signed_tokens import SignedTokens
+from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
 from penncloud.services.files import (
     VISITOR,
     CannotShare,
@@ -25,10 +28,7 @@ from penncloud.services.files import (
     OpenLink,
 )
 from penncloud.services.files.sorting import KnownOrders, list_sorted
-from penncloud.services.natural_order import natural_key
-from penncloud.services.signed_tokens import SignedTokens
-from penncloud.services.throttle import Limit, Throttle, TooManyAttempts
-from penncloud.services.user_names import AmbiguousNames, user_names
+from penncloud.services.identity.user_names import AmbiguousNames, user_names
 from penncloud.web.application import see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence

@@ -24,7 +24,7 @@ from base64 import b64decode
 from typing import Final
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.blobs import UploadExpired
+from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.files import (
     AlreadyStored,
     Changed,

@@ -15,7 +15,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.blobs import INLINE_BYTES, UploadExpired
+from penncloud.services.base.blobs import INLINE_BYTES, UploadExpired
 from penncloud.services.files import (
     ROOT,
     AlreadyStored,

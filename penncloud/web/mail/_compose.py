@@ -12,13 +12,14 @@ from attrs import define, evolve
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import gather
-from penncloud.services.mail import mime, plain_text
-from penncloud.services.mail.addresses import (
+from penncloud.services.base.addresses import (
     BadAddress,
     NamedAddress,
     parse_address,
 )
+from penncloud.services.base.concurrency import gather
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.mail import mime, plain_text
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.directions import with_directions
 from penncloud.services.mail.drafts import AlreadySent, Drafts
@@ -37,7 +38,6 @@ from penncloud.services.mail.outbox import (
 from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.settings import change_settings, read_settings
 from penncloud.services.mail.typed_addresses import one_line
-from penncloud.services.quotas import QuotaExceeded
 from penncloud.web.application import json_response, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence

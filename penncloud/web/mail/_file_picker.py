@@ -6,9 +6,9 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.services.base.natural_order import natural_key
 from penncloud.services.files import ROOT, Entry, Files, FilesError, Home, list_all
 from penncloud.services.files.sorting import list_sorted
-from penncloud.services.natural_order import natural_key
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError, sentence
 from penncloud.web.files import icon

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from penncloud.services.base.natural_order import natural_key
 from penncloud.services.mail.folders import SEPARATOR
 from penncloud.services.mail.mailbox_reader import FolderStatus, Overview
-from penncloud.services.natural_order import natural_key
 from penncloud.web.context import WebContext
 from penncloud.web.request import WebRequest
 

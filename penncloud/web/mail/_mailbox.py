@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from contextlib import aclosing
 
-from penncloud.services.concurrency import both
+from penncloud.services.base.addresses import parse_address_list
+from penncloud.services.base.concurrency import both
 from penncloud.services.mail import mime
-from penncloud.services.mail.addresses import parse_address_list
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.contents import Contents
 from penncloud.services.mail.folders import DRAFTS, INBOX, JUNK, TRASH

@@ -15,9 +15,9 @@ from attrs import define, frozen
 from twisted.internet.defer import DeferredSemaphore
 
 from penncloud.platform.environment import Environment
-from penncloud.services.charsets import limits_guesses
+from penncloud.services.base.addresses import NamedAddress
+from penncloud.services.base.charsets import limits_guesses
 from penncloud.services.mail import contents, html, mime, plain_text
-from penncloud.services.mail.addresses import NamedAddress
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.contents import Budget, Contents, Item
 from penncloud.services.mail.folders import DRAFTS

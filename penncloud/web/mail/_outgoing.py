@@ -8,9 +8,9 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.files import Entry, Files, FilesError
 from penncloud.services.mail import html, mime, plain_text
-from penncloud.services.mail.addresses import NamedAddress
 from penncloud.services.mail.compose import (
     MAX_SUBJECT_CHARS,
     Attachment,

@@ -9,8 +9,8 @@ from html import escape
 
 from attrs import frozen
 
+from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.mail import mime, plain_text
-from penncloud.services.mail.addresses import NamedAddress
 from penncloud.services.mail.compose import MAX_SUBJECT_CHARS, ForwardedPart
 from penncloud.services.mail.typed_addresses import as_typed
 from penncloud.web.mail import _replies as replies

@@ -8,8 +8,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.platform.dns import DnsClient, LookupFailed
-from penncloud.services.concurrency import gather
-from penncloud.services.mail.addresses import (
+from penncloud.services.base.addresses import (
     Address,
     BadAddress,
     NamedAddress,
@@ -17,10 +16,11 @@ from penncloud.services.mail.addresses import (
     comparable,
     parse_address,
 )
+from penncloud.services.base.concurrency import gather
+from penncloud.services.identity.names import find_name
 from penncloud.services.mail.outbox import MAX_RECIPIENTS, UnknownRecipients
 from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.typed_addresses import MAX_TYPED_BYTES, as_typed, read_typed
-from penncloud.services.names import find_name
 from penncloud.web.application import json_response
 from penncloud.web.context import WebContext
 from penncloud.web.errors import sentence

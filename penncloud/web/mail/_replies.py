@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from attrs import frozen
 
-from penncloud.services.mail.addresses import NamedAddress, comparable, with_whole_names
+from penncloud.services.base.addresses import NamedAddress, comparable, with_whole_names
 from penncloud.services.mail.folders import SENT
 from penncloud.web.mail._messages import ParsedMessage
 

@@ -10,8 +10,8 @@ import re
 from typing import Any, Final
 from urllib.parse import urlencode
 
-from penncloud.services.app_logins import AppLogins, InvalidLogin
-from penncloud.services.app_passwords import TooManyPasswords
+from penncloud.services.identity.app_logins import AppLogins, InvalidLogin
+from penncloud.services.identity.app_passwords import TooManyPasswords
 from penncloud.web.application import Application, json_response, see_other
 from penncloud.web.context import WebContext
 from penncloud.web.errors import WebError

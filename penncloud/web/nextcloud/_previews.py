@@ -8,8 +8,8 @@ from typing import Final
 from PIL import Image, ImageDraw, ImageFont
 
 from penncloud.platform.resources import static_dir
-from penncloud.services.accounts import is_valid_name
 from penncloud.services.files import Entry, FilesError
+from penncloud.services.identity.accounts import is_valid_name
 from penncloud.web.application import Application
 from penncloud.web.context import WebContext, initials, tone
 from penncloud.web.dav import error_body

@@ -17,7 +17,7 @@ from xml.etree.ElementTree import Element
 
 from attrs import frozen
 
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.services.files import Entry, Files, Folder, Home, NoSuchEntry, list_all
 from penncloud.services.files.favourites import FAVOURITE, Favourites, is_shared
 from penncloud.web.application import Application

@@ -17,7 +17,7 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.blobs import UploadExpired
+from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.files import (
     AlreadyStored,
     ContinuedElsewhere,

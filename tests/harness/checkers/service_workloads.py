@@ -8,18 +8,18 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
 from penncloud.platform.dns import DnsClient
-from penncloud.services.accounts import Accounts
-from penncloud.services.blobs import Blobs
+from penncloud.services.base.addresses import Address
+from penncloud.services.base.blobs import Blobs
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import FileTree
-from penncloud.services.mail.addresses import Address
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.quotas import Quotas
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Queue
-from penncloud.services.quotas import Quotas
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
 from penncloud.store.table import Unavailable
 from tests.harness.checkers.history import Outcome

@@ -29,7 +29,7 @@ from twisted.web.iweb import IBodyProducer
 from zope.interface import implementer
 
 from penncloud.platform.config import Cluster
-from penncloud.services.accounts import Accounts
+from penncloud.services.identity.accounts import Accounts
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.smtp.client import ClientSession, Content, Timeouts, Transaction

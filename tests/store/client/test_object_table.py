@@ -13,7 +13,7 @@ from twisted.trial.unittest import TestCase
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import real_environment
-from penncloud.services.blobs import CHUNK_BYTES, BlobDamaged, Blobs
+from penncloud.services.base.blobs import CHUNK_BYTES, BlobDamaged, Blobs
 from penncloud.store.client.connect import take_snapshot
 from penncloud.store.client.object_table import ObjectTable
 from penncloud.store.client.s3 import Bucket, BucketUrl

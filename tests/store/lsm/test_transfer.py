@@ -7,7 +7,7 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.errors import DiskFull
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.store.lsm import background, transfer
 from penncloud.store.lsm.errors import NoSuchTablet, StoreDamaged
 from penncloud.store.lsm.keys import HASH_SPACE

@@ -23,7 +23,8 @@ from attrs import define, evolve, frozen
 from twisted.internet.defer import Deferred, DeferredList
 
 from penncloud.platform.environment import Environment
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
+from penncloud.services.identity.quotas import Quotas
 from penncloud.services.mail.bodies import Bodies, BodyWriter
 from penncloud.services.mail.folders import BadFolder, same_name
 from penncloud.services.mail.headers import parse_date, parse_headers
@@ -38,7 +39,6 @@ from penncloud.services.mail.imports.source import (
 )
 from penncloud.services.mail.mailbox import MAX_IMPORTED, Mailbox, NewEntry, mailbox_reference
 from penncloud.services.mail.summary import summarize
-from penncloud.services.quotas import Quotas
 from penncloud.store.table import Table
 
 # Batches whose messages are stored at the same time.

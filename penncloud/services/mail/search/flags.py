@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.mailbox_reader import FolderStatus, MailboxReader
 from penncloud.services.mail.search.segments import pack, unpack

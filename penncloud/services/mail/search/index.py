@@ -28,7 +28,7 @@ import msgspec
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import gather, retry_on_conflict
+from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.mailbox_cells import (
     Entry,

@@ -16,7 +16,7 @@ import msgspec
 from attrs import define, field, frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.folding import fold
+from penncloud.services.base.folding import fold
 from penncloud.services.mail.search.conditions import (
     EVERYWHERE,
     AllOf,

@@ -16,8 +16,8 @@ from typing import Final
 from attrs import define, field, frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.services.concurrency import gather, retry_on_conflict
-from penncloud.services.folding import fold
+from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.folding import fold
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import DRAFTS, JUNK, SEPARATOR, TRASH
 from penncloud.services.mail.mailbox_reader import FolderStatus, MailboxMessage, MailboxReader

@@ -19,7 +19,7 @@ from typing import Any, Final
 import msgspec
 import zstandard
 
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.search.terms import TermRange
 from penncloud.store.table import (
     Conflict,

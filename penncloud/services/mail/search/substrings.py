@@ -15,7 +15,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
-from penncloud.services.concurrency import gather, retry_on_conflict
+from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.segments import Segment, unpack
 from penncloud.services.mail.search.terms import HAS_MORE, beginning_with, only

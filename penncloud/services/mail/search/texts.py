@@ -8,8 +8,8 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.services.charsets import limits_guesses
-from penncloud.services.folding import fold
+from penncloud.services.base.charsets import limits_guesses
+from penncloud.services.base.folding import fold
 from penncloud.services.mail import contents
 from penncloud.services.mail.headers import Headers, decode_text, parse_headers
 from penncloud.services.mail.mailbox_cells import Entry

@@ -10,7 +10,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
-from penncloud.services.certificates import ROW, SCHEDULE, PublicCertificate, public_names
+from penncloud.services.cluster.certificates import ROW, SCHEDULE, PublicCertificate, public_names
 from penncloud.store.table import Conflict, Table
 
 # Without a window, certificates are renewed this long before they expire, or after two thirds of a shorter
@@ -94,7 +94,7 @@ async def _ask(
 ) -> Schedule:
     """Return the new schedule. After an error, the last window still applies."""
     # Clouds without a public certificate never need this code.
-    from penncloud.services.certificate_windows import NoWindow, fetch_window
+    from penncloud.services.cluster.certificate_windows import NoWindow, fetch_window
 
     def after(interval_s: float) -> float:
         return environment.now() + min(max(interval_s, _MIN_INTERVAL_S), _MAX_INTERVAL_S)

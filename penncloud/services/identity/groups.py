@@ -12,7 +12,8 @@ from typing import Final
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.accounts import (
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.identity.accounts import (
     Accounts,
     BadName,
     NameTaken,
@@ -20,8 +21,7 @@ from penncloud.services.accounts import (
     check_not_foreign,
     is_valid_name,
 )
-from penncloud.services.concurrency import retry_on_conflict
-from penncloud.services.names import GROUPS, find_name
+from penncloud.services.identity.names import GROUPS, find_name
 from penncloud.store.table import Conflict, DeleteCell, IfVersion, Table, scan_all
 
 _ROW: Final = GROUPS

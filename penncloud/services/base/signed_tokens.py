@@ -14,7 +14,7 @@ import hmac
 from typing import Final
 
 from penncloud.platform.environment import Environment
-from penncloud.services import base64url
+from penncloud.services.base import base64url
 from penncloud.store.table import Conflict, Table
 
 _ROW: Final = b"devices"

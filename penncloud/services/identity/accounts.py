@@ -30,9 +30,9 @@ from argon2 import PasswordHasher
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import retry_on_conflict
-from penncloud.services.names import find_name
-from penncloud.services.passwords import Passwords, check_password
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.identity.names import find_name
+from penncloud.services.identity.passwords import Passwords, check_password
 from penncloud.store.table import (
     Conflict,
     DeleteCell,

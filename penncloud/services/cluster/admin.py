@@ -17,7 +17,7 @@ from twisted.internet.defer import TimeoutError as DeferredTimeout
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.audit import AuditLog
+from penncloud.services.base.audit import AuditLog
 from penncloud.store.client.directory import (
     ClusterView,
     NodeInfo,

@@ -9,7 +9,7 @@ from argon2.exceptions import InvalidHashError, VerificationError
 
 from penncloud.platform.environment import RunInThread
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.fair_queue import FairQueue
+from penncloud.services.base.fair_queue import FairQueue
 
 # NIST SP 800-63B recommends a minimum length instead of composition rules.
 MIN_CHARACTERS: Final = 8

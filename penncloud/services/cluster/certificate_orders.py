@@ -23,7 +23,7 @@ from twisted.internet.task import deferLater
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.certificate_windows import (
+from penncloud.services.cluster.certificate_windows import (
     REQUEST_TIMEOUT_S,
     certificate_id,
     parse_retry_after,

@@ -43,7 +43,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import TaskPool, gather
+from penncloud.services.base.concurrency import TaskPool, gather
 from penncloud.store.table import (
     BLOB_COLUMN,
     BLOB_ROWS,

@@ -17,7 +17,7 @@ from attrs import frozen
 from twisted.internet.interfaces import IReactorTime
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services import base64url
+from penncloud.services.base import base64url
 from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap, row_hash
 from penncloud.store.table import Cell, Table, Unavailable
 from penncloud.store.wire.fields import InvalidField, quote, unquote

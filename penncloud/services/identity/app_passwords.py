@@ -17,14 +17,14 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.accounts import (
+from penncloud.services.base.random_codes import hash_random_code, is_random_code, new_random_code
+from penncloud.services.identity.accounts import (
     APP_PASSWORD_PREFIX,
     NoSuchAccount,
     find_account,
     is_valid_name,
     user_row,
 )
-from penncloud.services.random_codes import hash_random_code, is_random_code, new_random_code
 from penncloud.store.table import Conflict, Table, scan_all
 
 MAX_PER_ACCOUNT: Final = 100

@@ -17,8 +17,8 @@ from twisted.logger import Logger
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.certificate_schedule import is_due, update_schedule
-from penncloud.services.certificates import (
+from penncloud.services.cluster.certificate_schedule import is_due, update_schedule
+from penncloud.services.cluster.certificates import (
     ACCOUNT,
     CHALLENGES,
     CURRENT,
@@ -145,7 +145,7 @@ class CertificateRenewal:
 
     async def _order(self, present: PublicCertificate | None) -> PublicCertificate:
         # Other servers and most frontends never need this code.
-        from penncloud.services.certificate_orders import generate_key, order_certificate
+        from penncloud.services.cluster.certificate_orders import generate_key, order_certificate
 
         cluster, names, key = self._cluster, public_names(self._cluster), generate_key()
         replaced_chain = ""

@@ -21,8 +21,8 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
-from penncloud.services.accounts import find_account
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
+from penncloud.services.identity.accounts import find_account
 from penncloud.store.table import (
     AddToCell,
     Conflict,

@@ -12,7 +12,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.services.concurrency import gather
+from penncloud.services.base.concurrency import gather
 from penncloud.store.table import (
     Cell,
     DeleteCell,

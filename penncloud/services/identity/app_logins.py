@@ -19,11 +19,11 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services import base64url
-from penncloud.services.app_passwords import MAX_LABEL_CHARACTERS, AppPasswords
-from penncloud.services.idempotency import IdempotencyMarks
-from penncloud.services.random_codes import new_random_code
-from penncloud.services.signed_tokens import SignedTokens
+from penncloud.services.base import base64url
+from penncloud.services.base.idempotency import IdempotencyMarks
+from penncloud.services.base.random_codes import new_random_code
+from penncloud.services.base.signed_tokens import SignedTokens
+from penncloud.services.identity.app_passwords import MAX_LABEL_CHARACTERS, AppPasswords
 from penncloud.store.table import Conflict, Table
 
 LIFETIME_S: Final = 1200.0

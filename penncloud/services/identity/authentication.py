@@ -34,13 +34,13 @@ from twisted.logger import Logger
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.connection_table import client_key
 from penncloud.platform.environment import Environment
-from penncloud.services import base64url
-from penncloud.services.accounts import Account, Accounts
-from penncloud.services.app_passwords import AppPasswords
-from penncloud.services.random_codes import is_random_code
-from penncloud.services.signed_tokens import SignedTokens
-from penncloud.services.throttle import Limit, Throttle, TooManyAttempts
-from penncloud.services.two_factor import TwoFactor
+from penncloud.services.base import base64url
+from penncloud.services.base.random_codes import is_random_code
+from penncloud.services.base.signed_tokens import SignedTokens
+from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
+from penncloud.services.identity.accounts import Account, Accounts
+from penncloud.services.identity.app_passwords import AppPasswords
+from penncloud.services.identity.two_factor import TwoFactor
 from penncloud.store.table import Table, Unavailable
 
 _WINDOW_S: Final = 900.0

@@ -18,9 +18,8 @@ from twisted.logger import Logger
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.accounts import Accounts
-from penncloud.services.certificate_schedule import is_due, read_schedule, renewal_time
-from penncloud.services.certificates import (
+from penncloud.services.cluster.certificate_schedule import is_due, read_schedule, renewal_time
+from penncloud.services.cluster.certificates import (
     ROW,
     WARNING,
     PublicCertificate,
@@ -28,6 +27,7 @@ from penncloud.services.certificates import (
     read_certificate,
     read_renewal_state,
 )
+from penncloud.services.identity.accounts import Accounts
 from penncloud.services.mail.notices import Notices
 from penncloud.store.table import Conflict, Table
 

@@ -17,7 +17,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.concurrency import retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.store.table import Table
 
 

@@ -28,8 +28,10 @@ from pyotp import TOTP
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services import base64url
-from penncloud.services.accounts import (
+from penncloud.services.base import base64url
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.random_codes import hash_random_code, is_random_code, new_random_code
+from penncloud.services.identity.accounts import (
     PENDING_LOGINS,
     TRUSTED_DEVICES,
     Account,
@@ -38,8 +40,6 @@ from penncloud.services.accounts import (
     is_valid_name,
     user_row,
 )
-from penncloud.services.concurrency import retry_on_conflict
-from penncloud.services.random_codes import hash_random_code, is_random_code, new_random_code
 from penncloud.store.table import DeleteCell, IfVersion, PutCell, SubOperation, Table
 
 RECOVERY_CODES: Final = 10

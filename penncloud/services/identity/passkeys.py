@@ -17,10 +17,10 @@ import msgspec
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services import base64url
-from penncloud.services.accounts import Account, Accounts, is_valid_name
-from penncloud.services.signed_tokens import SignedTokens
-from penncloud.services.two_factor import Passkey, SecondFactors, TwoFactor
+from penncloud.services.base import base64url
+from penncloud.services.base.signed_tokens import SignedTokens
+from penncloud.services.identity.accounts import Account, Accounts, is_valid_name
+from penncloud.services.identity.two_factor import Passkey, SecondFactors, TwoFactor
 
 MAX_PER_ACCOUNT: Final = 50
 MAX_LABEL_CHARACTERS: Final = 100

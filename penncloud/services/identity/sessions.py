@@ -26,8 +26,8 @@ from attrs import define, frozen
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
-from penncloud.services import base64url
-from penncloud.services.accounts import (
+from penncloud.services.base import base64url
+from penncloud.services.identity.accounts import (
     ADMIN,
     LOGINS,
     SESSION_PREFIX,

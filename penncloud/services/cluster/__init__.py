@@ -1,0 +1,1 @@
+"""Administration of the servers, and the public certificate."""
