@@ -6,11 +6,11 @@ from typing import Final
 
 from penncloud.rpc.registration import CERTIFICATE_PATH
 from penncloud.services.cluster.certificates import find_challenge_response, read_certificate
-from penncloud.web.application import Application, json_response
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
-from penncloud.web.request import WebRequest
-from penncloud.web.security import is_same_token
+from penncloud.web.core.application import Application, json_response
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import is_same_token
 
 _BEARER: Final = "Bearer "
 

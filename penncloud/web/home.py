@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.services.mail.folders import INBOX
-from penncloud.web.application import Application
-from penncloud.web.context import WebContext
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files import describe
-from penncloud.web.request import WebRequest
 
 # Mails and files on the page.
 _SHOWN: Final = 5

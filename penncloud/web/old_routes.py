@@ -18,11 +18,11 @@ from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import MAX_UID, SEEN
 from penncloud.services.mail.mailbox_reader import NoSuchEntry, mailbox_row
 from penncloud.services.mail.mailbox_upgrade import find_converted
-from penncloud.web.application import Application, json_response, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
-from penncloud.web.forms import parse_number
-from penncloud.web.request import WebRequest
+from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import parse_number
+from penncloud.web.core.request import WebRequest
 
 _POSITION: Final = "[0-9a-f]{16}"
 # One form deletes at most the messages of one page.

@@ -31,7 +31,6 @@ from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 from penncloud.web import (
     account,
-    addresses,
     admin,
     certificates,
     chat,
@@ -39,20 +38,15 @@ from penncloud.web import (
     files,
     home,
     mail,
-    mail_apps,
-    mail_queue,
     nextcloud,
     old_routes,
-    recovery,
-    two_factor,
-    users,
 )
-from penncloud.web.application import Application
-from penncloud.web.context import WebContext
-from penncloud.web.events import Events
-from penncloud.web.security import HostNames
-from penncloud.web.site import WebSite
-from penncloud.web.statics import Statics
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.events import Events
+from penncloud.web.core.security import HostNames
+from penncloud.web.core.site import WebSite
+from penncloud.web.core.statics import Statics
 
 # In the order of the navigation bar. Each has a function `mount(app, context)`.
 FEATURES = (
@@ -63,13 +57,7 @@ FEATURES = (
     mail,
     chat,
     account,
-    mail_apps,
-    recovery,
-    two_factor,
     admin,
-    users,
-    addresses,
-    mail_queue,
     old_routes,
 )
 

@@ -1,4 +1,4 @@
-// Avatars: initials on a colour that follows from the name, as in web/context.py.
+// Avatars: initials on a colour that follows from the name, as in web/core/context.py.
 
 /** Show the avatar of a user in an element. */
 export function showAvatar(element, userName) {

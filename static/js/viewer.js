@@ -1,6 +1,6 @@
 // Viewer: shows files over a page with links to them.
 //
-// Links with `data-preview` lead to the page of a file (templates/files/preview.html). Here, that page is fetched and put into a
+// Links with `data-preview` lead to the page of a file (web/files/templates/preview.html). Here, that page is fetched and put into a
 // dialog. Its previous and next files are those of the links, in their order. On the page of a file itself, there is no dialog.
 
 const SWIPE_PX = 60;

@@ -43,7 +43,7 @@ print(json.dumps({
     "package": penncloud.web.__file__,
     "roles": [p.tapname for p in getPlugins(IServiceMaker) if p.tapname.startswith("penncloud-")],
     "static": str(static_dir()),
-    "templates": sorted(str(p.relative_to(web)) for p in (web / "templates").rglob("*.*ml")),
+    "templates": sorted(str(p.relative_to(web)) for p in web.glob("*/templates/*")),
 }))
 """
 
@@ -114,7 +114,7 @@ class InstallTests(SynchronousTestCase):
         self.assertEqual(files_below(Path(found["static"])), files_below(ROOT / "static"))
         self.assertEqual(
             set(found["templates"]),
-            {f"templates/{name}" for name in files_below(ROOT / "penncloud" / "web" / "templates")},
+            {name for name in files_below(ROOT / "penncloud" / "web") if "/templates/" in name},
         )
         twistd = "from twisted.scripts.twistd import run; run()"
         listed = run(place / "bin/python", "-P", "-c", twistd, "--help", cwd=self.work)

@@ -20,9 +20,9 @@ from twisted.web.client import Agent, HTTPConnectionPool
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import Environment
 from penncloud.store.placement.tablets import Tablet, TabletMap, even_ranges
-from penncloud.web.context import WebContext
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.site import WebSite
 from penncloud.web.server import Backend, SiteServer
-from penncloud.web.site import WebSite
 from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_raw_cells import MemoryRawCells
 from tests.harness.memory_table import MemoryTable

@@ -9,7 +9,7 @@ from twisted.internet import reactor
 from twisted.internet.task import Clock
 
 from penncloud.platform.config import Http
-from penncloud.web.security import is_same_origin, local_path
+from penncloud.web.core.security import is_same_origin, local_path
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import Answer, Browser, environment_for
 from tests.web.test_application import FrontendTests

@@ -12,8 +12,8 @@ from twisted.internet.protocol import Protocol, connectionDone
 from twisted.python.failure import Failure
 from twisted.trial.unittest import TestCase
 
-from penncloud.web.errors import ClientGone
-from penncloud.web.request import WebRequest
+from penncloud.web.core.errors import ClientGone
+from penncloud.web.core.request import WebRequest
 from tests.web.frontend import Frontend, start_frontend
 
 

@@ -4,7 +4,7 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.web.body import (
+from penncloud.web.core.body import (
     HIGH_WATER,
     MAX_BODIES,
     MAX_BODIES_PER_ACCOUNT,
@@ -13,7 +13,7 @@ from penncloud.web.body import (
     Body,
     BodySlots,
 )
-from penncloud.web.errors import BodyTooLarge, ClientGone, TooManyBodies, TooSlow
+from penncloud.web.core.errors import BodyTooLarge, ClientGone, TooManyBodies, TooSlow
 
 
 class BodySlotsTests(SynchronousTestCase):

@@ -14,8 +14,8 @@ from twisted.internet.protocol import Protocol, connectionDone
 from twisted.python.failure import Failure
 
 from penncloud.services.chat.rooms import Chat
-from penncloud.web import events
-from penncloud.web.events import MAX_PER_SESSION, parse_id
+from penncloud.web.core import events
+from penncloud.web.core.events import MAX_PER_SESSION, parse_id
 from tests.web.frontend import Browser, Frontend
 from tests.web.test_application import FrontendTests
 

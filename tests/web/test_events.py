@@ -14,10 +14,10 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.sessions import Session, Sessions
 from penncloud.store.table import Unavailable
-from penncloud.web.errors import ClientGone
-from penncloud.web.events import HEARTBEAT_S, Batch, Event, Events, RowHint
-from penncloud.web.forms import Form
-from penncloud.web.request import WebRequest
+from penncloud.web.core.errors import ClientGone
+from penncloud.web.core.events import HEARTBEAT_S, Batch, Event, Events, RowHint
+from penncloud.web.core.forms import Form
+from penncloud.web.core.request import WebRequest
 from tests.harness.memory_table import MemoryTable
 from tests.web.frontend import QUICK, environment_for
 

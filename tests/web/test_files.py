@@ -23,7 +23,7 @@ from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.files import ROOT, Upload
 from penncloud.store.server.space import SMALL_BYTES
 from penncloud.store.table import PutCell
-from penncloud.web.body import MAX_BODIES_PER_ACCOUNT
+from penncloud.web.core.body import MAX_BODIES_PER_ACCOUNT
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import Answer, Browser, start_frontend
 

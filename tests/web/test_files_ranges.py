@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.web.core.security import download_type
 from penncloud.web.files._downloads import (
     NotSatisfiable,
     Range,
@@ -19,7 +20,6 @@ from penncloud.web.files._downloads import (
     parse_range,
 )
 from penncloud.web.files._entries import icon, inline_type, media_type
-from penncloud.web.security import download_type
 
 
 class Ranges(SynchronousTestCase):

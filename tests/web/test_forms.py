@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.web.errors import WebError
-from penncloud.web.forms import MAX_FIELDS, MultipartFormParser, parse_form
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import MAX_FIELDS, MultipartFormParser, parse_form
 
 
 class FormTests(SynchronousTestCase):

@@ -11,7 +11,7 @@ from penncloud.services.base.addresses import parse_address
 from penncloud.services.mail.outbox import Outbox, Submission
 from penncloud.services.mail.queue import Item, Queue, Recipient, row_of
 from penncloud.store.table import Unavailable
-from penncloud.web.mail_queue import PER_PAGE, explain_delay
+from penncloud.web.admin._mail_queue import PER_PAGE, explain_delay
 from tests.harness.memory_table import MemoryTable
 from tests.web.frontend import Answer, Browser
 from tests.web.test_application import FrontendTests

@@ -15,9 +15,9 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform import tracing
 from penncloud.platform.config import Cluster, Http
 from penncloud.store.placement.tablets import TabletMap
-from penncloud.web.request import WebRequest
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.site import WebChannel
 from penncloud.web.server import Backend, SiteServer
-from penncloud.web.site import WebChannel
 from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_raw_cells import MemoryRawCells
 from tests.harness.memory_table import MemoryTable

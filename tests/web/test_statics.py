@@ -8,7 +8,7 @@ from pathlib import Path
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.resources import static_dir
-from penncloud.web.statics import Statics
+from penncloud.web.core.statics import Statics
 
 ROOT = Path(__file__).resolve().parents[2]
 

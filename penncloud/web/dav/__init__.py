@@ -11,8 +11,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from penncloud.web.application import Application
-from penncloud.web.context import WebContext
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav._addresses import Root
 from penncloud.web.dav._call import Call, Target
 from penncloud.web.dav._checksums import Checksum
@@ -41,7 +42,6 @@ from penncloud.web.dav._xml import (
     parse_propfind,
     property_names,
 )
-from penncloud.web.request import WebRequest
 
 _URL: Final = "/dav"
 

@@ -10,9 +10,9 @@ from urllib.parse import quote, unquote_to_bytes
 from attrs import frozen
 
 from penncloud.services.files.locks import Path
-from penncloud.web.errors import WebError
-from penncloud.web.request import WebRequest
-from penncloud.web.security import is_same_origin
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import is_same_origin
 
 _MAX_NAMES: Final = 512
 

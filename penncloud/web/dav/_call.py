@@ -9,10 +9,10 @@ from attrs import define, field, frozen
 
 from penncloud.services.files import Entry, Folder, Home, Item, NoSuchEntry, ReadOnly
 from penncloud.services.files.locks import Lock, Locks, Path, check_locks, is_below
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav._addresses import Root
 from penncloud.web.dav._conditions import ConditionList, IfHeader
-from penncloud.web.errors import WebError
-from penncloud.web.request import WebRequest
 
 
 @frozen

@@ -5,8 +5,8 @@ from __future__ import annotations
 import hashlib
 from typing import Final
 
-from penncloud.web.errors import WebError
-from penncloud.web.request import WebRequest
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 
 # The names in `hashlib`. Checksums of other kinds are ignored.
 _ALGORITHMS: Final = {"SHA1": "sha1", "MD5": "md5", "SHA256": "sha256", "SHA3-256": "sha3_256"}

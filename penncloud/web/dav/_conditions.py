@@ -9,9 +9,9 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.services.files import Entry
-from penncloud.web.errors import WebError
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files import check_unchanged, has_etag, list_header
-from penncloud.web.request import WebRequest
 
 # Addresses, tokens, ETags and parentheses. A lock in a folder that is moved or deleted takes four.
 MAX_IF_PARTS: Final = 400

@@ -14,10 +14,10 @@ from penncloud.services.files import (
     TooManyProperties,
 )
 from penncloud.services.files.locks import Locked, TooManyLocks
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav._addresses import Root
 from penncloud.web.dav._xml import CONTENT_TYPE, DECLARATIONS, HEADER, escape
-from penncloud.web.errors import WebError, sentence
-from penncloud.web.request import WebRequest
 
 
 class DavError(WebError):

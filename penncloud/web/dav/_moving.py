@@ -6,10 +6,10 @@ import math
 
 from penncloud.services.files import Entry, Item
 from penncloud.services.files.locks import is_below
+from penncloud.web.core.errors import WebError
 from penncloud.web.dav._call import Call, Target
 from penncloud.web.dav._conditions import check_conditions
 from penncloud.web.dav._times import Times
-from penncloud.web.errors import WebError
 
 
 async def delete(call: Call) -> bytes:

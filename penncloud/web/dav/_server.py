@@ -11,8 +11,10 @@ from penncloud.services.base.concurrency import both
 from penncloud.services.files import Entry, Files, FilesError, NameTaken
 from penncloud.services.files.favourites import Favourites
 from penncloud.services.files.locks import Path
-from penncloud.web.application import Application
-from penncloud.web.context import WebContext
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav._addresses import Root
 from penncloud.web.dav._call import Call, Target
 from penncloud.web.dav._checksums import Checksum
@@ -25,9 +27,7 @@ from penncloud.web.dav._propfind import Describer, propfind
 from penncloud.web.dav._proppatch import proppatch
 from penncloud.web.dav._times import Times
 from penncloud.web.dav._xml import PropertyQuery, parse_propfind
-from penncloud.web.errors import WebError, sentence
 from penncloud.web.files import in_background, send_content, small_content
-from penncloud.web.request import WebRequest
 
 # Maximum body of all requests except PUT.
 _MAX_XML_BYTES: Final = 128 * 1024

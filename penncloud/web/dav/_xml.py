@@ -14,8 +14,8 @@ from xml.parsers.expat import ExpatError, ParserCreate
 from attrs import define, field, frozen
 from defusedxml.ElementTree import fromstring
 
-from penncloud.web.errors import WebError
-from penncloud.web.request import WebRequest
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 
 HEADER: Final = '<?xml version="1.0" encoding="utf-8"?>\n'
 CONTENT_TYPE: Final = "application/xml; charset=utf-8"

@@ -17,9 +17,10 @@ from penncloud.services.files import (
     TooDeep,
 )
 from penncloud.services.files.sorting import KnownOrders, Order, list_sorted
-from penncloud.web.application import json_response, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError, sentence
+from penncloud.web.core.application import json_response, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import Arguments, read_arguments
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import (
@@ -32,7 +33,6 @@ from penncloud.web.files._entries import (
     url_of,
 )
 from penncloud.web.files._previews import Previews
-from penncloud.web.request import WebRequest
 
 # Entries of a page. Scripts load more while the user scrolls.
 PAGE_ENTRIES: Final = 200

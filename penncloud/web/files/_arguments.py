@@ -12,10 +12,10 @@ from typing import Final
 import msgspec
 
 from penncloud.services.files import ROOT, Folder, Home, Item, NoSuchEntry
-from penncloud.web.errors import WebError
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import parse_number
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import names_of
-from penncloud.web.forms import parse_number
-from penncloud.web.request import WebRequest
 
 # Scripts split larger selections into several requests.
 MAX_ITEMS: Final = 500

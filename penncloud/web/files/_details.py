@@ -5,12 +5,12 @@ from __future__ import annotations
 from urllib.parse import urlencode
 
 from penncloud.services.files import Entry, Files, FilesError, Folder, Home, NoSuchEntry
-from penncloud.web.application import see_other
-from penncloud.web.context import WebContext
+from penncloud.web.core.application import see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import describe, error_response, kind_text, url_of
-from penncloud.web.request import WebRequest
 
 
 class Details:

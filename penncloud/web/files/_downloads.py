@@ -15,10 +15,10 @@ from twisted.web.http import datetimeToString
 
 from penncloud.services.base.media_types import media_type
 from penncloud.services.files import Entry, FileTree, Home
-from penncloud.web.errors import WebError
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import download_type
 from penncloud.web.files._entries import inline_type
-from penncloud.web.request import WebRequest
-from penncloud.web.security import download_type
 
 # Displayed files cannot run scripts, submit forms or access this site.
 _SANDBOX: Final = (

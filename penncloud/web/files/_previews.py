@@ -16,10 +16,10 @@ from penncloud.services.files import Entry, FileTree, Home
 from penncloud.services.previews import render_child
 from penncloud.services.previews.pictures import Pictures
 from penncloud.services.previews.renderer import CannotRender
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import viewer_kind
-from penncloud.web.request import WebRequest
 
 # Longer texts are cut.
 MAX_TEXT_BYTES: Final = render_child.MAX_TEXT_BYTES

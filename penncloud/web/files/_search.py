@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any, Final
 
 from penncloud.services.files import Entry, Files, Folder
-from penncloud.web.context import WebContext
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import describe, url_of
-from penncloud.web.request import WebRequest
 
 _MAX_RESULTS: Final = 100
 _MAX_RECENT: Final = 50

@@ -29,16 +29,16 @@ from penncloud.services.files import (
 )
 from penncloud.services.files.sorting import KnownOrders, list_sorted
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
-from penncloud.web.application import see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError, sentence
+from penncloud.web.core.application import see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import Form
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import describe, names_of, url_of
 from penncloud.web.files._previews import Previews
 from penncloud.web.files._uploads import FormUpload
 from penncloud.web.files._zip import send_zip
-from penncloud.web.forms import Form
-from penncloud.web.request import WebRequest
 
 _DAY_S: Final = 86_400
 _PAGE_ENTRIES: Final = 500

@@ -6,12 +6,12 @@ from typing import Final
 from urllib.parse import urlencode
 
 from penncloud.services.files import Entry, Files, FilesError
-from penncloud.web.application import json_response, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
+from penncloud.web.core.application import json_response, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
 from penncloud.web.files._entries import describe_error, error_response, icon, url_of
-from penncloud.web.request import WebRequest
 
 _PAGE_ENTRIES: Final = 100
 

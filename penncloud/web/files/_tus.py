@@ -38,14 +38,14 @@ from penncloud.services.files import (
     clean_name,
 )
 from penncloud.services.files.partial_uploads import EXPIRE_S
-from penncloud.web.errors import WebError
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import Form, parse_number
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files._actions import Actions
 from penncloud.web.files._arguments import folder_at
 from penncloud.web.files._downloads import http_date
 from penncloud.web.files._entries import error_response
 from penncloud.web.files._uploads import in_background, modified_time
-from penncloud.web.forms import Form, parse_number
-from penncloud.web.request import WebRequest
 
 _VERSION: Final = "1.0.0"
 _EXTENSIONS: Final = "creation,creation-with-upload,expiration,termination"

@@ -26,11 +26,11 @@ from penncloud.services.files import (
     Home,
     Upload,
 )
-from penncloud.web.application import json_response, see_other
-from penncloud.web.errors import WebError, sentence
+from penncloud.web.core.application import json_response, see_other
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import Form, MultipartFormParser, PartBegins, PartData, PartEvent
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import describe, error_response, upload_id, url_of
-from penncloud.web.forms import Form, MultipartFormParser, PartBegins, PartData, PartEvent
-from penncloud.web.request import WebRequest
 
 # Limits for the fields of a form, except files.
 _MAX_FIELDS: Final = 20

@@ -10,12 +10,12 @@ from contextlib import aclosing
 from typing import Final
 
 from penncloud.services.files import Entry, Files, FilesError, FileTree, Home, NoSuchEntry, list_all
-from penncloud.web.errors import WebError
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
 from penncloud.web.files._downloads import disposition
 from penncloud.web.files._entries import error_response
 from penncloud.web.files._zip_format import MAX_PATH_BYTES, Member, zip_pieces
-from penncloud.web.request import WebRequest
 
 # The members of a zip file are kept in memory, with about 1 kB each.
 MAX_MEMBERS: Final = 20_000

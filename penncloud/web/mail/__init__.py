@@ -6,9 +6,10 @@ from penncloud.services.mail.drafts import Drafts
 from penncloud.services.mail.mailbox_reader import mailbox_row
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.recipients import RecipientSuggestions
-from penncloud.web.application import Application
-from penncloud.web.context import WebContext
-from penncloud.web.events import RowHint
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.events import RowHint
+from penncloud.web.mail import _apps
 from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages
@@ -45,6 +46,7 @@ def mount(app: Application, context: WebContext) -> None:
     composer = Composer(context, messages, context.files)
     compose_pages = ComposePages(context, outbox, drafts, messages, suggestions, composer)
 
+    _apps.mount(app, context)
     message_path = "/mail/<folder_id>/<int:uid>"
     app.route("/mail")(mailbox_pages.inbox)
     app.route("/mail/search")(SearchPages(context, local_delivery).search)

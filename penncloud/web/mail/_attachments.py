@@ -12,13 +12,13 @@ from penncloud.services.files import ROOT, FilesError
 from penncloud.services.mail import mime
 from penncloud.services.mail.contents import Item
 from penncloud.services.previews.renderer import CannotRender
-from penncloud.web.application import see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError, sentence
+from penncloud.web.core.application import see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import download_type
 from penncloud.web.files import MAX_TEXT_BYTES, Previews, icon
 from penncloud.web.mail._messages import Messages, ParsedMessage, preview_type
-from penncloud.web.request import WebRequest
-from penncloud.web.security import download_type
 
 _DOWNLOAD_POLICY = "default-src 'none'; sandbox"
 _IMAGE_POLICY = "sandbox; default-src 'none'; img-src 'self'; style-src 'unsafe-inline'"

@@ -16,11 +16,11 @@ from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox_cells import FLAGGED, MAX_UID
 from penncloud.services.mail.search.query import BadQuery
 from penncloud.services.mail.search.searcher import MailSearch
-from penncloud.web.application import see_other
-from penncloud.web.context import WebContext, folder_name
-from penncloud.web.errors import WebError
-from penncloud.web.forms import parse_number
-from penncloud.web.request import WebRequest
+from penncloud.web.core.application import see_other
+from penncloud.web.core.context import WebContext, folder_name
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import parse_number
+from penncloud.web.core.request import WebRequest
 
 # Messages on a page of a list. One form changes at most as many.
 MESSAGES_PER_PAGE: Final = 50

@@ -38,9 +38,12 @@ from penncloud.services.mail.outbox import (
 from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.settings import change_settings, read_settings
 from penncloud.services.mail.typed_addresses import one_line
-from penncloud.web.application import json_response, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError, sentence
+from penncloud.web.core.application import json_response, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import CONTENT_SECURITY_POLICY, download_type
+from penncloud.web.core.time_zones import time_zone
 from penncloud.web.mail import _prefill as prefill
 from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._attachments import set_download_headers
@@ -49,9 +52,6 @@ from penncloud.web.mail._messages import MessageNotFound, Messages, ParsedMessag
 from penncloud.web.mail._outgoing import Composer, InvalidMessage
 from penncloud.web.mail._prefill import OriginalText, StoredAttachment, stored_attachments
 from penncloud.web.mail._recipients import Recipients, draft_recipients, read_recipients
-from penncloud.web.request import WebRequest
-from penncloud.web.security import CONTENT_SECURITY_POLICY, download_type
-from penncloud.web.time_zones import time_zone
 
 # Time in which sending a message can be undone.
 UNDO_S: Final = 10.0

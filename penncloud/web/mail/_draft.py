@@ -14,9 +14,15 @@ from attrs import define, field, frozen
 
 from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.typed_addresses import one_line
-from penncloud.web.errors import WebError
-from penncloud.web.forms import MultipartFormParser, PartBegins, PartData, PartEvent, parse_number
-from penncloud.web.request import WebRequest
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import (
+    MultipartFormParser,
+    PartBegins,
+    PartData,
+    PartEvent,
+    parse_number,
+)
+from penncloud.web.core.request import WebRequest
 
 # Bytes of all fields together, most of them in the text of the message.
 _MAX_FIELDS_BYTES = 2 * 1024 * 1024

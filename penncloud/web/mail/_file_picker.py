@@ -9,10 +9,10 @@ from attrs import frozen
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.files import ROOT, Entry, Files, FilesError, Home, list_all
 from penncloud.services.files.sorting import list_sorted
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError, sentence
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files import icon
-from penncloud.web.request import WebRequest
 
 # Entries that are shown, and entries of a folder that are searched.
 _MAX_SHOWN: Final = 200

@@ -7,8 +7,8 @@ from typing import Any
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.mail.folders import SEPARATOR
 from penncloud.services.mail.mailbox_reader import FolderStatus, Overview
-from penncloud.web.context import WebContext
-from penncloud.web.request import WebRequest
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import WebRequest
 
 
 def mail_page(

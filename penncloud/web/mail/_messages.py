@@ -26,7 +26,7 @@ from penncloud.services.mail.invitation import MAX_CHARS, Invitation, parse_invi
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.mailbox_reader import MailboxMessage, NoSuchEntry
-from penncloud.web.errors import WebError
+from penncloud.web.core.errors import WebError
 from penncloud.web.files import icon as file_icon
 from penncloud.web.files import media_type
 

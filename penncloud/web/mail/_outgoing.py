@@ -18,8 +18,8 @@ from penncloud.services.mail.compose import (
     OutgoingMessage,
 )
 from penncloud.services.mail.folders import DRAFTS
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
 from penncloud.web.files import media_type
 from penncloud.web.mail._draft import Draft, DraftForm, Upload
 from penncloud.web.mail._messages import Messages

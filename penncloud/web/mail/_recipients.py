@@ -21,12 +21,12 @@ from penncloud.services.identity.names import find_name
 from penncloud.services.mail.outbox import MAX_RECIPIENTS, UnknownRecipients
 from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.typed_addresses import MAX_TYPED_BYTES, as_typed, read_typed
-from penncloud.web.application import json_response
-from penncloud.web.context import WebContext
-from penncloud.web.errors import sentence
+from penncloud.web.core.application import json_response
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import sentence
+from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._draft import Draft
 from penncloud.web.mail._outgoing import InvalidMessage
-from penncloud.web.request import WebRequest
 
 # Domains of one field that are looked up.
 _MAX_LOOKUPS: Final = 10

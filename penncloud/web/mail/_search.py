@@ -10,11 +10,11 @@ from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.search.query import MAX_ADDRESSES, BadQuery, Circumstances, parse_query
 from penncloud.services.mail.search.searcher import MailSearch, SearchResult
 from penncloud.services.mail.search.segments import Document
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
 from penncloud.web.mail._layout import mail_page
-from penncloud.web.request import WebRequest
-from penncloud.web.time_zones import time_zone
 
 _POSITION = re.compile(r"(\d{1,12})-([0-9a-f]{1,40})")
 _ME = re.compile(r"\bme\b", re.IGNORECASE)

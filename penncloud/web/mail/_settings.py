@@ -23,11 +23,11 @@ from penncloud.services.mail.settings import (
     check_sender_name,
     read_settings,
 )
-from penncloud.web.application import see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError, sentence
+from penncloud.web.core.application import see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._layout import sorted_folders
-from penncloud.web.request import WebRequest
 
 _PATH: Final = "/mail/settings"
 _MAX_TEXT_CHARS: Final = 10_000

@@ -11,8 +11,8 @@
 
 from __future__ import annotations
 
-from penncloud.web.application import Application
-from penncloud.web.context import WebContext
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
 from penncloud.web.nextcloud._files import SyncedFiles
 from penncloud.web.nextcloud._login import LoginPages
 from penncloud.web.nextcloud._previews import PreviewRoutes

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from penncloud.web.request import WebRequest
+from penncloud.web.core.request import WebRequest
 
 
 def base_url(request: WebRequest) -> str:

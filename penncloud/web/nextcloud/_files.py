@@ -16,7 +16,8 @@ from attrs import asdict, evolve, frozen
 from penncloud.services.backups import get_restore_id
 from penncloud.services.files import ROOT, Entry, Home, NameTaken, NoSuchEntry
 from penncloud.services.files.favourites import is_shared
-from penncloud.web.context import WebContext
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav import (
     OWNER_ID,
     OWNER_NAME,
@@ -33,7 +34,6 @@ from penncloud.web.dav import (
 )
 from penncloud.web.files import has_thumbnail
 from penncloud.web.nextcloud._ids import client_id, file_number
-from penncloud.web.request import WebRequest
 
 OC: Final = "{http://owncloud.org/ns}"
 NC: Final = "{http://nextcloud.org/ns}"

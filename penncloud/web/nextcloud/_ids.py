@@ -9,7 +9,7 @@ import hashlib
 from typing import Final
 
 from penncloud.services.files import ROOT, Entry, Files, Folder, NoSuchEntry
-from penncloud.web.forms import parse_number
+from penncloud.web.core.forms import parse_number
 
 _DIGITS: Final = 15  # hexadecimal
 

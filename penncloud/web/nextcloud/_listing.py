@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from penncloud.services.files import ROOT, Entry
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav import (
     PROPERTIES,
     MultistatusStream,
@@ -16,7 +17,6 @@ from penncloud.web.dav import (
     parse_propfind,
 )
 from penncloud.web.nextcloud._files import CLIENT_PROPERTIES, NC, ClientContext
-from penncloud.web.request import WebRequest
 
 _TYPE: Final = "{DAV:}resourcetype"
 _OF_FOLDER: Final = {_TYPE: PROPERTIES[_TYPE]}

@@ -12,13 +12,13 @@ from urllib.parse import urlencode
 
 from penncloud.services.identity.app_logins import AppLogins, InvalidLogin
 from penncloud.services.identity.app_passwords import TooManyPasswords
-from penncloud.web.application import Application, json_response, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
+from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import CONTENT_SECURITY_POLICY
 from penncloud.web.nextcloud._addresses import base_url
 from penncloud.web.nextcloud._ocs import json_error, ocs_route
-from penncloud.web.request import WebRequest
-from penncloud.web.security import CONTENT_SECURITY_POLICY
 
 _PAGE: Final = "/connect"
 _PHONE_PAGE: Final = "/index.php/login/flow"

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Final
 
-from penncloud.web.application import Access, Application, json_response
+from penncloud.web.core.application import Access, Application, json_response
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import Form
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav import CONTENT_TYPE, HEADER, escape
-from penncloud.web.errors import WebError
-from penncloud.web.forms import Form
-from penncloud.web.request import WebRequest
 
 _V1: Final = b"/ocs/v1.php/"
 # Status codes of successful responses, by version.

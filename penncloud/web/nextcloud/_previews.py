@@ -10,13 +10,13 @@ from PIL import Image, ImageDraw, ImageFont
 from penncloud.platform.resources import static_dir
 from penncloud.services.files import Entry, FilesError
 from penncloud.services.identity.accounts import is_valid_name
-from penncloud.web.application import Application
-from penncloud.web.context import WebContext, initials, tone
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext, initials, tone
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav import error_body
-from penncloud.web.errors import WebError, sentence
 from penncloud.web.files import Previews, has_thumbnail
 from penncloud.web.nextcloud._ids import find_number
-from penncloud.web.request import WebRequest
 
 # Larger previews are shown on the whole screen, and not cropped.
 _MAX_THUMBNAIL_PIXELS: Final = 480

@@ -20,7 +20,10 @@ from attrs import frozen
 from penncloud.services.base.concurrency import gather
 from penncloud.services.files import Entry, Files, Folder, Home, NoSuchEntry, list_all
 from penncloud.services.files.favourites import FAVOURITE, Favourites, is_shared
-from penncloud.web.application import Application
+from penncloud.web.core.application import Application
+from penncloud.web.core.errors import ClientGone, WebError
+from penncloud.web.core.forms import parse_number
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav import (
     Call,
     MultistatusStream,
@@ -31,14 +34,11 @@ from penncloud.web.dav import (
     parse,
     property_names,
 )
-from penncloud.web.errors import ClientGone, WebError
 from penncloud.web.files import media_type
-from penncloud.web.forms import parse_number
 from penncloud.web.nextcloud._addresses import base_url
 from penncloud.web.nextcloud._files import NC, OC, SyncedFiles
 from penncloud.web.nextcloud._ids import file_number
 from penncloud.web.nextcloud._ocs import ocs_route
-from penncloud.web.request import WebRequest
 
 _Path = tuple[str, ...]
 _Condition = Callable[[Entry], bool]

@@ -6,14 +6,14 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from penncloud.services.files import NoSuchEntry
-from penncloud.web.application import Application, json_response, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError, sentence
+from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files import url_of
 from penncloud.web.nextcloud._addresses import base_url
 from penncloud.web.nextcloud._ids import find_number
 from penncloud.web.nextcloud._ocs import error_body, json_error, ocs_route
-from penncloud.web.request import WebRequest
 
 # Clients refuse to connect to versions that are too old for them, and expect the protocol of this one.
 _VERSION: Final = (33, 0, 0)

@@ -20,16 +20,16 @@ from penncloud.services.files import (
     Shares,
     list_all,
 )
-from penncloud.web.application import Application
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError, sentence
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import Form
+from penncloud.web.core.request import WebRequest
 from penncloud.web.files import end_of_day, media_type, send_share_notice
-from penncloud.web.forms import Form
 from penncloud.web.nextcloud._addresses import base_url
 from penncloud.web.nextcloud._files import BY_LINK, WITH_USER
 from penncloud.web.nextcloud._ids import file_number
 from penncloud.web.nextcloud._ocs import fields, ocs_route
-from penncloud.web.request import WebRequest
 
 _URL: Final = "/apps/files_sharing/api/v1"
 # Bits of `permissions`.

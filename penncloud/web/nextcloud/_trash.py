@@ -19,14 +19,14 @@ from penncloud.services.files import (
     TrashedEntry,
     list_all,
 )
-from penncloud.web.application import Application
+from penncloud.web.core.application import Application
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav import Property, error_body
-from penncloud.web.errors import WebError, sentence
 from penncloud.web.files import send_content
 from penncloud.web.nextcloud._files import CLIENT_PROPERTIES, OC, SyncedFiles
 from penncloud.web.nextcloud._ids import find_number
 from penncloud.web.nextcloud._listing import folder, list_entries, nc_properties
-from penncloud.web.request import WebRequest
 
 _TRASH: Final = "/remote.php/dav/trashbin/<user>"
 _VERSIONS: Final = "/remote.php/dav/versions/<user>"

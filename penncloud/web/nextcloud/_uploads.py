@@ -30,14 +30,14 @@ from penncloud.services.files import (
     ReadOnly,
     UploadExists,
 )
-from penncloud.web.application import Application
-from penncloud.web.context import WebContext
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import parse_number
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav import Checksum, Root, Target, error_body
-from penncloud.web.errors import WebError, sentence
-from penncloud.web.forms import parse_number
 from penncloud.web.nextcloud._files import SyncedFiles
 from penncloud.web.nextcloud._listing import folder, list_entries
-from penncloud.web.request import WebRequest
 
 _URL: Final = "/remote.php/dav/uploads/<user>/<upload_id>"
 # The client waits while the chunks are read for their checksum.

@@ -33,9 +33,9 @@ from penncloud.services.mail.imports.mbox import read_mbox
 from penncloud.services.mail.imports.source import Unreadable
 from penncloud.services.mail.search import query, texts
 from penncloud.smtp import commands, conversion, data
-from penncloud.web import forms
+from penncloud.web.core import forms
+from penncloud.web.core.errors import WebError
 from penncloud.web.dav import _addresses, _conditions, _times, _xml
-from penncloud.web.errors import WebError
 from penncloud.web.files import _downloads
 from penncloud.web.nextcloud import _search
 from tests.harness.fuzzing import samples

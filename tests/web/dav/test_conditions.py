@@ -4,8 +4,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.web.core.errors import WebError
 from penncloud.web.dav._conditions import Condition, ConditionList, IfHeader
-from penncloud.web.errors import WebError
 
 
 class IfHeaderTests(SynchronousTestCase):

@@ -4,11 +4,11 @@ from xml.etree import ElementTree
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.web import forms
+from penncloud.web.core import forms
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav import _properties, _xml
-from penncloud.web.errors import WebError
 from penncloud.web.files import _zip
-from penncloud.web.request import WebRequest
 from tests.web.dav.client import DAV, LOCK, properties, proppatch, statuses
 from tests.web.nextcloud.client import ClientCase
 

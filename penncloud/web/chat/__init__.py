@@ -8,12 +8,12 @@ import msgspec
 
 from penncloud.services.chat.rooms import BadMessage, Chat, is_cursor
 from penncloud.services.identity.sessions import Session
-from penncloud.web.application import Application, json_response, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
-from penncloud.web.events import Batch, Event
-from penncloud.web.forms import Form
-from penncloud.web.request import WebRequest
+from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.events import Batch, Event
+from penncloud.web.core.forms import Form
+from penncloud.web.core.request import WebRequest
 
 
 class _NewMessage(msgspec.Struct, forbid_unknown_fields=True):

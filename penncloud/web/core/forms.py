@@ -10,7 +10,7 @@ from attrs import frozen
 from python_multipart.exceptions import FormParserError
 from python_multipart.multipart import MultipartParser, parse_options_header
 
-from penncloud.web.errors import WebError
+from penncloud.web.core.errors import WebError
 
 # Twice the largest selection on a page.
 MAX_FIELDS: Final = 2000

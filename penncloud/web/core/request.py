@@ -29,10 +29,10 @@ from penncloud.platform import tracing
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.http_server import ClientChannel
 from penncloud.services.identity.sessions import Session, csrf_token
-from penncloud.web.body import Body
-from penncloud.web.errors import ClientGone, WebError
-from penncloud.web.forms import Form, parse_form
-from penncloud.web.security import (
+from penncloud.web.core.body import Body
+from penncloud.web.core.errors import ClientGone, WebError
+from penncloud.web.core.forms import Form, parse_form
+from penncloud.web.core.security import (
     HostNames,
     has_control_character,
     host_name,

@@ -7,7 +7,7 @@ from datetime import UTC, tzinfo
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from penncloud.web.request import WebRequest
+from penncloud.web.core.request import WebRequest
 
 _COOKIE: Final = "penncloud_zone"
 _NAME: Final = re.compile(r"[A-Za-z0-9_+-]{1,32}(/[A-Za-z0-9_+-]{1,32}){0,2}")

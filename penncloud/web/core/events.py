@@ -25,8 +25,8 @@ from twisted.logger import Logger
 from penncloud.platform.environment import Environment
 from penncloud.services.identity.sessions import Session, Sessions
 from penncloud.store.table import Subscription, Table, Unavailable
-from penncloud.web.errors import ClientGone, WebError
-from penncloud.web.request import WebRequest
+from penncloud.web.core.errors import ClientGone, WebError
+from penncloud.web.core.request import WebRequest
 
 # Shorter than the idle timeouts of common proxies.
 HEARTBEAT_S: Final = 15.0

@@ -6,12 +6,13 @@ import re
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from functools import cache, lru_cache, partial
+from importlib.resources import files
 from typing import Any, Final
 
 import msgspec
 from attrs import define, field, frozen
 from jinja2 import Environment as Templates
-from jinja2 import PackageLoader, StrictUndefined
+from jinja2 import FunctionLoader, StrictUndefined
 from markupsafe import Markup
 from prometheus_client import CollectorRegistry
 
@@ -38,8 +39,8 @@ from penncloud.services.mail.queue import Queue
 from penncloud.services.previews.renderer import Renderer
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
-from penncloud.web.events import Events
-from penncloud.web.request import WebRequest
+from penncloud.web.core.events import Events
+from penncloud.web.core.request import WebRequest
 
 # Rows of mail lists that are kept, because the same page is often shown again. A row has about 1 kB.
 _CACHED_ROWS: Final = 4000
@@ -130,6 +131,13 @@ def time_text(unix_s: float) -> str:
     return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%d %H:%M UTC")
 
 
+def _read_template(name: str) -> str | None:
+    """Return `PACKAGE/templates/FILE` for the name PACKAGE/FILE. A name without a package is in `core`."""
+    package, _, file = name.rpartition("/")
+    path = files("penncloud.web") / (package or "core") / "templates" / file
+    return path.read_text("utf-8") if path.is_file() else None
+
+
 @define
 class WebContext:
     """Services, configuration and page templates for all features. `templates` escapes all values."""
@@ -179,7 +187,7 @@ class WebContext:
         outbox = Outbox(self.environment, delivery.bodies, delivery, self.mail_queue)
         self.notices = Notices(self.environment, outbox, self.cluster.domain)
         self.templates = Templates(
-            loader=PackageLoader("penncloud.web"),
+            loader=FunctionLoader(_read_template),
             autoescape=True,
             undefined=StrictUndefined,
             trim_blocks=True,

@@ -16,18 +16,18 @@ from penncloud.services.identity.accounts import (
 from penncloud.services.identity.app_passwords import AppPasswords, TooManyPasswords
 from penncloud.services.identity.invitations import InvalidInvitation, Invitations
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
-from penncloud.web.application import Application, json_response, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
-from penncloud.web.login import (
+from penncloud.web.account._login import (
     begin_session,
     continue_login,
     login_page,
     verify_password,
     wait_text,
 )
-from penncloud.web.request import SESSION_COOKIE, WebRequest
-from penncloud.web.security import local_path
+from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import SESSION_COOKIE, WebRequest
+from penncloud.web.core.security import local_path
 
 # Confirmations on the account page.
 _DONE: Final = {

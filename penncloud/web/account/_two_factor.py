@@ -9,11 +9,8 @@ from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.passkeys import InvalidPasskey, Passkeys
 from penncloud.services.identity.two_factor import TRUSTED_DEVICE_S, TwoFactor, WrongCode
-from penncloud.web.application import Application, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.devices import describe_device
-from penncloud.web.errors import WebError
-from penncloud.web.login import (
+from penncloud.web.account._devices import describe_device
+from penncloud.web.account._login import (
     DEVICE_COOKIE,
     find_pending_account,
     finish_login,
@@ -22,8 +19,11 @@ from penncloud.web.login import (
     verify_password,
     wait_text,
 )
-from penncloud.web.request import WebRequest
-from penncloud.web.security import local_path
+from penncloud.web.core.application import Application, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import local_path
 
 _SETTINGS: Final = "/account/two-factor"
 # Signed token: the password was entered again in this session, so that the settings can be changed.

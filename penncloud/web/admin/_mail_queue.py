@@ -11,10 +11,10 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.headers import parse_headers
 from penncloud.services.mail.queue import Item, NotChanged, Queue, Recipient
-from penncloud.web.application import Application, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError, sentence
-from penncloud.web.request import WebRequest
+from penncloud.web.core.application import Application, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
 
 # Messages on one page.
 PER_PAGE: Final = 50

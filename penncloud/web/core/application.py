@@ -29,9 +29,9 @@ from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.identity.sessions import Session
 from penncloud.store.table import InvalidRequest, StorageFull
-from penncloud.web.body import BodySlots
-from penncloud.web.context import WebContext
-from penncloud.web.errors import (
+from penncloud.web.core.body import BodySlots
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import (
     BodyTooLarge,
     ClientGone,
     TooManyBodies,
@@ -39,8 +39,8 @@ from penncloud.web.errors import (
     WebError,
     sentence,
 )
-from penncloud.web.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
-from penncloud.web.security import SAFE_METHODS
+from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
+from penncloud.web.core.security import SAFE_METHODS
 
 # Maximum body of an ordinary route for users: forms, and JSON from scripts.
 FORM_BYTES: Final = 1024 * 1024

@@ -34,10 +34,10 @@ from penncloud.services.cluster.cell_browser import (
 )
 from penncloud.store.client.directory import NoSuchNode, Worker
 from penncloud.store.table import InvalidRequest
-from penncloud.web.application import Application, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
-from penncloud.web.request import WebRequest
+from penncloud.web.core.application import Application, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 
 CELLS_PER_PAGE: Final = 50
 ENTRIES_PER_PAGE: Final = 50

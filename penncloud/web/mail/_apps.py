@@ -17,10 +17,10 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Http
 from penncloud.services.base.addresses import BadAddress, parse_address
 from penncloud.services.mail.dns_records import SERVICE_PORTS
-from penncloud.web.application import Application
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
-from penncloud.web.request import WebRequest
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 
 _ADDRESS: Final = re.compile(rb"<(?:\w+:)?EMailAddress>\s*([^<\s]+)\s*<")
 # The format for Outlook. Programs with ActiveSync request another one, which we do not have.
@@ -69,12 +69,12 @@ def mount(app: Application, context: WebContext) -> None:
 
     @app.route("/account/mail-apps")
     def page(request: WebRequest) -> bytes:
-        return context.page(request, "account/mail_apps.html", servers=servers)
+        return context.page(request, "mail/apps.html", servers=servers)
 
     @app.route("/.well-known/autoconfig/mail/config-v1.1.xml", access="open")
     @app.route("/mail/config-v1.1.xml", access="open")
     def autoconfig(request: WebRequest) -> bytes:
-        return xml(request, "account/autoconfig.xml")
+        return xml(request, "mail/autoconfig.xml")
 
     @app.route("/autodiscover/autodiscover.xml", methods=["POST"], access="open")
     @app.route("/Autodiscover/Autodiscover.xml", methods=["POST"], access="open")
@@ -86,4 +86,4 @@ def mount(app: Application, context: WebContext) -> None:
             raise WebError(400, "The request contains no mail address.") from error
         if _OUTLOOK not in request.data:
             raise WebError(404, "Only settings for IMAP and SMTP are available.")
-        return xml(request, "account/autodiscover.xml", address=str(address))
+        return xml(request, "mail/autodiscover.xml", address=str(address))

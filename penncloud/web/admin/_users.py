@@ -16,10 +16,10 @@ from penncloud.services.identity.groups import Group, Groups
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.services.identity.quotas import Usage
-from penncloud.web.application import Application, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError, sentence
-from penncloud.web.request import WebRequest
+from penncloud.web.core.application import Application, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
 
 # Users on one page.
 PER_PAGE: Final = 50

@@ -19,10 +19,10 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.http_server import ClientChannel, ClientSite
 from penncloud.platform.supervisor import GRACE_S
 from penncloud.rpc.registration import PROXY_TOKEN_HEADER
-from penncloud.web.application import Application
-from penncloud.web.errors import WebError
-from penncloud.web.request import WebRequest
-from penncloud.web.security import SECURITY_HEADERS, HostNames, is_same_token
+from penncloud.web.core.application import Application
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import SECURITY_HEADERS, HostNames, is_same_token
 
 # Other methods share one label, so that clients cannot create unlimited metrics.
 _METHODS: Final = frozenset(

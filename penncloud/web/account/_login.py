@@ -9,10 +9,10 @@ from urllib.parse import urlencode
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.two_factor import PENDING_LOGIN_S
-from penncloud.web.application import see_other
-from penncloud.web.context import WebContext
-from penncloud.web.devices import describe_device
-from penncloud.web.request import SESSION_COOKIE, VISITOR_COOKIE, WebRequest
+from penncloud.web.account._devices import describe_device
+from penncloud.web.core.application import see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import SESSION_COOKIE, VISITOR_COOKIE, WebRequest
 
 # Identifies devices on which the account has logged in before, see `Authenticator`. Kept after logging out.
 DEVICE_COOKIE: Final = "penncloud_device"

@@ -15,7 +15,7 @@ from typing import Any, Final
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.web.errors import BodyTooLarge, ClientGone, TooManyBodies, TooSlow
+from penncloud.web.core.errors import BodyTooLarge, ClientGone, TooManyBodies, TooSlow
 
 # Unread bytes at which the connection is paused. One read from the socket (up to 512 KiB) can be added.
 HIGH_WATER: Final = 256 * 1024

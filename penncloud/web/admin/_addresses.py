@@ -18,10 +18,10 @@ from penncloud.services.identity.user_names import (
     user_names,
 )
 from penncloud.services.mail.aliases import CATCH_ALL, Alias, Aliases, BadAlias
-from penncloud.web.application import Application, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError, sentence
-from penncloud.web.request import WebRequest
+from penncloud.web.core.application import Application, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
 
 _DONE: Final = {
     "create": "Address created.",

@@ -14,9 +14,9 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.web.application import Application
-from penncloud.web.errors import WebError
-from penncloud.web.request import WebRequest
+from penncloud.web.core.application import Application
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 
 _TYPES: Final = {
     ".css": "text/css; charset=utf-8",

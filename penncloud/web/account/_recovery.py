@@ -12,11 +12,11 @@ from penncloud.platform.connection_table import client_key
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import InvalidLink
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
-from penncloud.web.application import Application, see_other
-from penncloud.web.context import WebContext
-from penncloud.web.errors import WebError
-from penncloud.web.login import continue_login, wait_text
-from penncloud.web.request import WebRequest
+from penncloud.web.account._login import continue_login, wait_text
+from penncloud.web.core.application import Application, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 
 _MAIL = """Hello {name},
 
