@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import getpass
 import re
 from collections.abc import Awaitable, Callable, Sequence
 
@@ -19,7 +18,6 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.rpc.endpoints import address_text
-from penncloud.services.base.audit import AuditLog
 from penncloud.services.identity.user_names import user_name, user_names
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
@@ -168,12 +166,6 @@ def with_directory(arguments: argparse.Namespace, command: DirectoryCommand) -> 
             await directory.stop()
 
     return run_command(run, get_credentials(arguments))
-
-
-async def record_action(table: Table, environment: Environment, action: str, target: str) -> None:
-    """Write an action that is done to the audit log, with the name of the system's user."""
-    actor = f"{getpass.getuser()} (command line)"
-    await AuditLog(table, environment).record(actor, action, target)
 
 
 def with_table(arguments: argparse.Namespace, command: TableCommand) -> int:

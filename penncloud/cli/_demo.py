@@ -10,18 +10,15 @@ from attrs import evolve
 
 from penncloud.deploy.local_cluster import LocalCluster
 from penncloud.platform.addresses import is_loopback
+from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.addresses import NamedAddress
-from penncloud.services.chat.rooms import Chat
-from penncloud.services.files import ROOT, Files
-from penncloud.services.identity.accounts import Accounts
-from penncloud.services.mail.bodies import Bodies
+from penncloud.services.cloud import Cloud
+from penncloud.services.files import ROOT
 from penncloud.services.mail.compose import OutgoingMessage, compose
-from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import NewEntry, mailbox_reference
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
-from penncloud.store.table import Table
 
 PEOPLE: Final = ("ada", "grace", "linus", "margaret")
 PASSWORD: Final = "sample-cloud"
@@ -103,27 +100,30 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
             " to connect"
         )
     async with cluster.open_table() as table:
-        accounts = Accounts(table, environment)
+        cloud = Cloud(table, environment, Cluster(domain=topology.domain))
+        accounts = cloud.accounts
         for name in PEOPLE:
             if await accounts.exists(name):
                 return ""
         for name in PEOPLE:
             await accounts.create(name, PASSWORD)
-        await _add_files(table, environment)
-        await _add_mails(table, environment, topology.domain)
+        await _add_files(cloud)
+        await _add_mails(cloud)
         for minutes, (author, text) in zip(range(30, 0, -5), _CHAT, strict=True):
-            chat = Chat(table, _ago(environment, minutes / 60))
+            chat = _ago(cloud, minutes / 60).chat
             await chat.post(author, text, environment.entropy(16).hex())
     return f"Log in as {PEOPLE[0]} with the password {PASSWORD}"
 
 
-def _ago(environment: Environment, hours: float) -> Environment:
-    return evolve(environment, now=lambda: environment.now() - hours * 3600)
+def _ago(cloud: Cloud, hours: float) -> Cloud:
+    """Return the services with a clock that is set back."""
+    environment = evolve(cloud.environment, now=lambda: cloud.environment.now() - hours * 3600)
+    return Cloud(cloud.table, environment, cloud.cluster)
 
 
-async def _add_files(table: Table, environment: Environment) -> None:
+async def _add_files(cloud: Cloud) -> None:
     for hours, folder, files in _sample_files():
-        home = Files(table, _ago(environment, hours)).home(PEOPLE[0])
+        home = _ago(cloud, hours).files.home(PEOPLE[0])
         folder_id = (await home.create_folder(ROOT, folder)).id if folder else ROOT
         for name, content in files.items():
             upload = await home.upload(folder_id, name)
@@ -131,11 +131,11 @@ async def _add_files(table: Table, environment: Environment) -> None:
             await upload.finish()
 
 
-async def _add_mails(table: Table, environment: Environment, domain: str) -> None:
-    bodies = Bodies(table, environment)
+async def _add_mails(cloud: Cloud) -> None:
+    bodies, domain = cloud.mail.bodies, cloud.cluster.domain
     to = NamedAddress("", f"{PEOPLE[0]}@{domain}")
     for hours, sender, subject, text in _MAILS:
-        earlier = _ago(environment, hours)
+        earlier = _ago(cloud, hours)
         name, _, address = sender.rstrip(">").rpartition(" <")
         address = address if "@" in address else f"{sender}@{domain}"
         writer = await bodies.open()
@@ -145,7 +145,7 @@ async def _add_mails(table: Table, environment: Environment, domain: str) -> Non
             to=(to,),
             subject=subject,
             text=text,
-            date=earlier.now(),
+            date=earlier.environment.now(),
             message_id=f"<{message_id}@{domain}>",
         )
         references = [mailbox_reference("inbox", PEOPLE[0])]
@@ -157,6 +157,5 @@ async def _add_mails(table: Table, environment: Environment, domain: str) -> Non
         entry = NewEntry(
             message_id, message_id, summarize(bytes(head[:HEAD_BYTES]), len(head)), address
         )
-        delivery = LocalDelivery(table, bodies, earlier, Accounts(table, environment), domain)
-        await delivery.deliver([PEOPLE[0]], entry)
+        await earlier.mail.delivery.deliver([PEOPLE[0]], entry)
         await writer.settle()

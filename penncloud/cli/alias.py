@@ -5,18 +5,15 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
+from penncloud.cli._cloud import record_action, with_cloud
 from penncloud.cli._cluster import (
     add_cluster_options,
     get_cluster,
     get_user_names,
-    record_action,
-    with_table,
 )
 from penncloud.cli._command import DONE, add_command, add_group, format_table
-from penncloud.platform.environment import Environment
+from penncloud.services.cloud import Cloud
 from penncloud.services.identity.user_names import bare_address
-from penncloud.services.mail.aliases import Aliases
-from penncloud.store.table import Table
 
 
 def add_to(commands: Any) -> None:
@@ -49,27 +46,27 @@ def _put(arguments: argparse.Namespace) -> int:
     domains = None if arguments.coordinators else cluster.domains
     targets = get_user_names(arguments, arguments.targets)
 
-    async def run(table: Table, environment: Environment) -> int:
-        await Aliases(table).put(arguments.address, targets, domains)
-        await record_action(table, environment, "save alias", arguments.address)
+    async def run(cloud: Cloud) -> int:
+        await cloud.mail.aliases.put(arguments.address, targets, domains)
+        await record_action(cloud, "save alias", arguments.address)
         return DONE
 
-    return with_table(arguments, run)
+    return with_cloud(arguments, run)
 
 
 def _remove(arguments: argparse.Namespace) -> int:
-    async def run(table: Table, environment: Environment) -> int:
-        await Aliases(table).delete(arguments.address)
-        await record_action(table, environment, "delete alias", arguments.address)
+    async def run(cloud: Cloud) -> int:
+        await cloud.mail.aliases.delete(arguments.address)
+        await record_action(cloud, "delete alias", arguments.address)
         return DONE
 
-    return with_table(arguments, run)
+    return with_cloud(arguments, run)
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def run(table: Table, _: Environment) -> int:
-        rows = [(str(each), " ".join(each.targets)) for each in await Aliases(table).all()]
+    async def run(cloud: Cloud) -> int:
+        rows = [(str(each), " ".join(each.targets)) for each in await cloud.mail.aliases.all()]
         print(format_table(("ADDRESS", "USERS AND GROUPS"), rows))
         return DONE
 
-    return with_table(arguments, run)
+    return with_cloud(arguments, run)

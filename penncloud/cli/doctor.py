@@ -33,8 +33,9 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.resources import version
 from penncloud.rpc.endpoints import address_text, client_endpoint, internal_endpoint
+from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
-from penncloud.services.identity.accounts import ADMIN, Accounts
+from penncloud.services.identity.accounts import ADMIN
 from penncloud.services.mail.dns_records import RecordChecker
 from penncloud.store.client.connect import connect_directory, connect_table
 from penncloud.store.client.directory import NodeInfo
@@ -200,7 +201,8 @@ async def _check_stored_data(environment: Environment, cluster: Cluster) -> list
     try:
         certificate = await read_certificate(table)
         renewal = await read_renewal_state(table)
-        has_default_password = await Accounts(table, environment).has_default_password(ADMIN)
+        accounts = Cloud(table, environment, cluster).accounts
+        has_default_password = await accounts.has_default_password(ADMIN)
     except PennCloudError:
         return []  # The other findings say why the store cannot be used.
     finally:

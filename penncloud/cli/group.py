@@ -6,18 +6,16 @@ import argparse
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from penncloud.cli._cloud import record_action, with_cloud
 from penncloud.cli._cluster import (
     add_cluster_options,
     get_user_name,
     get_user_names,
-    record_action,
-    with_table,
 )
 from penncloud.cli._command import DONE, add_command, add_group, format_table
-from penncloud.platform.environment import Environment
-from penncloud.services.identity.accounts import Accounts, check_not_foreign
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import check_not_foreign
 from penncloud.services.identity.groups import Groups
-from penncloud.store.table import Table
 
 
 def add_to(commands: Any) -> None:
@@ -47,13 +45,13 @@ def _with_groups(
     if action:
         arguments.group = get_user_name(arguments, arguments.group)
 
-    async def run(table: Table, environment: Environment) -> int:
-        await command(Groups(table, Accounts(table, environment)))
+    async def run(cloud: Cloud) -> int:
+        await command(cloud.groups)
         if action:
-            await record_action(table, environment, action, arguments.group)
+            await record_action(cloud, action, arguments.group)
         return DONE
 
-    return with_table(arguments, run)
+    return with_cloud(arguments, run)
 
 
 def _create(arguments: argparse.Namespace) -> int:

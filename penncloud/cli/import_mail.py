@@ -10,14 +10,14 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any, Final
 
-from penncloud.cli._cluster import add_cluster_options, get_cluster, get_user_name, with_table
+from penncloud.cli._cloud import with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, FAILED, add_command, add_group
 from penncloud.platform.addresses import is_loopback
-from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.typed_text import read_stdin_line
-from penncloud.services.identity.accounts import NoSuchAccount, find_account
-from penncloud.services.identity.quotas import Quotas
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.mail.imports import (
     Counts,
     ImapAccount,
@@ -27,7 +27,6 @@ from penncloud.services.mail.imports import (
     Source,
     SourceFolder,
 )
-from penncloud.store.table import Table
 
 # Lines about files that are not mail. A directory can have thousands of them.
 _MAX_NOTES: Final = 100
@@ -108,18 +107,17 @@ def _read_password(prompt: str) -> str:
 
 def _import(arguments: argparse.Namespace, source: Source, path: Path | None = None) -> int:
     """Import all messages. `path` is the file or directory of `source`, which has to contain some."""
-    cluster = get_cluster(arguments)
     user = get_user_name(arguments, arguments.user)
 
-    async def run(table: Table, environment: Environment) -> int:
-        if await find_account(table, user) is None:
+    async def run(cloud: Cloud) -> int:
+        if not await cloud.accounts.exists(user):
             raise NoSuchAccount(f"There is no account {user}.")
         importer = Importer(
-            table,
-            environment,
+            cloud.table,
+            cloud.environment,
             user,
-            Quotas(table, cluster.quota_bytes),
-            max_message_bytes=cluster.max_message_bytes,
+            cloud.quotas,
+            max_message_bytes=cloud.cluster.max_message_bytes,
             observer=_Progress(),
         )
         counts = await importer.run(source)
@@ -130,7 +128,7 @@ def _import(arguments: argparse.Namespace, source: Source, path: Path | None = N
         print(f"Imported messages: {counts.added:,}{failed}")
         return FAILED if counts.failed else DONE
 
-    return with_table(arguments, run)
+    return with_cloud(arguments, run)
 
 
 class _Progress:

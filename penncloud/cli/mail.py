@@ -12,11 +12,11 @@ from typing import Any, Final
 import msgspec
 from attrs import frozen
 
+from penncloud.cli._cloud import record_action, with_cloud
 from penncloud.cli._cluster import (
     add_cluster_options,
     get_cluster,
     get_user_name,
-    record_action,
     with_table,
 )
 from penncloud.cli._command import DONE, FAILED, add_command, add_group, format_table
@@ -25,13 +25,11 @@ from penncloud.platform.config import Http, Smtp, parse_address, read_file, sect
 from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import TaskPool
-from penncloud.services.identity.accounts import NoSuchAccount, find_account
-from penncloud.services.mail.bodies import Bodies
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.mail.dkim_keys import DkimKeys, KeyNotPublished
 from penncloud.services.mail.dns_records import RecordCheck, RecordChecker
-from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.queue import Item, NotChanged, Queue
-from penncloud.services.mail.search.index import MailIndex
 from penncloud.store.table import Table
 
 
@@ -122,17 +120,17 @@ def _add_domain_options(command: argparse.ArgumentParser) -> None:
 
 
 def _run_queue(arguments: argparse.Namespace) -> int:
-    async def show(table: Table, environment: Environment) -> int:
-        items = await queued(Queue(table, environment, "", 0))
+    async def show(cloud: Cloud) -> int:
+        items = await queued(cloud.mail.queue)
         print(as_json(items) if arguments.json else as_text(items))
         return DONE
 
-    return with_table(arguments, show)
+    return with_cloud(arguments, show)
 
 
 def _run_change(arguments: argparse.Namespace) -> int:
-    async def change(table: Table, environment: Environment) -> int:
-        queue = Queue(table, environment, "", 0)
+    async def change(cloud: Cloud) -> int:
+        queue = cloud.mail.queue
         operations: dict[str, Callable[[str], Coroutine[Any, Any, Item]]] = {
             "retry": queue.retry,
             "hold": queue.hold,
@@ -150,9 +148,7 @@ def _run_change(arguments: argparse.Namespace) -> int:
             except NotChanged as error:
                 problems.append(f"{item_id}: {error}")
             else:
-                await record_action(
-                    table, environment, f"{arguments.change} queued mail", item.envelope_text
-                )
+                await record_action(cloud, f"{arguments.change} queued mail", item.envelope_text)
 
         pool = TaskPool(_CONCURRENT_CHANGES)
         for item_id in ids:
@@ -165,7 +161,7 @@ def _run_change(arguments: argparse.Namespace) -> int:
         print(f"{count} {'message' if count == 1 else 'messages'} {result}")
         return FAILED if problems else DONE
 
-    return with_table(arguments, change)
+    return with_cloud(arguments, change)
 
 
 def _applies(change: str, item: Item) -> bool:
@@ -185,16 +181,14 @@ def _applies(change: str, item: Item) -> bool:
 def _run_reindex(arguments: argparse.Namespace) -> int:
     arguments.user = get_user_name(arguments, arguments.user)
 
-    async def rebuild(table: Table, environment: Environment) -> int:
-        if await find_account(table, arguments.user) is None:
+    async def rebuild(cloud: Cloud) -> int:
+        if not await cloud.accounts.exists(arguments.user):
             raise NoSuchAccount(f"There is no account {arguments.user}.")
-        mailbox = MailboxReader(table, environment, arguments.user)
-        index = MailIndex(table, Bodies(table, environment), environment, mailbox)
-        count = await index.rebuild()
+        count = await cloud.mail.index(cloud.mail.mailbox(arguments.user)).rebuild()
         print(f"{count:,} {'message' if count == 1 else 'messages'} indexed")
         return DONE
 
-    return with_table(arguments, rebuild)
+    return with_cloud(arguments, rebuild)
 
 
 def _run_dns(arguments: argparse.Namespace) -> int:

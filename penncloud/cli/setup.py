@@ -40,6 +40,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
 from penncloud.services.base.addresses import BadAddress, ascii_domain
+from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificate_orders import OrderFailed
 from penncloud.services.cluster.certificate_renewal import CertificateRenewal
 from penncloud.services.identity.accounts import (
@@ -153,7 +154,8 @@ def run(arguments: argparse.Namespace) -> int:
 
     async def finish(table: Table, environment: Environment) -> int:
         if name:
-            await _create_administrator(Accounts(table, environment), name, password)
+            cloud = Cloud(table, environment, read_cluster(layout))
+            await _create_administrator(cloud.accounts, name, password)
         return await _check(table, environment, cluster_options)
 
     cluster_options = argparse.Namespace(

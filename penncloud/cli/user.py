@@ -11,20 +11,16 @@ from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 
-from penncloud.cli._cluster import add_cluster_options, get_user_name, record_action, with_table
+from penncloud.cli._cloud import record_action, with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, add_command, add_group
 from penncloud.deploy.configuration import public_url, read_topology
 from penncloud.deploy.layout import Layout
-from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.sizes import GB, parse_quota, quota_text
 from penncloud.platform.typed_text import read_stdin_line
+from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import Account, Accounts, NoSuchAccount
-from penncloud.services.identity.app_passwords import AppPasswords
-from penncloud.services.identity.invitations import Invitations
-from penncloud.services.identity.quotas import Quotas
-from penncloud.services.identity.two_factor import TwoFactor
-from penncloud.store.table import Table
 
 
 def add_to(commands: Any) -> None:
@@ -133,13 +129,13 @@ def _with_accounts(
 ) -> int:
     """Run a command. `action` is its name in the audit log if it changes an account."""
 
-    async def run(table: Table, environment: Environment) -> int:
-        await command(Accounts(table, environment))
+    async def run(cloud: Cloud) -> int:
+        await command(cloud.accounts)
         if action:
-            await record_action(table, environment, action, arguments.name)
+            await record_action(cloud, action, arguments.name)
         return DONE
 
-    return with_table(arguments, run)
+    return with_cloud(arguments, run)
 
 
 def _add(arguments: argparse.Namespace) -> int:
@@ -197,28 +193,28 @@ def _admin(arguments: argparse.Namespace) -> int:
 
 
 def _quota(arguments: argparse.Namespace) -> int:
-    async def run(table: Table, environment: Environment) -> int:
-        accounts = Accounts(table, environment)
+    async def run(cloud: Cloud) -> int:
+        accounts = cloud.accounts
         if arguments.set is not None:
             await accounts.set_quota(arguments.name, parse_quota(arguments.set))
-            await record_action(table, environment, "change quota", arguments.name)
+            await record_action(cloud, "change quota", arguments.name)
         account = await accounts.get(arguments.name)
         if account is None:
             raise NoSuchAccount(f"There is no account {arguments.name}.")
-        usage = await Quotas(table).usage(arguments.name)
+        usage = await cloud.quotas.usage(arguments.name)
         print(f"{usage.total / GB:.3f} GB used, quota: {quota_text(account.quota)}")
         return DONE
 
-    return with_table(arguments, run)
+    return with_cloud(arguments, run)
 
 
 def _app_password(arguments: argparse.Namespace) -> int:
-    async def create(table: Table, environment: Environment) -> int:
-        print(await AppPasswords(table, environment).create(arguments.name, arguments.label))
-        await record_action(table, environment, "create app password", arguments.name)
+    async def create(cloud: Cloud) -> int:
+        print(await cloud.authenticator.app_passwords.create(arguments.name, arguments.label))
+        await record_action(cloud, "create app password", arguments.name)
         return DONE
 
-    return with_table(arguments, create)
+    return with_cloud(arguments, create)
 
 
 def _reset(arguments: argparse.Namespace) -> int:
@@ -232,26 +228,24 @@ def _reset(arguments: argparse.Namespace) -> int:
 
 
 def _reset_two_factor(arguments: argparse.Namespace) -> int:
-    async def reset(table: Table, environment: Environment) -> int:
-        await TwoFactor(table, environment, Accounts(table, environment)).turn_off(arguments.name)
-        await record_action(
-            table, environment, "turn off two-factor authentication", arguments.name
-        )
+    async def reset(cloud: Cloud) -> int:
+        await cloud.authenticator.two_factor.turn_off(arguments.name)
+        await record_action(cloud, "turn off two-factor authentication", arguments.name)
         return DONE
 
-    return with_table(arguments, reset)
+    return with_cloud(arguments, reset)
 
 
 def _invite(arguments: argparse.Namespace) -> int:
     url = _cloud_url(arguments)
 
-    async def create(table: Table, environment: Environment) -> int:
-        token = await Invitations(table, environment).create("administrator", arguments.note)
+    async def create(cloud: Cloud) -> int:
+        token = await cloud.invitations.create("administrator", arguments.note)
         print(f"{url}signup?{urlencode({'invitation': token})}")
-        await record_action(table, environment, "invite", arguments.note)
+        await record_action(cloud, "invite", arguments.note)
         return DONE
 
-    return with_table(arguments, create)
+    return with_cloud(arguments, create)
 
 
 def _cloud_url(arguments: argparse.Namespace) -> str:

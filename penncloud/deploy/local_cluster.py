@@ -55,7 +55,7 @@ from penncloud.platform.lockfile import DirectoryLock
 from penncloud.platform.supervisor import Launch, SupervisedProcess
 from penncloud.platform.tls import ADMIN, Credentials, UnverifiedTls
 from penncloud.rpc.endpoints import address_text, client_endpoint
-from penncloud.services.identity.accounts import Accounts
+from penncloud.services.common import Common
 from penncloud.services.identity.user_names import user_name
 from penncloud.store.client.connect import check_store, connect_table
 from penncloud.store.table import Table, Unavailable
@@ -222,10 +222,11 @@ class LocalCluster:
         if not password and not self._is_new:
             return True
         name = current_value(self._layout, (), "http", "admin_name") or Http().admin_name
-        name = user_name(name, read_cluster(self._layout).domains)
+        cluster = read_cluster(self._layout)
+        name = user_name(name, cluster.domains)
         with suppress(Unavailable):
             async with self.open_table() as table:
-                accounts = Accounts(table, self._environment)
+                accounts = Common(table, self._environment, cluster).accounts
                 if await accounts.needs_first_administrator(name):
                     return False
                 if password and await accounts.has_default_password(name):

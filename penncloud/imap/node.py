@@ -18,16 +18,12 @@ from penncloud.platform.listening import listen, port_of
 from penncloud.platform.proxy_protocol import ForwardedConnections
 from penncloud.platform.tls import over_tls
 from penncloud.rpc.registration import identity, new_incarnation
+from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import (
     CertificateUpdates,
     create_server_certificate,
     read_certificate,
 )
-from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.authentication import Authenticator
-from penncloud.services.identity.quotas import Quotas
-from penncloud.services.mail.bodies import Bodies
-from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.store.client.connect import StoreTable
 from penncloud.store.client.directory import ServerDirectory, ServerRegistration
 
@@ -50,9 +46,7 @@ class ImapNode:
         self._environment = environment
         self._role = role
         self._table = table
-        bodies = Bodies(table, environment)
-        accounts = Accounts(table, environment)
-        quotas = Quotas(table, cluster.quota_bytes)
+        cloud = Cloud(table, environment, cluster, role)
         certificate = create_server_certificate(environment, cluster, role, "[imap]")
         if role.tls_port and certificate is None:
             raise ConfigurationError("[imap]: tls_port needs tls_cert and tls_key, or acme_names")
@@ -61,13 +55,11 @@ class ImapNode:
         )
         self._context = ImapContext(
             table,
-            bodies,
+            cloud.mail.bodies,
             environment,
-            Authenticator(table, environment, accounts),
-            LocalDelivery(
-                table, bodies, environment, accounts, cluster.domain, quotas, cluster.other_domains
-            ),
-            MessageReader(environment, bodies),
+            cloud.authenticator,
+            cloud.mail.delivery,
+            MessageReader(environment, cloud.mail.bodies),
             role,
             cluster.max_message_bytes,
             certificate,

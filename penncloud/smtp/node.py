@@ -22,23 +22,16 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.listening import PortTaken, listen, port_of
 from penncloud.platform.proxy_protocol import ForwardedConnections
 from penncloud.platform.tls import over_tls
-from penncloud.rpc.registration import MailStatus, identity, new_incarnation
+from penncloud.rpc.registration import MailStatus, identity
 from penncloud.services.base.addresses import BadAddress, ascii_domain
 from penncloud.services.base.cleanup import PeriodicCleanup
+from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import (
     CertificateUpdates,
     create_server_certificate,
     read_certificate,
 )
-from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.authentication import Authenticator
-from penncloud.services.identity.quotas import Quotas
-from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.dkim_keys import DkimKeys
-from penncloud.services.mail.garbage_collector import GarbageCollector
-from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.mail.outbox import Outbox
-from penncloud.services.mail.queue import Queue
 from penncloud.smtp.dsn import StatusNotifier
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.queue_runner import QueueRunner
@@ -93,31 +86,13 @@ class SmtpNode:
         self._table = table
         config = self._with_hostname(role)
         self._dns = DnsClient(configured_resolver(environment.reactor, config.resolver))
-        bodies = Bodies(table, environment)
-        accounts = Accounts(table, environment)
-        local_delivery = LocalDelivery(
-            table,
-            bodies,
-            environment,
-            accounts,
-            cluster.domain,
-            Quotas(table, cluster.quota_bytes),
-            cluster.other_domains,
-        )
+        cloud = Cloud(table, environment, cluster, role)
+        mail = cloud.mail
+        local_delivery, outbox = mail.delivery, mail.outbox
         rspamd = Rspamd(environment, config.rspamd, config.rspamd_controller)
         scanner = rspamd if config.rspamd else None
         self._training = PeriodicCleanup(
-            environment, accounts.names, [SpamTrainer(rspamd, local_delivery).train]
-        )
-        incarnation = new_incarnation(environment)
-        queue = Queue(table, environment, role.id, incarnation)
-        outbox = Outbox(
-            environment,
-            bodies,
-            local_delivery,
-            queue,
-            cluster.max_message_bytes,
-            role.max_recipients_per_day,
+            environment, cloud.accounts.names, [SpamTrainer(rspamd, local_delivery).train]
         )
         self._server = SmtpServer(
             environment,
@@ -135,7 +110,7 @@ class SmtpNode:
         )
         self._submission = SubmissionService(
             environment,
-            Authenticator(table, environment, accounts),
+            cloud.authenticator,
             local_delivery,
             outbox,
             config.hostname,
@@ -146,8 +121,8 @@ class SmtpNode:
         self._relay = Relay(environment, config, self._dns)
         self._runner = QueueRunner(
             environment,
-            queue,
-            bodies,
+            mail.queue,
+            mail.bodies,
             outbox,
             Signer(
                 environment,
@@ -158,13 +133,13 @@ class SmtpNode:
             ),
             self._relay,
             StatusNotifier(environment, local_delivery, config.hostname),
-            GarbageCollector(table, environment, bodies, local_delivery, queue),
+            mail.garbage_collector,
             registry,
             config,
         )
         self._waits_for_port = waits_for_port
         self._port = StandbyPort(environment.reactor, role.host, role.port, self._server)
-        self._incarnation = incarnation
+        self._incarnation = cloud.incarnation
         self._directory = directory
         self._registration: ServerRegistration | None = None
         self._certificate_updates: CertificateUpdates | None = None

@@ -18,7 +18,7 @@ def mount(app: Application, context: WebContext) -> None:
     @app.route("/")
     async def home(request: WebRequest) -> bytes:
         name = request.login.name
-        mailbox = context.local_delivery.mailbox(name)
+        mailbox = context.cloud.mail.delivery.mailbox(name)
         inbox = await mailbox.folder(INBOX)
         return context.page(
             request,
@@ -27,7 +27,7 @@ def mount(app: Application, context: WebContext) -> None:
             unread=inbox.unread,
             files=[
                 describe(entry, folder.names)
-                for folder, entry in await context.files.home(name).recent_uploads(_SHOWN)
+                for folder, entry in await context.cloud.files.home(name).recent_uploads(_SHOWN)
             ],
-            usage=await context.quotas.usage(name),
+            usage=await context.cloud.quotas.usage(name),
         )

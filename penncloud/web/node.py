@@ -20,24 +20,14 @@ from penncloud.platform.config import Cluster, Http, Role, parse_address
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.metrics import Family
-from penncloud.rpc.registration import MailStatus, Worker, identity, new_incarnation
+from penncloud.rpc.registration import MailStatus, Worker, identity
 from penncloud.services.base.cleanup import PeriodicCleanup
+from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificate_renewal import CertificateRenewal
-from penncloud.services.cluster.certificate_warnings import CertificateWarnings
-from penncloud.services.files import Files
+from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.identity.accounts import ADMIN, Accounts, BadName, NameTaken
 from penncloud.services.identity.passwords import DEFAULT_PASSWORD, BadPassword
 from penncloud.services.identity.user_names import user_name
-from penncloud.services.mail.bodies import Bodies
-from penncloud.services.mail.bulk_changes import BulkChanges
-from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.mail.mailbox import Mailbox
-from penncloud.services.mail.mailbox_reader import MailboxReader
-from penncloud.services.mail.notices import Notices
-from penncloud.services.mail.outbox import Outbox
-from penncloud.services.mail.queue import Queue
-from penncloud.services.mail.search.index import MailIndex
-from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.store.client.directory import ServerRegistration
 from penncloud.web.server import Backend
 
@@ -94,16 +84,15 @@ class HttpNode:
         self._server = server
         self._proxy_token = proxy_token
         self._mail = mail
-        self._accounts = Accounts(backend.table, environment, hasher)
-        self._bodies = Bodies(backend.table, environment)
-        files = Files(backend.table, environment)
+        self._cloud = cloud = Cloud(backend.table, environment, cluster, role, hasher=hasher)
         self._cleanup = PeriodicCleanup(
             environment,
-            self._accounts.names,
-            [files.clean_up, self.clean_up_mail, self.update_mail_index],
+            cloud.accounts.names,
+            [cloud.files.clean_up, self.clean_up_mail, self.update_mail_index],
         )
+        warnings = cloud.feature(ClusterFeature).certificate_warnings
         self._certificate_renewal = CertificateRenewal(
-            environment, backend.table, cluster, self._certificate_warnings().check
+            environment, backend.table, cluster, warnings.check
         )
         self._registration: ServerRegistration | None = None
         self._ensuring_admin: Deferred[None] | None = None
@@ -146,7 +135,7 @@ class HttpNode:
         self._cleanup.start()
         self._certificate_renewal.start()
         self._ensuring_admin = Deferred.fromCoroutine(
-            ensure_admin(self._accounts, self._environment, self._cluster, self._role)
+            ensure_admin(self._cloud.accounts, self._environment, self._cluster, self._role)
         )
         try:
             await self._ensuring_admin
@@ -168,33 +157,16 @@ class HttpNode:
         self._backend.use_coordinators(addresses)
         self._server.use_coordinators(addresses)
 
-    def _certificate_warnings(self) -> CertificateWarnings:
-        table, environment, cluster = self._backend.table, self._environment, self._cluster
-        delivery = LocalDelivery(
-            table,
-            self._bodies,
-            environment,
-            self._accounts,
-            cluster.domain,
-            other_domains=cluster.other_domains,
-        )
-        queue = Queue(table, environment, self._role.id, new_incarnation(environment))
-        outbox = Outbox(environment, self._bodies, delivery, queue)
-        notices = Notices(environment, outbox, cluster.domain)
-        return CertificateWarnings(environment, table, cluster, self._accounts, notices)
-
     async def clean_up_mail(self, name: str) -> None:
         """Complete interrupted changes of an account's mailbox, and delete old marks."""
-        table, environment = self._backend.table, self._environment
-        mailbox = Mailbox(table, self._bodies, environment, name)
+        mailbox = self._cloud.mail.mailbox(name)
         await mailbox.clean_up()
-        search = MailSearch(table, self._bodies, environment, mailbox)
-        await BulkChanges(table, environment, mailbox, search).complete_abandoned()
+        await self._cloud.mail.bulk_changes(mailbox).complete_abandoned()
 
     async def update_mail_index(self, name: str) -> None:
         """Add messages to the search index of an account's mail."""
-        mailbox = MailboxReader(self._backend.table, self._environment, name)
-        await MailIndex(self._backend.table, self._bodies, self._environment, mailbox).update()
+        mail = self._cloud.mail
+        await mail.index(mail.mailbox(name)).update()
 
 
 def is_loopback_only(cluster: Cluster, role: Http) -> bool:

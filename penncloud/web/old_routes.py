@@ -12,7 +12,7 @@ from attrs import frozen
 from msgspec.structs import replace
 from werkzeug.routing import BaseConverter
 
-from penncloud.services.cluster.admin import Administration, StoppedServers
+from penncloud.services.cluster.admin import Administration
 from penncloud.services.mail.folders import INBOX, TRASH
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import MAX_UID, SEEN
@@ -41,15 +41,7 @@ class _Position(BaseConverter):
 
 def mount(app: Application, context: WebContext) -> None:
     app.url_map.converters.update(box=_Box, position=_Position)
-    administration = Administration(
-        context.environment,
-        context.directory,
-        context.control,
-        context.audit,
-        StoppedServers(context.table),
-        context.config.id,
-    )
-    pages = _OldPages(context, administration)
+    pages = _OldPages(context, context.administration)
     app.route("/admin/servers.json", access="admin")(pages.servers)
     for page in ("", "/html", "/raw", "/reply", "/forward", "/attachments/<int:number>"):
         app.route(f"/mail/<box:box>/<position:message>{page}")(pages.redirect)
@@ -128,7 +120,7 @@ class _OldPages:
         return box, int(message)
 
     def _mailbox(self, request: WebRequest) -> Mailbox:
-        return self._context.local_delivery.mailbox(request.login.name)
+        return self._context.cloud.mail.delivery.mailbox(request.login.name)
 
 
 def _is_valid(message: str) -> bool:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Mapping, Sequence
-from typing import Any, Protocol
+from importlib import import_module
+from typing import Any, Final, Protocol
 from urllib.parse import urlsplit
 
 from argon2 import PasswordHasher
@@ -21,26 +22,13 @@ from penncloud.platform.resources import static_dir
 from penncloud.platform.supervisor import GRACE_S
 from penncloud.platform.tls import ServerCertificate, over_tls
 from penncloud.rpc.registration import Worker
-from penncloud.services.cluster.admin import ServerControl
+from penncloud.services.cloud import FEATURES, Cloud
+from penncloud.services.cluster.admin import Administration, ServerControl, StoppedServers
 from penncloud.services.cluster.cell_browser import RawCells
 from penncloud.services.cluster.certificates import public_names
-from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.authentication import Authenticator
-from penncloud.services.identity.sessions import Sessions
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
-from penncloud.web import (
-    account,
-    admin,
-    certificates,
-    chat,
-    dav,
-    files,
-    home,
-    mail,
-    nextcloud,
-    old_routes,
-)
+from penncloud.web import account, admin, certificates, dav, home, nextcloud, old_routes
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.events import Events
@@ -49,13 +37,11 @@ from penncloud.web.core.site import WebSite
 from penncloud.web.core.statics import Statics
 
 # In the order of the navigation bar. Each has a function `mount(app, context)`.
-FEATURES = (
+_PACKAGES: Final = (
     home,
-    files,
+    *(import_module(f"penncloud.web.{each.name}") for each in FEATURES if each.has_pages),
     dav,
     nextcloud,
-    mail,
-    chat,
     account,
     admin,
     old_routes,
@@ -118,21 +104,18 @@ class SiteServer:
         self._reactor = environment.reactor
         self._role = role
         statics = Statics(static_dir())
-        sessions = Sessions(backend.table, environment, role.session_hours * 3600)
-        accounts = Accounts(backend.table, environment, hasher)
+        cloud = Cloud(backend.table, environment, cluster, role, hasher=hasher)
+        stopped = StoppedServers(backend.table)
         self.context = WebContext(
-            environment=environment,
-            table=backend.table,
+            cloud=cloud,
             raw=backend.raw,
             directory=backend.directory,
-            control=backend.control,
-            accounts=accounts,
-            sessions=sessions,
-            cluster=cluster,
+            administration=Administration(
+                environment, backend.directory, backend.control, cloud.audit, stopped, role.id
+            ),
             config=role,
             registry=registry,
-            events=Events(backend.table, environment, sessions, registry),
-            authenticator=Authenticator(backend.table, environment, accounts),
+            events=Events(backend.table, environment, cloud.sessions, registry),
             static_url=statics.url,
             dns=dns,
         )
@@ -140,8 +123,8 @@ class SiteServer:
         statics.mount(app)
         certificates.mount(app, self.context, proxy_token)
         app.route("/events")(self.context.events.serve)
-        for feature in FEATURES:
-            feature.mount(app, self.context)
+        for package in _PACKAGES:
+            package.mount(app, self.context)
         lb_host = urlsplit(role.lb_url).hostname or ""
         # Mail programs look for their settings under these names.
         mail_names = [f"{name}.{cluster.domain}" for name in ("autoconfig", "autodiscover")]
@@ -193,7 +176,7 @@ class SiteServer:
             self._listening = await listen(self._reactor, role.host, role.port, factory)
         else:
             self._listening = accept_from(self._reactor, inherited_socket, factory)
-        await self.context.accounts.passwords.prepare()
+        await self.context.cloud.accounts.passwords.prepare()
 
     async def stop(self, timeout_s: float = GRACE_S, *, keep_idle: bool = False) -> None:
         """Stop listening and complete the requests in progress, see `WebSite.end`."""

@@ -24,7 +24,7 @@ class OldMailboxTests(MailCase):
             entry |= {"id": writer.message_id, "parent": "0", "thread": position}
             value = json.dumps(entry | {"date": 1.5, "size": 10}).encode()
             await table.put(b"mail/bob", f"{box}/{position}".encode(), value)
-        self.mailbox = self.frontend.context.local_delivery.mailbox("bob")
+        self.mailbox = self.frontend.context.cloud.mail.delivery.mailbox("bob")
 
     async def target(self, path, browser=None):
         answer = await (browser or self.bob).get(path)
@@ -87,7 +87,9 @@ class OtherRouteTests(MailCase):
         node = NodeInfo("http", "http-1", "127.0.0.1", 8081, 11, "live", proxy_token="sesame")
         self.frontend.directory.current = ClusterView([node], [], [])
         self.assertEqual((await self.bob.get("/admin/servers.json")).status, 403)
-        await self.frontend.context.accounts.create("admin", "correct horse", reserved_names=True)
+        await self.frontend.context.cloud.accounts.create(
+            "admin", "correct horse", reserved_names=True
+        )
         admin = self.frontend.browser()
         await admin.log_in("admin")
         answer = await admin.get("/admin/servers.json")

@@ -23,7 +23,7 @@ class RcloneTests(CurrentRcloneCase):
         await self.rclone("config", "update", "cloud", f"vendor={vendor}", f"url={url}")
 
     async def do_everything(self):
-        await self.frontend.context.accounts.set_quota("ann", 10**9)
+        await self.frontend.context.cloud.accounts.set_quota("ann", 10**9)
         await self.rclone("sync", "local", "cloud:a")
         self.assertNotIn("Copied", await self.rclone("sync", "-v", "local", "cloud:a"))
         await self.rclone("check", "local", "cloud:a")
@@ -65,10 +65,10 @@ class RcloneTests(CurrentRcloneCase):
     async def test_folder_of_another_user(self):
         """Large files count in the quota of the owner, and the folder is no external storage."""
         context = self.frontend.context
-        await context.accounts.create("bob", "correct horse")
-        await context.accounts.set_quota("ann", 1000)
-        folder = await context.files.home("bob").create_folder("root", "team")
-        await context.files.shares("bob").share(folder, "ann", can_edit=True)
+        await context.cloud.accounts.create("bob", "correct horse")
+        await context.cloud.accounts.set_quota("ann", 1000)
+        folder = await context.cloud.files.home("bob").create_folder("root", "team")
+        await context.cloud.files.shares("bob").share(folder, "ann", can_edit=True)
         await self.rclone("sync", "local", "cloud:team")
         await self.rclone("check", "local", "cloud:team")
         listing = await self.rclone("lsf", "--webdav-owncloud-exclude-mounts", "cloud:")

@@ -33,7 +33,7 @@ gio mount --unmount "$1"
 class LibraryTests(ProgramCase):
     async def setUp(self):
         await super().setUp()
-        await self.frontend.context.accounts.set_quota("ann", 10**6)
+        await self.frontend.context.cloud.accounts.set_quota("ann", 10**6)
 
     def library(self, name):
         try:

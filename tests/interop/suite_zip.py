@@ -37,7 +37,7 @@ class DownloadTests(ZipCase):
             await self.check(201, "MKCOL", quote(f"/dav/{folder}"))
         for path, content in _CONTENTS.items():
             await self.check(201, "PUT", quote(f"/dav/{path}"), content, x_oc_mtime="1000000001")
-        folder = await self.frontend.context.files.home("ann").lookup(["Größe"])
+        folder = await self.frontend.context.cloud.files.home("ann").lookup(["Größe"])
         await self.browser.log_in("ann")
         answer = await self.check(200, "GET", f"/file/zip?folder={folder.id}")
         (self.directory / "files.zip").write_bytes(answer.body)

@@ -33,7 +33,7 @@ def main() -> None:
         NodeInfo("storage", "storage-2", "127.0.0.1", 8701, 1002, "suspected"),
         NodeInfo("http", "http-1", "127.0.0.1", port, 1003, "live"),
     )
-    accounts = frontend.context.accounts
+    accounts = frontend.context.cloud.accounts
     Deferred.fromCoroutine(
         accounts.create("admin", "password", reserved_names=True, default_password=True)
     ).addErrback(lambda failure: failure.printTraceback())

@@ -226,13 +226,13 @@ class AccountPagesTests(FrontendTests):
         answer = await browser.sign_up("anna")
         self.assertEqual(answer.status, 403)
         self.assertIn("ask the administrator", answer.text)
-        self.assertFalse(await frontend.context.accounts.exists("anna"))
-        await frontend.context.accounts.create("anna", "correct horse")
+        self.assertFalse(await frontend.context.cloud.accounts.exists("anna"))
+        await frontend.context.cloud.accounts.create("anna", "correct horse")
         self.assertEqual((await browser.log_in("anna")).status, 303)
 
     async def test_default_password_is_pointed_out(self) -> None:
         """Every page shows a notice until the password is changed."""
-        await self.frontend.context.accounts.create(
+        await self.frontend.context.cloud.accounts.create(
             "admin", "password", reserved_names=True, default_password=True
         )
         browser = self.frontend.browser()

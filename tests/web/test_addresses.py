@@ -11,7 +11,7 @@ class AddressPagesTests(FrontendTests):
         super().setUp()
         cluster = Cluster(domain="example.org", other_domains=["example.net"])
         self.frontend = self.start(cluster=cluster)
-        accounts = self.frontend.context.accounts
+        accounts = self.frontend.context.cloud.accounts
         for name in ("admin", "ada", "grace"):
             await accounts.create(name, "correct horse", reserved_names=True)
         self.admin = self.frontend.browser()
@@ -23,7 +23,7 @@ class AddressPagesTests(FrontendTests):
         )
 
     async def receivers(self, address: str) -> list[str]:
-        found = await self.frontend.context.local_delivery.find_users(parse_address(address))
+        found = await self.frontend.context.cloud.mail.delivery.find_users(parse_address(address))
         return [each.user for each in found]
 
     async def test_groups(self) -> None:

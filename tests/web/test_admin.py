@@ -41,7 +41,9 @@ class AdminPagesTests(TestCase):
 
     async def admin(self) -> Browser:
         """Return the administrator, logged in."""
-        await self.frontend.context.accounts.create("admin", "correct horse", reserved_names=True)
+        await self.frontend.context.cloud.accounts.create(
+            "admin", "correct horse", reserved_names=True
+        )
         browser = self.frontend.browser()
         await browser.log_in("admin")
         return browser

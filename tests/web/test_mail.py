@@ -77,7 +77,7 @@ class MailCase(TestCase):
         """Do the work of a mail server after the time in which sending can be undone."""
         context = self.frontend.context
         queue = Queue(self.frontend.table, context.environment, "smtp-1", 1)
-        outbox = Outbox(context.environment, self.bodies(), context.local_delivery, queue)
+        outbox = Outbox(context.environment, self.bodies(), context.cloud.mail.delivery, queue)
         for item in [each async for each in queue.all() if not each.domain]:
             claimed = await queue.claim_unsent(item.id)
             assert claimed is not None
@@ -674,10 +674,10 @@ class MailTests(MailCase):
     async def test_save_to_files(self) -> None:
         """One attachment is saved, unless the quota is exceeded."""
         path = await self.deliver(b"Content-Type: image/png; name=a.png\r\n\r\npng")
-        await self.frontend.context.accounts.set_quota("bob", 1)
+        await self.frontend.context.cloud.accounts.set_quota("bob", 1)
         self.assertEqual((await self.bob.post(f"{path}/save", {"number": "0"})).status, 507)
         self.assertEqual((await self.bob.get("/files/a.png")).status, 404)
-        await self.frontend.context.accounts.set_quota("bob", 0)
+        await self.frontend.context.cloud.accounts.set_quota("bob", 0)
         self.assertEqual((await self.bob.post(f"{path}/save", {"number": "0"})).status, 303)
         self.assertEqual((await self.bob.get("/files/a.png")).body, b"png")
         self.assertEqual((await self.bob.post(f"{path}/save", {"number": "7"})).status, 404)
@@ -692,7 +692,7 @@ class MailTests(MailCase):
         await self.change(self.bob, path, "move", to="trash")
 
         environment = self.frontend.context.environment
-        accounts = self.frontend.context.accounts
+        accounts = self.frontend.context.cloud.accounts
         local_delivery = LocalDelivery(
             self.frontend.table, self.bodies(), environment, accounts, "penncloud"
         )

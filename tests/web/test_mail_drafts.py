@@ -67,7 +67,7 @@ class DraftTests(MailCase):
             await self.save(self.alice, form)
         (path,) = await self.drafts()
         self.assertEqual(self.fields((await self.alice.get(path)).text)["subject"], "second")
-        mailbox = self.frontend.context.local_delivery.mailbox("alice")
+        mailbox = self.frontend.context.cloud.mail.delivery.mailbox("alice")
         self.assertEqual(
             [each.flags async for each in mailbox.flags("drafts")],
             [frozenset({"\\Draft", "\\Seen"})],
@@ -206,7 +206,7 @@ class DraftTests(MailCase):
         """Users can send only from their own addresses."""
         context = self.frontend.context
         self.assertNotIn('name="sender"', (await self.alice.get("/mail/compose")).text)
-        groups = Groups(context.table, context.accounts)
+        groups = Groups(context.table, context.cloud.accounts)
         await groups.create("sales")
         await groups.add("sales", "alice")
         await Aliases(context.table).put("offers", ["sales"])

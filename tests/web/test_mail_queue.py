@@ -21,7 +21,7 @@ PAGE = "/admin/mail-queue"
 
 class MailQueueTests(FrontendTests):
     async def administrator(self) -> Browser:
-        accounts = self.frontend.context.accounts
+        accounts = self.frontend.context.cloud.accounts
         await accounts.create("admin", "correct horse", reserved_names=True)
         browser = self.frontend.browser()
         await browser.log_in("admin")
@@ -40,7 +40,7 @@ class MailQueueTests(FrontendTests):
             yield f"From: admin@penncloud\r\nSubject: {subject}\r\n\r\nx".encode()
 
         context = self.frontend.context
-        delivery = context.local_delivery
+        delivery = context.cloud.mail.delivery
         outbox = Outbox(context.environment, delivery.bodies, delivery, self.queue("http-1"))
         addresses = (parse_address(recipient),)
         await outbox.send(recipient, Submission("admin", "admin@penncloud", addresses, write))
@@ -114,7 +114,7 @@ class MailQueueTests(FrontendTests):
 
         self.patch(MemoryTable, "mutate", mutate)
         self.assertEqual((await self.change(admin, "hold", item.id)).status, 503)
-        (entry, *_) = (await self.frontend.context.audit.page()).entries
+        (entry, *_) = (await self.frontend.context.cloud.audit.page()).entries
         self.assertEqual(entry.outcome, "failed: no answer within the deadline")
 
     async def test_retry(self) -> None:

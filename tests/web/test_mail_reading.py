@@ -10,7 +10,7 @@ from penncloud.services.mail import mime
 from penncloud.services.mail.mailbox import NewEntry
 from penncloud.services.mail.mailbox_cells import Entry
 from penncloud.services.mail.summary import summarize
-from penncloud.web.core.context import claimed_local_sender
+from penncloud.web.mail._filters import claimed_local_sender
 from tests.services.mail_forms import (
     PDF,
     PNG,
@@ -126,7 +126,7 @@ class ReadingTests(MailCase):
 class ConversationTests(MailCase):
     async def add(self, numbers, folder="inbox"):
         """Add the messages of one conversation whose dates have these numbers."""
-        mailbox = self.frontend.context.local_delivery.mailbox("bob")
+        mailbox = self.frontend.context.cloud.mail.delivery.mailbox("bob")
         for number in numbers:
             raw = f"Message-ID: <{number}@x>\r\nReferences: <0@x>\r\n\r\nNumber {number}".encode()
             writer = await self.bodies().open()

@@ -18,7 +18,7 @@ class TypedRecipientTests(MailCase):
     async def sent(self):
         """Return the message that alice has sent, and its recipients in other domains."""
         raw = (await self.alice.get(await self.only(self.alice, "/mail/sent") + "/raw")).body
-        queued = [each async for each in self.frontend.context.mail_queue.all()]
+        queued = [each async for each in self.frontend.context.cloud.mail.queue.all()]
         addresses = sorted(each.address for item in queued for each in item.recipients)
         return email.message_from_bytes(raw, policy=email.policy.default), addresses
 
@@ -28,7 +28,7 @@ class TypedRecipientTests(MailCase):
         self.assertIn('write "Bob, Maria" <maria@uni.example>', html.unescape(answer.text))
         form = self.fields(answer.text)
         self.assertEqual((form["to"], form["text"]), ("Bob, Maria <maria@uni.example>", "words"))
-        self.assertEqual([each async for each in self.frontend.context.mail_queue.all()], [])
+        self.assertEqual([each async for each in self.frontend.context.cloud.mail.queue.all()], [])
         self.assertIn("No mail yet", (await self.bob.get("/mail")).text)
 
     async def test_capitalised_username_before_an_address(self):
@@ -91,7 +91,7 @@ class ReplyTests(MailCase):
         await writer.write(raw)
         await writer.finish(["inbox/bob"])
         entry = NewEntry(writer.message_id, writer.message_id, summarize(raw, len(raw)))
-        uid = await self.frontend.context.local_delivery.mailbox("bob").add(folder, entry)
+        uid = await self.frontend.context.cloud.mail.delivery.mailbox("bob").add(folder, entry)
         return f"/mail/{folder}/{uid}"
 
     async def check(self, fields, reply, reply_all, folder="inbox"):
@@ -134,7 +134,7 @@ class ReplyTests(MailCase):
 
     async def test_aliases_and_groups(self):
         await Aliases(self.frontend.table).put("info", ["bob"])
-        groups = Groups(self.frontend.table, self.frontend.context.accounts)
+        groups = Groups(self.frontend.table, self.frontend.context.cloud.accounts)
         await groups.create("sales")
         await groups.add("sales", "bob")
         path = await self.check(
@@ -150,7 +150,7 @@ class ReplyTests(MailCase):
     async def test_reply_to_all_reaches_the_others_who_share_an_address(self):
         await Aliases(self.frontend.table).put("info", ["bob"])
         await Aliases(self.frontend.table).put("desk", ["bob", "alice"])
-        groups = Groups(self.frontend.table, self.frontend.context.accounts)
+        groups = Groups(self.frontend.table, self.frontend.context.cloud.accounts)
         await groups.create("team")
         for user in ("alice", "bob"):
             await groups.add("team", user)

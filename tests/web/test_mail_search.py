@@ -24,7 +24,7 @@ class MailSearchPageTests(TestCase):
 
     async def deliver(self, subject: str, date: float | None = None) -> None:
         raw = f"From: anna@example.org\r\nSubject: {subject}\r\n\r\nhello\r\n".encode()
-        local_delivery = self.frontend.context.local_delivery
+        local_delivery = self.frontend.context.cloud.mail.delivery
         writer = await local_delivery.bodies.open()
         await writer.write(raw)
         await writer.finish(["inbox/bob"])

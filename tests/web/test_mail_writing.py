@@ -153,14 +153,14 @@ class WritingTests(MailCase):
 
     async def store(self, folder: str, name: str, content: bytes) -> None:
         context = self.frontend.context
-        home = Files(context.table, context.environment, context.quotas).home("alice")
+        home = Files(context.table, context.environment, context.cloud.quotas).home("alice")
         upload = await home.upload(folder, name)
         await upload.write(content)
         await upload.finish()
 
     async def test_files_of_the_cloud_are_attached(self) -> None:
         context = self.frontend.context
-        home = Files(context.table, context.environment, context.quotas).home("alice")
+        home = Files(context.table, context.environment, context.cloud.quotas).home("alice")
         folder = (await home.create_folder(ROOT, "Photos")).id
         await self.store(ROOT, "a.txt", b"AA")
         await self.store(folder, "Ü &.png", b"png")

@@ -70,7 +70,7 @@ class RecoveryTests(FrontendTests):
             self.assertEqual(answer.status, 400)
         self.assertNotIn("berta@penncloud", (await anna.get("/account")).text)
         # The administrator's own mailbox receives this mail.
-        accounts = self.frontend.context.accounts
+        accounts = self.frontend.context.cloud.accounts
         await accounts.create("admin", "correct horse", reserved_names=True)
         admin = self.frontend.browser()
         await admin.log_in("admin")

@@ -82,7 +82,7 @@ class TwoFactorPagesTests(FrontendTests):
         _, app, _ = await self.set_up()
         thief = self.frontend.browser()
         await thief.log_in("anna")
-        await self.frontend.context.accounts.set_password("anna", "another horse")
+        await self.frontend.context.cloud.accounts.set_password("anna", "another horse")
         self.assertEqual((await self.enter_code(thief, app.at(self.wall_s))).status, 403)
 
     async def test_every_frontend_can_complete_a_login(self) -> None:
@@ -111,7 +111,7 @@ class TwoFactorPagesTests(FrontendTests):
     async def test_password_link_does_not_replace_the_code(self) -> None:
         """After choosing a new password with a link from the administrator, the code is still required."""
         await self.set_up()
-        token = await self.frontend.context.accounts.create_reset_token("anna")
+        token = await self.frontend.context.cloud.accounts.create_reset_token("anna")
         browser = self.frontend.browser()
         await browser.get(f"/reset?name=anna&token={token}")
         fields = {"name": "anna", "token": token, "new": "new horse", "again": "new horse"}
@@ -171,7 +171,7 @@ class TwoFactorPagesTests(FrontendTests):
     async def test_administrator_resets_the_second_factor(self) -> None:
         """An administrator can reset the second factor of other users only."""
         await self.set_up()
-        accounts = self.frontend.context.accounts
+        accounts = self.frontend.context.cloud.accounts
         await accounts.create("admin", PASSWORD, reserved_names=True)
         admin = self.frontend.browser()
         await admin.log_in("admin")

@@ -14,7 +14,7 @@ class TypedFieldsTests(ClientCase):
         await super().setUp()
         self.context = self.frontend.context
         for name in ("admin", "ada", "grace", "linus"):
-            await self.context.accounts.create(name, "correct horse", reserved_names=True)
+            await self.context.cloud.accounts.create(name, "correct horse", reserved_names=True)
         self.admin = self.frontend.browser()
         self.assertEqual((await self.admin.log_in(" Admin@B.test\xa0")).status, 303)
         await self.admin.get("/admin/users")
@@ -43,7 +43,7 @@ class TypedFieldsTests(ClientCase):
     async def test_quotas_can_have_a_comma_or_a_unit(self):
         for typed, expected in (("1,5", 15 * 10**8), ("500 MB", 5 * 10**8), ("Unlimited", 0)):
             await self.admin.post("/admin/users/Ada@a.test/quota", {"quota": typed})
-            self.assertEqual((await self.context.accounts.get("ada")).quota, expected)
+            self.assertEqual((await self.context.cloud.accounts.get("ada")).quota, expected)
         answer = await self.admin.post("/admin/users/ada/quota", {"quota": "1,500"})
         self.assertIn("1500 or 1.5?", answer.text)
         self.assertIn('value="1,500"', answer.text)
@@ -52,7 +52,7 @@ class TypedFieldsTests(ClientCase):
         for name, status in (("Kim@a.test", 303), ("lee@c.test", 400)):
             fields = {"name": name, "password": "correct horse"}
             self.assertEqual((await self.admin.post("/admin/add-user", fields)).status, status)
-        self.assertFalse(await self.context.accounts.exists("lee"))
+        self.assertFalse(await self.context.cloud.accounts.exists("lee"))
         self.assertIn("/admin/users/kim", (await self.admin.get("/admin/users?q=kim@a.test")).text)
 
     async def test_administrators_cannot_disable_themselves_by_their_address(self):
@@ -86,5 +86,5 @@ class TypedFieldsTests(ClientCase):
         fields = {"folder": ROOT, "name": "a.txt", "do": "share"}
         await ann.post("/file/share", {**fields, "user": "Ada L <ada@b.test>; Grace"})
         await ann.post("/file/share", {**fields, "user": "linus@c.test"})
-        grants = await self.context.files.shares("ann").grants()
+        grants = await self.context.cloud.files.shares("ann").grants()
         self.assertEqual({grant.user for grant in grants}, {"ada", "grace"})

@@ -20,7 +20,7 @@ class UserPagesTests(FrontendTests):
         self.frontend = self.start(config=Http(id="http-1", port=0, sign_up="invitation"))
 
     async def administrator(self) -> Browser:
-        accounts = self.frontend.context.accounts
+        accounts = self.frontend.context.cloud.accounts
         await accounts.create("admin", "correct horse", reserved_names=True)
         browser = self.frontend.browser()
         await browser.log_in("admin")

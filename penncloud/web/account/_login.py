@@ -40,14 +40,14 @@ async def verify_password(
 ) -> Account | None:
     """Return the account if this is its password, else None. Raises TooManyAttempts."""
     device = request.cookie(DEVICE_COOKIE)
-    return await context.authenticator.log_in(name, password, request.client_address, device)
+    return await context.cloud.authenticator.log_in(name, password, request.client_address, device)
 
 
 async def continue_login(
     context: WebContext, request: WebRequest, account: Account, target: str = "/"
 ) -> bytes:
     """Log in a user whose password is right, or ask for the second factor first. Then open `target`."""
-    authenticator = context.authenticator
+    authenticator = context.cloud.authenticator
     trusted = request.cookie(trusted_cookie(account.name))
     if account.two_factor and not await authenticator.two_factor.is_trusted_device(
         account.name, trusted
@@ -69,17 +69,17 @@ async def finish_login(
 
 async def begin_session(context: WebContext, request: WebRequest, account: Account) -> bool:
     """Start a session. Return False if the account was changed since it was read."""
-    device = await context.authenticator.device_token(
+    device = await context.cloud.authenticator.device_token(
         account.name, request.cookie(DEVICE_COOKIE), has_second_factor=account.two_factor
     )
-    session = await context.sessions.start(
+    session = await context.cloud.sessions.start(
         account,
         device=describe_device(request.getHeader("user-agent") or ""),
         address=request.client_address,
     )
     if session is None:
         return False
-    request.set_cookie(SESSION_COOKIE, session.cookie, context.sessions.lifetime_s)
+    request.set_cookie(SESSION_COOKIE, session.cookie, context.cloud.sessions.lifetime_s)
     request.set_cookie(DEVICE_COOKIE, device, _DEVICE_S)
     for used in (VISITOR_COOKIE, PENDING_LOGIN_COOKIE):
         if request.cookie(used):
@@ -90,9 +90,9 @@ async def begin_session(context: WebContext, request: WebRequest, account: Accou
 async def find_pending_account(context: WebContext, request: WebRequest) -> Account | None:
     """Return the account whose password the client has proved within the last minutes, or None."""
     name, _, token = request.cookie(PENDING_LOGIN_COOKIE).partition(":")
-    if not await context.authenticator.two_factor.is_pending_login(name, token):
+    if not await context.cloud.authenticator.two_factor.is_pending_login(name, token):
         return None
-    return await context.accounts.get(name)
+    return await context.cloud.accounts.get(name)
 
 
 def trusted_cookie(name: str) -> str:

@@ -14,7 +14,7 @@ from penncloud.services.identity.accounts import (
     NameTaken,
 )
 from penncloud.services.identity.app_passwords import AppPasswords, TooManyPasswords
-from penncloud.services.identity.invitations import InvalidInvitation, Invitations
+from penncloud.services.identity.invitations import InvalidInvitation
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.web.account._login import (
     begin_session,
@@ -41,7 +41,7 @@ _DONE: Final = {
 class _AccountPages:
     def __init__(self, context: WebContext) -> None:
         self._context = context
-        self._invitations = Invitations(context.table, context.environment)
+        self._invitations = context.cloud.invitations
 
     def session(self, request: WebRequest) -> bytes:
         """Return the user name as JSON. Scripts and programs use this to check the login."""
@@ -55,7 +55,7 @@ class _AccountPages:
 
     async def log_in(self, request: WebRequest) -> bytes:
         form = request.form()
-        name = self._context.local_delivery.user_name(form.text("name", ""))
+        name = self._context.cloud.mail.delivery.user_name(form.text("name", ""))
         target = local_path(form.text("next", "/"))
         try:
             account = await verify_password(self._context, request, name, form.text("password", ""))
@@ -71,7 +71,7 @@ class _AccountPages:
         return await continue_login(self._context, request, account, target)
 
     async def log_out(self, request: WebRequest) -> bytes:
-        await self._context.sessions.end(request.login)
+        await self._context.cloud.sessions.end(request.login)
         request.set_cookie(SESSION_COOKIE, "", 0)
         return see_other(request, "/login")
 
@@ -83,9 +83,11 @@ class _AccountPages:
     async def sign_up(self, request: WebRequest) -> bytes:
         form = request.form()
         invitation = form.text("invitation", "")
-        name = self._context.local_delivery.user_name(form.text("name", ""))
+        name = self._context.cloud.mail.delivery.user_name(form.text("name", ""))
         # After a lost response, the invitation is used up, and `_sign_up_again` logs the visitor in.
-        was_created = await self._context.accounts.was_created_with(name, request.visitor_token)
+        was_created = await self._context.cloud.accounts.was_created_with(
+            name, request.visitor_token
+        )
         if not was_created and not await self._may_sign_up(invitation):
             request.setResponseCode(403)
             return await self._sign_up_page(request, invitation)
@@ -122,9 +124,9 @@ class _AccountPages:
     ) -> Account:
         needs_invitation = self._context.config.sign_up == "invitation"
         if needs_invitation:
-            await self._context.accounts.check_new(name, password)
+            await self._context.cloud.accounts.check_new(name, password)
             await self._invitations.reserve(invitation, name)
-        account = await self._context.authenticator.sign_up(
+        account = await self._context.cloud.authenticator.sign_up(
             name, password, request.client_address, creator_token=request.visitor_token
         )
         if needs_invitation:
@@ -143,7 +145,7 @@ class _AccountPages:
 
         If this browser has created the account, but did not receive the response, it is logged in.
         """
-        if not await self._context.accounts.was_created_with(name, request.visitor_token):
+        if not await self._context.cloud.accounts.was_created_with(name, request.visitor_token):
             return await self._sign_up_page(request, invitation, name, str(taken))
         try:
             account = await verify_password(self._context, request, name, password)
@@ -173,7 +175,7 @@ class _AccountPages:
 
     async def end_session(self, request: WebRequest) -> bytes:
         """End a session of the user, or all others."""
-        session_id, sessions = request.form().text("id"), self._context.sessions
+        session_id, sessions = request.form().text("id"), self._context.cloud.sessions
         if session_id == "others":
             await sessions.end_others(request.login)
         else:
@@ -182,7 +184,7 @@ class _AccountPages:
 
     @property
     def _app_passwords(self) -> AppPasswords:
-        return self._context.authenticator.app_passwords
+        return self._context.cloud.authenticator.app_passwords
 
     async def set_recovery_address(self, request: WebRequest) -> bytes:
         """Set or remove the recovery address, which gives access to the account. So it needs the password."""
@@ -197,14 +199,14 @@ class _AccountPages:
             raise WebError(429, wait_text(error)) from error
         except BadAddress as error:
             return await self._account_page(request, f"“{typed}” is not a mail address: {error}.")
-        delivery = self._context.local_delivery
+        delivery = self._context.cloud.mail.delivery
         if address is not None and delivery.is_local(address):
             found = await delivery.find_users(address)
             if [each.user for each in found] == [name]:
                 return await self._account_page(
                     request, "You cannot read the mail of this account without your password."
                 )
-        await self._context.accounts.set_recovery_address(name, str(address or ""))
+        await self._context.cloud.accounts.set_recovery_address(name, str(address or ""))
         return see_other(request, "/account?done=recovery")
 
     async def change_password(self, request: WebRequest) -> bytes:
@@ -219,7 +221,9 @@ class _AccountPages:
             )
             if account is None:
                 return await self._account_page(request, "The current password is incorrect.")
-            account = await self._context.accounts.change_password(account, new, client=login.name)
+            account = await self._context.cloud.accounts.change_password(
+                account, new, client=login.name
+            )
         except TooManyAttempts as error:
             raise WebError(429, wait_text(error)) from error
         except (AccountChanged, BadPassword) as error:
@@ -251,7 +255,7 @@ class _AccountPages:
         if problem:
             request.setResponseCode(400)
         name = request.login.name
-        account = await self._context.accounts.get(name)
+        account = await self._context.cloud.accounts.get(name)
         assert account is not None
         return self._context.page(
             request,
@@ -260,9 +264,9 @@ class _AccountPages:
             problem=problem,
             done=done,
             new_app_password=new_app_password,
-            sessions=await self._context.sessions.all(name),
+            sessions=await self._context.cloud.sessions.all(name),
             app_passwords=await self._app_passwords.all(name),
-            usage=await self._context.quotas.usage(name),
+            usage=await self._context.cloud.quotas.usage(name),
             min_characters=MIN_CHARACTERS,
         )
 

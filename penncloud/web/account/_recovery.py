@@ -42,12 +42,12 @@ class _RecoveryPages:
 
     async def forgot(self, request: WebRequest) -> bytes:
         """Send a link to the recovery address. The response does not tell whether there is one."""
-        name = self._context.local_delivery.user_name(request.form().text("name", ""))
+        name = self._context.cloud.mail.delivery.user_name(request.form().text("name", ""))
         try:
-            await self._context.authenticator.count_recovery(name, request.client_address)
+            await self._context.cloud.authenticator.count_recovery(name, request.client_address)
         except TooManyAttempts as error:
             raise WebError(429, wait_text(error)) from error
-        account = await self._context.accounts.get(name)
+        account = await self._context.cloud.accounts.get(name)
         if account is not None and account.recovery_address and not account.disabled:
             # The response does not wait, because its time would show that there is an address.
             Deferred.fromCoroutine(self._send_link(name, account.recovery_address)).addErrback(
@@ -58,16 +58,16 @@ class _RecoveryPages:
         return self._context.page(request, "account/forgot.html", is_sent=True, problem="")
 
     async def _send_link(self, name: str, address: str) -> None:
-        token = await self._context.accounts.create_reset_token(name)
+        token = await self._context.cloud.accounts.create_reset_token(name)
         cloud = self._context.config.lb_url.rstrip("/")
         link = f"{cloud}/reset?{urlencode({'name': name, 'token': token})}"
         text = _MAIL.format(name=name, cloud=cloud, link=link)
-        await self._context.notices.send(address, "Choose a new password", text)
+        await self._context.cloud.mail.notices.send(address, "Choose a new password", text)
 
     async def reset_form(self, request: WebRequest) -> bytes:
         name, token = request.query.text("name", ""), request.query.text("token", "")
         try:
-            await self._context.accounts.check_reset_token(name, token)
+            await self._context.cloud.accounts.check_reset_token(name, token)
         except InvalidLink as error:
             request.setResponseCode(410)
             return self._forgot_page(request, str(error))
@@ -80,7 +80,7 @@ class _RecoveryPages:
         if new != form.text("again", ""):
             return self._reset_page(request, name, token, "The passwords don't match.")
         try:
-            account = await self._context.accounts.reset_password(
+            account = await self._context.cloud.accounts.reset_password(
                 name, token, new, client=client_key(request.client_address)
             )
         except InvalidLink as error:

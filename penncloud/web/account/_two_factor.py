@@ -63,7 +63,7 @@ class _LoginPages:
             return login_page(
                 self._context, request, target, problem="That took too long. Please log in again."
             )
-        authenticator = self._context.authenticator
+        authenticator = self._context.cloud.authenticator
         try:
             is_right = await authenticator.verify_code(
                 account.name,
@@ -103,7 +103,7 @@ class _LoginPages:
     async def _code_page(
         self, request: WebRequest, account: Account, target: str, problem: str = ""
     ) -> bytes:
-        factors = await self._context.authenticator.two_factor.get(account.name)
+        factors = await self._context.cloud.authenticator.two_factor.get(account.name)
         return self._context.page(
             request,
             "account/code.html",
@@ -123,7 +123,7 @@ class _SettingsPages:
 
     @property
     def _two_factor(self) -> TwoFactor:
-        return self._context.authenticator.two_factor
+        return self._context.cloud.authenticator.two_factor
 
     async def settings(self, request: WebRequest) -> bytes:
         if not await self._is_confirmed(request):
@@ -144,7 +144,9 @@ class _SettingsPages:
         if account is None:
             request.setResponseCode(403)
             return self._password_page(request, "The current password is incorrect.")
-        token = await self._context.authenticator.tokens.create("confirm", login.id, _CONFIRMED_S)
+        token = await self._context.cloud.authenticator.tokens.create(
+            "confirm", login.id, _CONFIRMED_S
+        )
         request.set_cookie(_CONFIRMED_COOKIE, token, _CONFIRMED_S)
         return see_other(request, _SETTINGS)
 
@@ -210,7 +212,7 @@ class _SettingsPages:
 
     async def _is_confirmed(self, request: WebRequest) -> bool:
         """Return whether the user has entered the password again in this session."""
-        tokens = self._context.authenticator.tokens
+        tokens = self._context.cloud.authenticator.tokens
         return await tokens.read("confirm", request.cookie(_CONFIRMED_COOKIE)) == request.login.id
 
     async def _require_confirmation(self, request: WebRequest) -> None:
@@ -266,9 +268,9 @@ def _origin(request: WebRequest) -> str:
 
 
 def mount(app: Application, context: WebContext) -> None:
-    authenticator = context.authenticator
+    authenticator = context.cloud.authenticator
     passkeys = Passkeys(
-        context.environment, context.accounts, authenticator.tokens, authenticator.two_factor
+        context.environment, context.cloud.accounts, authenticator.tokens, authenticator.two_factor
     )
     login = _LoginPages(context, passkeys)
     app.route("/login/code", access="public")(login.code_form)

@@ -64,7 +64,7 @@ class AddressPages:
             return await self._page(
                 request, error, {"kind": kind, "action": action, "name": name, "members": entered}
             )
-        await self.context.audit.record(request.login.name, f"{action} {kind}", name)
+        await self.context.cloud.audit.record(request.login.name, f"{action} {kind}", name)
         return see_other(request, f"/admin/addresses?done={action}")
 
     async def _change_group(self, action: str, name: str, members: list[str]) -> None:
@@ -116,6 +116,6 @@ class AddressPages:
 
 
 def mount(app: Application, context: WebContext) -> None:
-    pages = AddressPages(context, Groups(context.table, context.accounts), Aliases(context.table))
+    pages = AddressPages(context, context.cloud.groups, context.cloud.mail.aliases)
     app.route("/admin/addresses", access="admin")(pages.show)
     app.route("/admin/addresses/<kind>", methods=["POST"], access="admin")(pages.change)

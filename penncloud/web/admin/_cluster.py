@@ -22,7 +22,6 @@ from penncloud.services.cluster.admin import (
     Administration,
     NotApplicable,
     Overview,
-    StoppedServers,
     hash_range,
 )
 from penncloud.services.cluster.cell_browser import (
@@ -71,16 +70,8 @@ _DONE: Final = {
 
 def mount(app: Application, context: WebContext) -> None:
     """Add the routes and the navigation entry."""
-    administration = Administration(
-        context.environment,
-        context.directory,
-        context.control,
-        context.audit,
-        StoppedServers(context.table),
-        context.config.id,
-    )
     browser = CellBrowser(context.raw, context.table, context.environment.reactor)
-    pages = AdminPages(context, administration, browser)
+    pages = AdminPages(context, context.administration, browser)
     context.navigation.add("Admin", "/admin", icon="admin", admin_only=True)
     app.route("/admin", access="admin")(pages.servers)
     app.route("/admin/servers/<node_id>/<action>", access="admin")(pages.ask)
@@ -167,9 +158,13 @@ class AdminPages:
         older = request.query.text("older", "")
         if not older.isascii() or len(older) > 100:
             raise WebError(400, "Invalid page address.")
-        page = await self.context.audit.page(older, ENTRIES_PER_PAGE)
+        page = await self.context.cloud.audit.page(older, ENTRIES_PER_PAGE)
         return self._page(
-            request, "audit", page=page, pending=self.context.audit.pending, time_text=_time_text
+            request,
+            "audit",
+            page=page,
+            pending=self.context.cloud.audit.pending,
+            time_text=_time_text,
         )
 
     async def ask(self, request: WebRequest, node_id: str, action: str) -> bytes:

@@ -87,7 +87,9 @@ class MailQueuePages:
         item = await self.queue.find(item_id)
         if item is None:
             return "The message is not in the queue."
-        entry = await self.context.audit.start(user, f"{action} queued mail", item.envelope_text)
+        entry = await self.context.cloud.audit.start(
+            user, f"{action} queued mail", item.envelope_text
+        )
         try:
             match action:
                 case "retry":
@@ -99,11 +101,11 @@ class MailQueuePages:
                 case "delete":
                     await self.queue.delete(item_id, notify=notify)
         except PennCloudError as error:
-            await self.context.audit.finish(entry, f"failed: {error}")
+            await self.context.cloud.audit.finish(entry, f"failed: {error}")
             if isinstance(error, NotChanged):
                 return sentence(error)
             raise
-        await self.context.audit.finish(entry, "done")
+        await self.context.cloud.audit.finish(entry, "done")
         return ""
 
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
@@ -130,7 +132,9 @@ class MailQueuePages:
 
     async def _row(self, item: Item) -> _Row:
         try:
-            head = await self.context.local_delivery.bodies.read_all(item.message_id, _HEAD_BYTES)
+            head = await self.context.cloud.mail.delivery.bodies.read_all(
+                item.message_id, _HEAD_BYTES
+            )
             subject = parse_headers(head)[0].text("subject")
         except PennCloudError:
             subject = ""  # The other messages are shown nevertheless.
@@ -162,6 +166,6 @@ def _cursor(item: Item) -> str:
 
 def mount(app: Application, context: WebContext) -> None:
     # This queue only changes items that no server is working on. It needs no name for leases.
-    pages = MailQueuePages(context, Queue(context.table, context.environment, "", 0))
+    pages = MailQueuePages(context, context.cloud.mail.queue)
     app.route("/admin/mail-queue", access="admin")(pages.show)
     app.route("/admin/mail-queue/<action>", methods=["POST"], access="admin")(pages.change)

@@ -66,7 +66,7 @@ class UserPages:
         """Return the table of users, whose names contain the argument `q`."""
         search = self._name(request.query.text("q", ""))
         after = natural_key(request.query.text("after", ""))
-        matching = [name async for name in self.context.accounts.names() if search in name]
+        matching = [name async for name in self.context.cloud.accounts.names() if search in name]
         names = [name for key, name in sorted((natural_key(n), n) for n in matching) if key > after]
         shown = names[:PER_PAGE]
         groups = await self.groups.all()
@@ -88,7 +88,7 @@ class UserPages:
         form = request.form()
         name = self._name(form.text("name", ""))
         try:
-            await self.context.accounts.create(
+            await self.context.cloud.accounts.create(
                 name, form.text("password", ""), reserved_names=True, client=request.login.name
             )
         except (BadName, BadPassword, NameTaken) as error:
@@ -112,7 +112,7 @@ class UserPages:
 
     async def change(self, request: WebRequest, name: str, action: str) -> bytes:
         """Execute an action in `_AUDITED`."""
-        accounts, name = self.context.accounts, self._name(name)
+        accounts, name = self.context.cloud.accounts, self._name(name)
         if name == request.login.name and action in ("disable", "demote", "reset-two-factor"):
             raise WebError(409, "You cannot do this with your own account.")
         try:
@@ -126,7 +126,7 @@ class UserPages:
                 case "groups":
                     await self.groups.set_groups(name, request.form().all("group"))
                 case "reset-two-factor":
-                    await self.context.authenticator.two_factor.turn_off(name)
+                    await self.context.cloud.authenticator.two_factor.turn_off(name)
                 case _:
                     raise WebError(404, "There is no page at this address.")
         except NoSuchAccount as error:
@@ -141,7 +141,7 @@ class UserPages:
         """Show a link with which a user can choose a new password."""
         name = self._name(name)
         try:
-            token = await self.context.accounts.create_reset_token(name)
+            token = await self.context.cloud.accounts.create_reset_token(name)
         except NoSuchAccount as error:
             raise WebError(404, str(error)) from error
         await self._record(request, "reset password", name)
@@ -150,21 +150,21 @@ class UserPages:
         )
 
     def _name(self, typed: str) -> str:
-        return self.context.local_delivery.user_name(typed)
+        return self.context.cloud.mail.delivery.user_name(typed)
 
     def _link(self, page: str, **fields: str) -> str:
         return f"{self.context.config.lb_url.rstrip('/')}/{page}?{urlencode(fields)}"
 
     async def _record(self, request: WebRequest, action: str, target: str) -> None:
-        await self.context.audit.record(request.login.name, action, target)
+        await self.context.cloud.audit.record(request.login.name, action, target)
 
     async def _read(self, name: str, all_groups: Sequence[Group]) -> _User | None:
-        account = await self.context.accounts.get(name)
+        account = await self.context.cloud.accounts.get(name)
         if account is None:
             return None
         groups = [group.name for group in all_groups if name in group.members]
-        last_login = await self.context.accounts.last_login(name)
-        return _User(account, last_login, groups, await self.context.quotas.usage(name))
+        last_login = await self.context.cloud.accounts.last_login(name)
+        return _User(account, last_login, groups, await self.context.cloud.quotas.usage(name))
 
     async def _new_page(self, request: WebRequest, **values: str) -> bytes:
         return self._page(
@@ -205,11 +205,7 @@ class UserPages:
 
 
 def mount(app: Application, context: WebContext) -> None:
-    pages = UserPages(
-        context,
-        Invitations(context.table, context.environment),
-        Groups(context.table, context.accounts),
-    )
+    pages = UserPages(context, context.cloud.invitations, context.cloud.groups)
     app.route("/admin/users", access="admin")(pages.users)
     app.route("/admin/add-user", access="admin")(pages.new)
     app.route("/admin/add-user", methods=["POST"], access="admin")(pages.create)

@@ -48,7 +48,7 @@ class _Topic:
 class _ChatPages:
     def __init__(self, context: WebContext) -> None:
         self._context = context
-        self._chat = Chat(context.table, context.environment)
+        self._chat = context.cloud.chat
         context.events.add("chat", _Topic(self._chat))
 
     async def board(self, request: WebRequest) -> bytes:

@@ -188,9 +188,9 @@ class Application(Klein):
         if request.basic_credentials is None:
             raise WebError(401, "Please log in with your username and an app password.", challenge)
         login, password = request.basic_credentials
-        name = self._context.local_delivery.user_name(login)
+        name = self._context.cloud.mail.delivery.user_name(login)
         try:
-            account = await self._context.authenticator.log_in_program(
+            account = await self._context.cloud.authenticator.log_in_program(
                 name, password, request.client_address
             )
         except TooManyAttempts as error:
@@ -202,7 +202,7 @@ class Application(Klein):
 
     async def _find_session(self, request: WebRequest) -> None:
         cookie = request.cookie(SESSION_COOKIE)
-        sessions = self._context.sessions
+        sessions = self._context.cloud.sessions
         session = await sessions.find(cookie) if cookie else None
         if request.is_gone:
             raise ClientGone("the client closed the connection")

@@ -76,7 +76,7 @@ __all__ = [
 
 
 def mount(app: Application, context: WebContext) -> None:
-    WebDav(context, context.files).mount(app, _URL)
+    WebDav(context, context.cloud.files).mount(app, _URL)
     public_url = context.config.lb_url.rstrip("/") + _URL + "/"
     # Windows first asks the root of the server, without a password.
     app.route("/", methods=["OPTIONS"], access="open")(options)

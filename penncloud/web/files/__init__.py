@@ -61,7 +61,7 @@ __all__ = [
 
 
 def mount(app: Application, context: WebContext) -> None:
-    files = context.files
+    files = context.cloud.files
     context.navigation.add("Files", "/files", icon="files")
     # Pages reload the list of files after changes by other tabs and devices.
     context.events.add("files", RowHint(lambda session: files_row(session.name)))

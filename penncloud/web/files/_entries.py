@@ -25,8 +25,8 @@ from penncloud.services.files import (
     TooDeep,
 )
 from penncloud.web.core.application import json_response
-from penncloud.web.core.context import iso_time, time_text
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.rendering import iso_time, time_text
 from penncloud.web.core.request import WebRequest
 
 _UPLOAD_ID: Final = re.compile(r"[0-9A-Za-z]{16,64}")

@@ -52,14 +52,14 @@ _PASSWORD_LIMIT: Final = Limit("link-password", events=10, window_s=600)
 
 async def send_share_notice(context: WebContext, owner: str, user: str, entry: Entry) -> None:
     """Send a mail to a user with whom a file or folder was shared, unless `owner` has caused too many."""
-    throttle = Throttle(context.table, context.environment.now)
+    throttle = context.cloud.throttle
     try:
         await throttle.check(_NOTICE_LIMIT, owner)
     except TooManyAttempts:
         return
     await throttle.add(_NOTICE_LIMIT, owner)
     kind = "folder" if entry.is_folder else "file"
-    context.notices.send_to_user(
+    context.cloud.mail.notices.send_to_user(
         user,
         f"{owner} shared “{entry.name}” with you",
         f"{owner} has shared the {kind} “{entry.name}” with you. You find it in your files:\n\n"
@@ -97,7 +97,7 @@ class ShareDialog:
             case "share":
                 await self._share(request, form)
             case "unshare":
-                user = self._context.local_delivery.user_name(form.text("user", ""))
+                user = self._context.cloud.mail.delivery.user_name(form.text("user", ""))
                 await shares.unshare((await self._entry(request, form)).id, user)
             case "create-link":
                 await shares.create_link(
@@ -131,7 +131,7 @@ class ShareDialog:
     async def _link_settings(self, form: Form, password_hash: str = "") -> dict[str, Any]:
         """Return the fields of a `Link` that the form sets. Without a new password, it keeps the old one."""
         if password := form.text("password", ""):
-            password_hash = await self._context.accounts.passwords.hash(password)
+            password_hash = await self._context.cloud.accounts.passwords.hash(password)
         elif form.text("remove_password", ""):
             password_hash = ""
         return {
@@ -162,7 +162,7 @@ class ShareDialog:
         grants = [grant for grant in await shares.grants() if grant.entry_id == entry.id]
         links = [link for link in await shares.links() if link.entry_id == entry.id]
         shared_with = {grant.user for grant in grants}
-        users = await self._context.accounts.find_names("", _SUGGESTED_USERS)
+        users = await self._context.cloud.accounts.find_names("", _SUGGESTED_USERS)
         if problem and request.wants_page:
             request.setResponseCode(409)
         return self._context.page(
@@ -195,9 +195,9 @@ class LinkPages:
     _orders: KnownOrders = field(init=False, factory=KnownOrders)
 
     def __attrs_post_init__(self) -> None:
-        self._tokens = SignedTokens(self._context.table, self._context.environment)
+        self._tokens = self._context.cloud.authenticator.tokens
         self._previews = Previews(self._context)
-        self._throttle = Throttle(self._context.table, self._context.environment.now)
+        self._throttle = self._context.cloud.throttle
 
     async def root(self, request: WebRequest, token: str) -> bytes | None:
         return await self.path(request, token, "")
@@ -247,7 +247,7 @@ class LinkPages:
         except TooManyAttempts as error:
             return self._password_page(request, opened, sentence(error))
         password = request.form().text("password", "")
-        passwords = self._context.accounts.passwords
+        passwords = self._context.cloud.accounts.passwords
         if not await passwords.verify(opened.link.password_hash, password, client=address):
             await self._throttle.add(_PASSWORD_LIMIT, key)
             return self._password_page(request, opened, "Incorrect password.")

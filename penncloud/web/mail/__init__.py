@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from penncloud.services.mail.drafts import Drafts
 from penncloud.services.mail.mailbox_reader import mailbox_row
-from penncloud.services.mail.outbox import Outbox
-from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.events import RowHint
@@ -14,6 +11,7 @@ from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages
 from penncloud.web.mail._file_picker import FilePicker
+from penncloud.web.mail._filters import add_filters
 from penncloud.web.mail._mailbox import MailboxPages
 from penncloud.web.mail._messages import Messages
 from penncloud.web.mail._outgoing import Composer
@@ -25,26 +23,16 @@ from penncloud.web.mail._settings import SettingsPages
 def mount(app: Application, context: WebContext) -> None:
     context.navigation.add("Mail", "/mail", icon="mail")
     context.events.add("mail", RowHint(lambda session: mailbox_row(session.name)))
-    table, environment = context.table, context.environment
-    local_delivery = context.local_delivery
-    messages = Messages(environment, local_delivery)
+    add_filters(context)
+    mail = context.cloud.mail
+    local_delivery, outbox, suggestions = mail.delivery, mail.outbox, mail.suggestions
+    messages = Messages(context.environment, local_delivery)
     attachment_pages = AttachmentPages(context, messages)
     change_pages = ChangePages(context, local_delivery)
     max_bytes = context.cluster.max_message_bytes
-    max_recipients = context.config.max_recipients_per_day
-    outbox = Outbox(
-        environment,
-        local_delivery.bodies,
-        local_delivery,
-        context.mail_queue,
-        max_bytes,
-        max_recipients,
-    )
     mailbox_pages = MailboxPages(context, local_delivery, messages, outbox)
-    drafts = Drafts(environment, local_delivery, max_bytes)
-    suggestions = RecipientSuggestions(table, context.accounts, context.cluster.domain)
-    composer = Composer(context, messages, context.files)
-    compose_pages = ComposePages(context, outbox, drafts, messages, suggestions, composer)
+    composer = Composer(context, messages, context.cloud.files)
+    compose_pages = ComposePages(context, outbox, mail.drafts, messages, suggestions, composer)
 
     _apps.mount(app, context)
     message_path = "/mail/<folder_id>/<int:uid>"
@@ -69,7 +57,7 @@ def mount(app: Application, context: WebContext) -> None:
     recipient_pages = RecipientPages(context, suggestions)
     app.route("/mail/recipients")(recipient_pages.suggest)
     app.route("/mail/recipients/check", methods=["POST"])(recipient_pages.check)
-    app.route("/mail/files")(FilePicker(context, context.files).show)
+    app.route("/mail/files")(FilePicker(context, context.cloud.files).show)
     app.route("/mail/compose/image")(compose_pages.image)
     app.route("/mail/undo-send", methods=["POST"])(compose_pages.undo)
     app.route("/mail/drafts/<int:uid>")(compose_pages.resume)

@@ -28,7 +28,7 @@ class AttachmentPages:
     """Routes for attachments."""
 
     def __init__(self, context: WebContext, messages: Messages) -> None:
-        self._files = context.files
+        self._files = context.cloud.files
         self._messages = messages
         self._previews = Previews(context)
         self._renderer = context.renderer

@@ -10,17 +10,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from penncloud.services.mail.bulk_changes import MARKS, BulkChange, BulkChanges
+from penncloud.services.mail.bulk_changes import MARKS, BulkChange
 from penncloud.services.mail.folders import INBOX, TRASH, NoSuchFolder
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox_cells import FLAGGED, MAX_UID
 from penncloud.services.mail.search.query import BadQuery
-from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.web.core.application import see_other
-from penncloud.web.core.context import WebContext, folder_name
+from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
+from penncloud.web.mail._filters import folder_name
 
 # Messages on a page of a list. One form changes at most as many.
 MESSAGES_PER_PAGE: Final = 50
@@ -81,10 +81,7 @@ class ChangePages:
             raise WebError(400, "No messages are selected.")
         context = self._context
         mailbox = self._local_delivery.mailbox(request.login.name)
-        search = MailSearch(
-            context.table, self._local_delivery.bodies, context.environment, mailbox
-        )
-        changes = BulkChanges(context.table, context.environment, mailbox, search)
+        changes = context.cloud.mail.bulk_changes(mailbox)
         try:
             is_new = not change.id
             if is_new:

@@ -105,7 +105,7 @@ class ComposePages:
         try:
             return await self._page_from(request, "resume", DRAFTS, uid)
         except WebError:
-            mailbox = self._context.local_delivery.mailbox(request.login.name)
+            mailbox = self._context.cloud.mail.delivery.mailbox(request.login.name)
             uids = await mailbox.find(DRAFTS, request.query.text("id", ""))
             if not uids:
                 raise
@@ -151,7 +151,7 @@ class ComposePages:
 
     async def _shared(self, addresses: Sequence[str]) -> list[str]:
         """Return the local addresses at which several users receive mail."""
-        find_users = self._context.local_delivery.find_users
+        find_users = self._context.cloud.mail.delivery.find_users
         users = await gather(find_users(parse_address(each)) for each in addresses)
         return [each for each, found in zip(addresses, users, strict=True) if len(found) > 1]
 
@@ -164,7 +164,7 @@ class ComposePages:
         original = await self._messages.open(user, folder_id, uid)
         plain, is_cut = await self._messages.text(original)
         text = OriginalText(plain, await self._messages.editable_html(original))
-        own = await self._context.local_delivery.sender_addresses(user)
+        own = await self._context.cloud.mail.delivery.sender_addresses(user)
         attachments = await self._attachments(original)
         if how in ("reply", "reply-all"):
             to_all = how == "reply-all"
@@ -195,7 +195,7 @@ class ComposePages:
     ) -> bytes:
         if not draft.token:
             draft.token = self._context.environment.entropy(16).hex()
-        user, local_delivery = request.login.name, self._context.local_delivery
+        user, local_delivery = request.login.name, self._context.cloud.mail.delivery
         if draft.folder != DRAFTS and not draft.is_plain:
             draft.is_plain = (await read_settings(self._context.table, user)).writes_plain_text
         # Browsers without scripts send no HTML.
@@ -252,7 +252,7 @@ class ComposePages:
             return await self._error_response(request, draft, stored, error)
         try:
             uids = await self._saved_drafts(user, draft)
-            await self._context.local_delivery.mailbox(user).delete(DRAFTS, uids)
+            await self._context.cloud.mail.delivery.mailbox(user).delete(DRAFTS, uids)
             await self._suggestions.add(user, (*recipients.to, *recipients.cc, *recipients.bcc))
         except PennCloudError as error:
             self._log.warn("could not clean up after sending: {error}", error=str(error))
@@ -293,7 +293,7 @@ class ComposePages:
             )
             if await self._is_empty(user, message):
                 uids = await self._saved_drafts(user, draft)
-                await self._context.local_delivery.mailbox(user).delete(DRAFTS, uids)
+                await self._context.cloud.mail.delivery.mailbox(user).delete(DRAFTS, uids)
                 if request.wants_page:
                     return see_other(request, "/mail/compose")
                 return json_response(request, {"is_empty": True})
@@ -302,7 +302,7 @@ class ComposePages:
             return await self._error_response(request, draft, stored, error)
         if draft.folder == DRAFTS and draft.uid != str(uid):
             # The draft of a mail program, which has another Message-ID.
-            await self._context.local_delivery.mailbox(user).delete(DRAFTS, [int(draft.uid)])
+            await self._context.cloud.mail.delivery.mailbox(user).delete(DRAFTS, [int(draft.uid)])
         if request.wants_page:
             return see_other(request, f"/mail/drafts/{uid}")
         if not has_new_files:
@@ -333,7 +333,7 @@ class ComposePages:
         _, draft = await self._read(request)
         user = request.login.name
         uids = await self._saved_drafts(user, draft)
-        moved = await self._context.local_delivery.mailbox(user).move(DRAFTS, uids, TRASH)
+        moved = await self._context.cloud.mail.delivery.mailbox(user).move(DRAFTS, uids, TRASH)
         if moved:
             # This page has an undo button.
             new_uids = "-".join(map(str, moved.values()))
@@ -419,7 +419,7 @@ class ComposePages:
             address = parse_address(draft.sender)
         except BadAddress as error:
             raise InvalidMessage(f"“{draft.sender}” is not a mail address: {error}") from error
-        if not await self._context.local_delivery.can_send_from(user, address):
+        if not await self._context.cloud.mail.delivery.can_send_from(user, address):
             raise InvalidMessage(f"you cannot send mail from {draft.sender}")
         return str(address)
 
@@ -432,12 +432,12 @@ class ComposePages:
     async def _find_draft(self, user: str, token: str) -> int | None:
         if not TOKEN.fullmatch(token):
             return None
-        mailbox = self._context.local_delivery.mailbox(user)
+        mailbox = self._context.cloud.mail.delivery.mailbox(user)
         return max(await mailbox.find(DRAFTS, self._draft_id(token)), default=None)
 
     async def _saved_drafts(self, user: str, draft: Draft) -> list[int]:
         """Return the UIDs of the saved draft, and of the opened draft if a mail program has written it."""
-        mailbox = self._context.local_delivery.mailbox(user)
+        mailbox = self._context.cloud.mail.delivery.mailbox(user)
         uids = await mailbox.find(DRAFTS, self._draft_id(draft.token))
         return [*uids, int(draft.uid)] if draft.folder == DRAFTS and draft.uid else uids
 

@@ -18,12 +18,13 @@ from penncloud.services.mail.mailbox_cells import SEEN, added_fields
 from penncloud.services.mail.mailbox_reader import THREAD_NEIGHBOURS, FolderStatus, MailboxMessage
 from penncloud.services.mail.outbox import Outbox
 from penncloud.web.core.application import json_response, see_other
-from penncloud.web.core.context import WebContext, claimed_local_sender, person
+from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._changes import MESSAGES_PER_PAGE, folder_path
+from penncloud.web.mail._filters import claimed_local_sender, person
 from penncloud.web.mail._layout import mail_page
 from penncloud.web.mail._messages import MessageNotFound, Messages, with_links
 from penncloud.web.mail._replies import offers_reply_to_all

@@ -75,7 +75,7 @@ class RecipientPages:
                 found.append(_complete(each, self._context.cluster.domain)[1])
             except InvalidMessage as error:
                 problems.append(sentence(error))
-        local_delivery = self._context.local_delivery
+        local_delivery = self._context.cloud.mail.delivery
         local = [each for each in found if local_delivery.is_local(each)]
         users = await gather(local_delivery.find_users(each) for each in local)
         unknown = [
@@ -122,7 +122,7 @@ async def _read_field(context: WebContext, text: str) -> tuple[Sequence[NamedAdd
     async def is_local(word: str) -> bool:
         if len(word) > _MAX_NAME_CHARS:
             return False
-        return bool(await context.accounts.get(word) or await find_name(context.table, word))
+        return bool(await context.cloud.accounts.get(word) or await find_name(context.table, word))
 
     local = dict(zip(words, await gather(map(is_local, words)), strict=True))
     asked = [each for each in typed.questions if not each.word or local[each.word] == each.is_local]

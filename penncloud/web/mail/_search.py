@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from penncloud.services.mail.bulk_changes import PageSearch, select_found
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.search.query import MAX_ADDRESSES, BadQuery, Circumstances, parse_query
-from penncloud.services.mail.search.searcher import MailSearch, SearchResult
+from penncloud.services.mail.search.searcher import SearchResult
 from penncloud.services.mail.search.segments import Document
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
@@ -42,12 +42,7 @@ class SearchPages:
             now, str(time_zone(request)), tuple(addresses[:MAX_ADDRESSES])
         )
         if text.strip():
-            search = MailSearch(
-                self._context.table,
-                self._local_delivery.bodies,
-                self._context.environment,
-                mailbox,
-            )
+            search = self._context.cloud.mail.search(mailbox)
             try:
                 query = parse_query(text, circumstances)
                 result, notes = await search.search(query, before=before), query.notes

@@ -29,8 +29,8 @@ def mount(app: Application, context: WebContext) -> None:
     # Used by older clients, and by the newer ones to test the password.
     synced.mount(app, "/remote.php/webdav")
     ChunkedUploads(context, synced).mount(app)
-    TrashAndVersions(context.files, synced).mount(app)
-    SearchRoutes(context.files, synced).mount(app)
+    TrashAndVersions(context.cloud.files, synced).mount(app)
+    SearchRoutes(context.cloud.files, synced).mount(app)
     ShareRoutes(context).mount(app)
     PreviewRoutes(context).mount(app)
     LoginPages(context).mount(app)

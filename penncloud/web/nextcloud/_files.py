@@ -143,7 +143,7 @@ class SyncedFiles(WebDav):
     """The files of a user for sync clients."""
 
     def __init__(self, context: WebContext) -> None:
-        super().__init__(context, context.files, CLIENT_PROPERTIES)
+        super().__init__(context, context.cloud.files, CLIENT_PROPERTIES)
         self._table = context.table
 
     def add_headers(self, request: WebRequest, entry: Entry) -> None:

@@ -41,7 +41,7 @@ def app_name(user_agent: str) -> str:
 
 class LoginPages:
     def __init__(self, context: WebContext) -> None:
-        authenticator = context.authenticator
+        authenticator = context.cloud.authenticator
         self._context = context
         self._app_passwords = authenticator.app_passwords
         self._logins = AppLogins(

@@ -11,8 +11,9 @@ from penncloud.platform.resources import static_dir
 from penncloud.services.files import Entry, FilesError
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.web.core.application import Application
-from penncloud.web.core.context import WebContext, initials, tone
+from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.rendering import initials, tone
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav import error_body
 from penncloud.web.files import Previews, has_thumbnail
@@ -32,7 +33,7 @@ _SEMIBOLD: Final = 600
 
 class PreviewRoutes:
     def __init__(self, context: WebContext) -> None:
-        self._files = context.files
+        self._files = context.cloud.files
         self._previews = Previews(context)
 
     def mount(self, app: Application) -> None:

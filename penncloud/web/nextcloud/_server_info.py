@@ -30,7 +30,7 @@ _MAX_CHUNK_BYTES: Final = 100 * 1024 * 1024
 class ServerInfo:
     def __init__(self, context: WebContext) -> None:
         self._context = context
-        self._files = context.files
+        self._files = context.cloud.files
 
     def mount(self, app: Application) -> None:
         app.route("/status.php", access="open")(self.status)
@@ -178,7 +178,7 @@ class ServerInfo:
         user = request.login.name
         if name not in ("", user):
             raise WebError(404, "You can only see your own account.")
-        usage = await self._context.quotas.usage(user)
+        usage = await self._context.cloud.quotas.usage(user)
         total = usage.quota or usage.total
         quota = {
             "free": usage.free if usage.quota else _UNLIMITED,

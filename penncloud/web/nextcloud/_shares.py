@@ -40,7 +40,7 @@ _SUGGESTED_USERS: Final = 50
 class ShareRoutes:
     def __init__(self, context: WebContext) -> None:
         self._context = context
-        self._files = context.files
+        self._files = context.cloud.files
 
     def mount(self, app: Application) -> None:
         ocs_route(app, f"{_URL}/shares")(self.show_all)
@@ -88,7 +88,7 @@ class ShareRoutes:
                     can_upload=_is_upload_only(permissions),
                 )
             elif kind == WITH_USER:
-                recipient = self._context.local_delivery.user_name(form.text("shareWith"))
+                recipient = self._context.cloud.mail.delivery.user_name(form.text("shareWith"))
                 if await shares.share(entry, recipient, can_edit=_can_edit(permissions or _CHANGE)):
                     await send_share_notice(self._context, user, recipient, entry)
                 share = await self._grant(shares, entry.id, recipient)
@@ -135,8 +135,8 @@ class ShareRoutes:
 
     async def find_users(self, request: WebRequest) -> dict[str, Any]:
         """Return users whose names begin with the text that the user has typed."""
-        text = self._context.local_delivery.user_name(request.query.text("search", ""))
-        names = await self._context.accounts.find_names(text, _SUGGESTED_USERS)
+        text = self._context.cloud.mail.delivery.user_name(request.query.text("search", ""))
+        names = await self._context.cloud.accounts.find_names(text, _SUGGESTED_USERS)
         users = [
             {"label": name, "value": {"shareType": WITH_USER, "shareWith": name}}
             for name in names
@@ -170,7 +170,7 @@ class ShareRoutes:
             raise WebError(404, sentence(error)) from error
 
     async def _password_hash(self, password: str) -> str:
-        return await self._context.accounts.passwords.hash(password) if password else ""
+        return await self._context.cloud.accounts.passwords.hash(password) if password else ""
 
     async def _described(self, request: WebRequest, share: Grant | Link) -> dict[str, Any]:
         described = await self._describe(request, share)

@@ -48,7 +48,7 @@ _CHUNK_NAME: Final = re.compile(r"([0-9]{1,32})(-[0-9]{1,32})?")
 class ChunkedUploads:
     def __init__(self, context: WebContext, synced: SyncedFiles) -> None:
         self._context = context
-        self._files = context.files
+        self._files = context.cloud.files
         self._synced = synced
 
     def mount(self, app: Application) -> None:

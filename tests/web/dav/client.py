@@ -37,8 +37,8 @@ class DavCase(TestCase):
         )
         self.addCleanup(lambda: Deferred.fromCoroutine(self.frontend.stop()))
         context = self.frontend.context
-        await context.accounts.create("ann", "correct horse")
-        self.password = await context.authenticator.app_passwords.create("ann", "sync")
+        await context.cloud.accounts.create("ann", "correct horse")
+        self.password = await context.cloud.authenticator.app_passwords.create("ann", "sync")
         self.browser = self.frontend.browser()
         self.log_in("ann", self.password)
 

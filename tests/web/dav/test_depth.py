@@ -15,7 +15,7 @@ class InfiniteDepthTests(DavCase):
         for path in self.paths:
             await self.check(201, "MKCOL" if path.endswith("/") else "PUT", f"/dav/{path}")
         context = self.frontend.context
-        await context.accounts.create("bob", "correct horse")
+        await context.cloud.accounts.create("bob", "correct horse")
         self.files = Files(self.table, context.environment)
         self.bob = self.files.home("bob")
         shared = await self.bob.create_folder(ROOT, "shared")

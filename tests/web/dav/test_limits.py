@@ -103,7 +103,7 @@ class XmlTests(ClientCase):
 
 class ZipTests(ClientCase):
     async def members(self, *selected):
-        home = self.frontend.context.files.home("ann")
+        home = self.frontend.context.cloud.files.home("ann")
         entries = [await home.lookup((name,)) for name in selected]
         return [each.path for each in await _zip._find_members(home, entries)]
 

@@ -163,7 +163,7 @@ class TimeTests(ClientCase):
     async def test_time_of_creation_that_version_0_3_stored(self):
         await self.put("file", b"x")
         stored = {f"{DAV}creationdate": "<d:creationdate>1999-01-01T00:00:00Z</d:creationdate>"}
-        tree = self.frontend.context.files.tree("ann")
+        tree = self.frontend.context.cloud.files.tree("ann")
         entry = await tree.change(Item(ROOT, "file"), properties=stored)
         await self.table.mutate(tree.row, put_entry(msgspec.structs.replace(entry, created=None)))
         answer = await self.check(207, "PROPFIND", "/dav/file")

@@ -32,7 +32,9 @@ class LoginTests(DavCase):
             self.assertEqual(answer.header("set-cookie"), "")
 
     async def test_mail_address_as_username(self) -> None:
-        password = await self.frontend.context.authenticator.app_passwords.create("ann", "Phone")
+        password = await self.frontend.context.cloud.authenticator.app_passwords.create(
+            "ann", "Phone"
+        )
         self.log_in("Ann@penncloud", password)
         await self.check(207, "PROPFIND", "/dav/")
         self.log_in("ann@elsewhere.example", password)
@@ -55,7 +57,7 @@ class LoginTests(DavCase):
     async def test_revoked_app_password(self) -> None:
         """The next request fails."""
         await self.check(207, "PROPFIND", "/dav/")
-        passwords = self.frontend.context.authenticator.app_passwords
+        passwords = self.frontend.context.cloud.authenticator.app_passwords
         for each in await passwords.all("ann"):
             await passwords.revoke("ann", each.id)
         await self.check(401, "PROPFIND", "/dav/")
@@ -410,7 +412,7 @@ class SharedFolderTests(DavCase):
     async def setUp(self) -> None:  # type: ignore[override]
         await super().setUp()
         context = self.frontend.context
-        await context.accounts.create("bob", "correct horse")
+        await context.cloud.accounts.create("bob", "correct horse")
         self.files = Files(self.table, context.environment)
         for path in ("/dav/work", "/dav/work/team"):
             await self.check(201, "MKCOL", path)

@@ -50,7 +50,7 @@ class PropertyTests(ClientCase):
         self.assertEqual(answer.header("oc-checksum"), _CHECKSUM)
 
     async def test_files_of_another_user(self) -> None:
-        await self.frontend.context.accounts.create("bob", "correct horse")
+        await self.frontend.context.cloud.accounts.create("bob", "correct horse")
         await self.check(404, "PROPFIND", "/remote.php/dav/files/bob/")
         await self.check(403, "MKCOL", "/remote.php/dav/uploads/bob/1")
         await self.check(403, "PROPFIND", "/remote.php/dav/trashbin/bob/trash")
@@ -58,7 +58,7 @@ class PropertyTests(ClientCase):
     async def test_shared_folder(self) -> None:
         """Clients see whose folder it is and what they may do in it."""
         context = self.frontend.context
-        await context.accounts.create("bob", "correct horse")
+        await context.cloud.accounts.create("bob", "correct horse")
         files = Files(context.table, context.environment)
         folder = await files.home("bob").create_folder("root", "Photos")
         await files.home("bob").create_folder(folder.id, "2026")

@@ -51,7 +51,7 @@ class LoginTests(ClientCase):
         self.assertEqual((found["server"], found["loginName"]), (self.frontend.url, "ann"))
         self.log_in("ann", found["appPassword"])
         self.assertEqual((await self.ocs("GET", "cloud/user"))["id"], "ann")
-        passwords = await self.frontend.context.authenticator.app_passwords.all("ann")
+        passwords = await self.frontend.context.cloud.authenticator.app_passwords.all("ann")
         self.assertIn(_DESKTOP, [each.label for each in passwords])
 
         # The client deletes its password when the user removes the account from it.
@@ -69,7 +69,7 @@ class LoginTests(ClientCase):
 
     async def test_user_has_too_many_app_passwords(self) -> None:
         """The app waits until the user has deleted one and tries again."""
-        passwords = self.frontend.context.authenticator.app_passwords
+        passwords = self.frontend.context.cloud.authenticator.app_passwords
         while len(await passwords.all("ann")) < MAX_PER_ACCOUNT:
             await passwords.create("ann", "old")
         login = await self.start()

@@ -51,7 +51,7 @@ class ServerInfoTests(ClientCase):
     async def test_preview(self) -> None:
         """Photos have previews, also in a folder that another user shares."""
         context = self.frontend.context
-        await context.accounts.create("bob", "correct horse")
+        await context.cloud.accounts.create("bob", "correct horse")
         files = Files(context.table, context.environment)
         folder = await files.home("bob").create_folder("root", "Photos")
         await files.shares("bob").share(folder, "ann", can_edit=True)

@@ -20,16 +20,16 @@ class SharedCase(ClientCase):
     async def setUp(self):
         await super().setUp()
         context = self.frontend.context
-        await context.accounts.create("bob", "correct horse")
-        self.bob_password = await context.authenticator.app_passwords.create("bob", "sync")
-        self.home = context.files.home("bob")
+        await context.cloud.accounts.create("bob", "correct horse")
+        self.bob_password = await context.cloud.authenticator.app_passwords.create("bob", "sync")
+        self.home = context.cloud.files.home("bob")
         self.photos = await self.home.create_folder(ROOT, "Photos")
         self.year = await self.home.create_folder(self.photos.id, "2026")
         await self.home.create_file(self.year.id, "sea.jpg", bytes(300))
         await self.home.create_file(ROOT, "private", bytes(200))
         note = await self.home.create_file(ROOT, "note", b"")
         for entry in (self.photos, note):
-            await context.files.shares("bob").share(entry, "ann", can_edit=False)
+            await context.cloud.files.shares("bob").share(entry, "ann", can_edit=False)
 
 
 class SharedPropertyTests(SharedCase):
@@ -45,7 +45,7 @@ class SharedPropertyTests(SharedCase):
             self.assertEqual([each.text for each in found.values()], expected, path)
 
     async def test_free_space_is_that_of_the_owner(self):
-        accounts = self.frontend.context.accounts
+        accounts = self.frontend.context.cloud.accounts
         await accounts.set_quota("bob", 2000)
         await accounts.set_quota("ann", 100)
         await self.put("own/file", bytes(10), x_nc_webdav_auto_mkcol="1")

@@ -10,7 +10,7 @@ _SHARES = "apps/files_sharing/api/v1/shares"
 class ShareTests(ClientCase):
     async def setUp(self) -> None:  # type: ignore[override]
         await super().setUp()
-        await self.frontend.context.accounts.create("bob", "correct horse")
+        await self.frontend.context.cloud.accounts.create("bob", "correct horse")
         await self.check(201, "MKCOL", f"{FILES}/folder")
         await self.put("folder/file", b"abc")
 

@@ -12,15 +12,15 @@ _UPLOAD = "/remote.php/dav/uploads/ann/up"
 
 class QuotaCase(ClientCase):
     async def limit(self, quota: int) -> None:
-        await self.frontend.context.accounts.set_quota("ann", quota)
+        await self.frontend.context.cloud.accounts.set_quota("ann", quota)
 
     async def share_of_bob(self) -> None:
         """Let Ann edit the folder `ours` of Bob, who has 100 kB."""
         context = self.frontend.context
-        await context.accounts.create("bob", "correct horse")
-        await context.accounts.set_quota("bob", 100_000)
-        folder = await context.files.home("bob").create_folder("root", "ours")
-        await context.files.shares("bob").share(folder, "ann", can_edit=True)
+        await context.cloud.accounts.create("bob", "correct horse")
+        await context.cloud.accounts.set_quota("bob", 100_000)
+        folder = await context.cloud.files.home("bob").create_folder("root", "ours")
+        await context.cloud.files.shares("bob").share(folder, "ann", can_edit=True)
 
 
 class SavingTests(ClientCase):

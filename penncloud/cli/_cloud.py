@@ -1,0 +1,23 @@
+"""Runs a command with the services of a cloud."""
+
+from __future__ import annotations
+
+import argparse
+import getpass
+from collections.abc import Awaitable, Callable
+
+from penncloud.cli._cluster import get_cluster, with_table
+from penncloud.services.cloud import Cloud
+
+
+def with_cloud(arguments: argparse.Namespace, command: Callable[[Cloud], Awaitable[int]]) -> int:
+    """Run a command with the services of the selected cluster. Return its exit code."""
+    cluster = get_cluster(arguments)
+    return with_table(
+        arguments, lambda table, environment: command(Cloud(table, environment, cluster))
+    )
+
+
+async def record_action(cloud: Cloud, action: str, target: str) -> None:
+    """Write an action that is done to the audit log, with the name of the system's user."""
+    await cloud.audit.record(f"{getpass.getuser()} (command line)", action, target)

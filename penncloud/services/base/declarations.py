@@ -1,0 +1,136 @@
+"""The declaration of a feature: its rows, and what it does with the data of an owner.
+
+An owner is a user or a group. Quotas, exports, the deletion of accounts, restores and the documentation of
+the data model go through the list of features in `services.cloud`, and name none of them.
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import AsyncIterator, Mapping, Sequence
+from functools import cached_property
+from typing import ClassVar, Final
+
+import msgspec
+from attrs import field, frozen
+
+from penncloud.services.base.concurrency import gather
+from penncloud.store.table import Table, delete_all, scan_all
+
+# The counter of the bytes in a row that count towards its owner's quota.
+USED: Final = b"used"
+_OWNER: Final = "{owner}"
+
+
+@frozen
+class RowKind:
+    """Rows with the same layout.
+
+    pattern: the name of the rows, with placeholders such as `{owner}` or `{id}`.
+    contents: one sentence about what such a row is.
+    columns: what each column holds. Capitals stand for the variable part of its name.
+    is_counted: the counter `used` of the row counts towards the owner's quota, see `quotas.add_to_used`.
+    """
+
+    pattern: str
+    contents: str
+    columns: Mapping[str, str] = field(factory=dict, hash=False)
+    is_counted: bool = False
+
+    @property
+    def is_owned(self) -> bool:
+        """Whether each owner has exactly one such row."""
+        return re.findall(r"\{\w+\}", self.pattern) == [_OWNER]
+
+    def row(self, owner: str) -> bytes:
+        """Return the row of an owner, see `is_owned`."""
+        return self.pattern.format(owner=owner).encode()
+
+    def matches(self, row: bytes) -> bool:
+        return self._expression.fullmatch(row) is not None
+
+    @cached_property
+    def _expression(self) -> re.Pattern[bytes]:
+        parts = re.split(rb"\{\w+\}", self.pattern.encode())
+        return re.compile(rb".+".join(map(re.escape, parts)), re.DOTALL)
+
+
+@frozen
+class ExportedFile:
+    """A file in the export of an owner. A folder has no `content`.
+
+    path: relative to the feature's folder, with slashes. modified: Unix seconds; None for the present.
+    """
+
+    path: str
+    content: AsyncIterator[bytes] | None
+    modified: float | None = None
+
+
+class Feature:
+    """A part of the product with rows of its own.
+
+    The default methods are complete for a feature whose data is in one row per owner and kind. Every method
+    raises Unavailable, and has to give the same result if it is interrupted and called again.
+    """
+
+    name: ClassVar[str]  # of its packages in `services` and `web`, and of its folder in exports
+    rows: ClassVar[Sequence[RowKind]] = ()
+    has_pages: ClassVar[bool] = False  # its package in `web` has a function `mount(app, context)`
+
+    def __init__(self, table: Table) -> None:
+        self._table = table
+
+    async def usage(self, owner: str) -> int:
+        """Return the bytes that count towards the quota of an owner."""
+        rows = [kind.row(owner) for kind in self.rows if kind.is_counted]
+        cells = await gather(self._table.get(row, USED) for row in rows)
+        # A counter is negative if data was deleted that version 0.2 has not counted.
+        return sum(max(0, int(cell.value)) for cell in cells if cell is not None)
+
+    async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
+        """Yield all data of an owner. By default, each row becomes a JSON object of its cells."""
+        for kind in self.rows:
+            if kind.is_owned:
+                name = kind.pattern.replace(_OWNER, "").strip("/").replace("/", "-")
+                yield ExportedFile(f"{name}.json", _cells_as_json(self._table, kind.row(owner)))
+
+    async def check_transfer(self, owner: str, heir: str) -> None:
+        """Raise an error that says why `transfer` cannot be completed, before anything is changed."""
+
+    async def transfer(self, owner: str, heir: str) -> None:
+        """Give the data of an owner who leaves to another one. By default, the heir gets nothing."""
+
+    async def delete(self, owner: str) -> None:
+        """Delete everything that only this owner holds. By default, that is the owner's rows."""
+        for kind in self.rows:
+            if kind.is_owned:
+                await delete_all(self._table, kind.row(owner), b"", b"")
+
+    async def repair_restored(self, row: bytes) -> None:
+        """Repair what a restore has made untrue. Called for each owned row of this feature in the backup."""
+
+
+async def _cells_as_json(table: Table, row: bytes) -> AsyncIterator[bytes]:
+    yield b"{"
+    separator = b"\n"
+    async for cell in scan_all(table, row):
+        if cell.col != USED:
+            column = msgspec.json.encode(cell.col.decode("utf-8", "backslashreplace"))
+            yield separator + column + b": " + _value_as_json(cell.value)
+            separator = b",\n"
+    yield b"\n}\n"
+
+
+def _value_as_json(value: bytes) -> bytes:
+    """Return a JSON object or array as it is, other text as a string, and other bytes as {"base64": ...}."""
+    try:
+        text = value.decode()
+    except UnicodeDecodeError:
+        return msgspec.json.encode({"base64": base64.b64encode(value).decode()})
+    try:
+        msgspec.json.decode(value, type=dict | list)
+    except (msgspec.MsgspecError, RecursionError):
+        return msgspec.json.encode(text)
+    return value

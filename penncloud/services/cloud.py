@@ -1,0 +1,44 @@
+"""The list of features, and the object that builds all services for a server, a command or a test."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from argon2 import PasswordHasher
+
+from penncloud.platform.config import Cluster, Role
+from penncloud.platform.environment import Environment
+from penncloud.services.chat.feature import ChatFeature
+from penncloud.services.cluster.feature import ClusterFeature
+from penncloud.services.common import Common
+from penncloud.services.files.feature import FilesFeature
+from penncloud.services.mail.feature import MailFeature
+from penncloud.store.table import Table
+
+# In the order of the navigation bar. A feature can use those before it.
+FEATURES: Final = (
+    FilesFeature,
+    MailFeature,
+    ChatFeature,
+    ClusterFeature,
+)
+
+
+class Cloud(Common):
+    """All services, each built once. Building them neither reads nor starts anything."""
+
+    def __init__(
+        self,
+        table: Table,
+        environment: Environment,
+        cluster: Cluster,
+        role: Role | None = None,
+        *,
+        hasher: PasswordHasher | None = None,
+    ) -> None:
+        super().__init__(table, environment, cluster, role, hasher=hasher)
+        for declaration in FEATURES:
+            self.features.append(declaration(self))
+        self.files = self.feature(FilesFeature).files
+        self.mail = self.feature(MailFeature)
+        self.chat = self.feature(ChatFeature).room

@@ -1,0 +1,62 @@
+"""The services on which every feature is built."""
+
+from __future__ import annotations
+
+from typing import TypeVar
+
+from argon2 import PasswordHasher
+
+from penncloud.platform.config import Cluster, Http, Role
+from penncloud.platform.environment import Environment
+from penncloud.rpc.registration import new_incarnation
+from penncloud.services.base.audit import AuditLog
+from penncloud.services.base.declarations import Feature
+from penncloud.services.base.feature import BaseFeature
+from penncloud.services.base.throttle import Throttle
+from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.identity.feature import IdentityFeature
+from penncloud.services.identity.groups import Groups
+from penncloud.services.identity.invitations import Invitations
+from penncloud.services.identity.quotas import Quotas
+from penncloud.services.identity.sessions import Sessions
+from penncloud.store.table import Table
+
+_F = TypeVar("_F", bound=Feature)
+
+
+class Common:
+    """The services of `base` and `identity`, and the features that are built so far.
+
+    `role` is the configuration of the server that uses them; a command has none.
+    """
+
+    def __init__(
+        self,
+        table: Table,
+        environment: Environment,
+        cluster: Cluster,
+        role: Role | None = None,
+        *,
+        hasher: PasswordHasher | None = None,
+    ) -> None:
+        self.table = table
+        self.environment = environment
+        self.cluster = cluster
+        self.role = role or Role()
+        self.incarnation = new_incarnation(environment)
+        self.features: list[Feature] = []
+        self.audit = AuditLog(table, environment)
+        self.throttle = Throttle(table, environment.now)
+        self.accounts = Accounts(table, environment, hasher)
+        self.authenticator = Authenticator(table, environment, self.accounts)
+        session_hours = (role if isinstance(role, Http) else Http()).session_hours
+        self.sessions = Sessions(table, environment, session_hours * 3600)
+        self.groups = Groups(table, self.accounts)
+        self.invitations = Invitations(table, environment)
+        self.quotas = Quotas(table, cluster.quota_bytes)
+        self.features += [BaseFeature(table), IdentityFeature(table)]
+
+    def feature(self, kind: type[_F]) -> _F:
+        """Return the feature of this class."""
+        return next(each for each in self.features if isinstance(each, kind))

@@ -1,0 +1,18 @@
+"""The declaration of files."""
+
+from __future__ import annotations
+
+from penncloud.services.base.declarations import Feature
+from penncloud.services.common import Common
+from penncloud.services.files.home import Files
+
+
+class FilesFeature(Feature):
+    """Files and folders, with their trash, versions and shares."""
+
+    name = "files"
+    has_pages = True
+
+    def __init__(self, common: Common) -> None:
+        super().__init__(common.table)
+        self.files = Files(common.table, common.environment, common.quotas)

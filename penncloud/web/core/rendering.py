@@ -1,0 +1,74 @@
+"""The templates of all packages, and the filters that any of them can use."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from datetime import UTC, datetime
+from functools import cache
+from importlib.resources import files
+from typing import Any
+
+import msgspec
+from jinja2 import Environment as Templates
+from jinja2 import FunctionLoader, StrictUndefined
+
+from penncloud.platform.sizes import size_text
+
+
+def create_templates(static_url: Callable[[str], str]) -> Templates:
+    """Return the templates. They escape all values."""
+    templates = Templates(
+        loader=FunctionLoader(_read_template),
+        autoescape=True,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        auto_reload=False,
+    )
+    templates.filters.update(
+        static_url=static_url,
+        size=size_text,
+        iso=iso_time,
+        time=time_text,
+        day=day_text,
+        json=lambda value: msgspec.json.encode(value).decode(),
+        initials=initials,
+        tone=tone,
+    )
+    icons: Any = templates.get_template("icons.html").module
+    icons.icon = cache(icons.icon)
+    return templates
+
+
+def initials(name: str) -> str:
+    """Return the text of an avatar: "AL" for "Ada Lovelace", "a" for "ada"."""
+    words = [word for word in re.split(r"[\s.@_-]+", name.partition("@")[0]) if word[:1].isalnum()]
+    return "".join(word[0] for word in [*words[:1], *words[1:][-1:]]) or "?"
+
+
+def tone(name: str) -> int:
+    """Return the number of an avatar's colour. `js/avatar.js` has the same rule."""
+    return sum(map(ord, name)) % 8
+
+
+def iso_time(unix_s: float) -> str:
+    """Return a time for `<time datetime>`. Scripts show it in the local time zone."""
+    return datetime.fromtimestamp(unix_s, UTC).isoformat(timespec="seconds")
+
+
+def day_text(unix_s: float) -> str:
+    """Return a date as YYYY-MM-DD."""
+    return datetime.fromtimestamp(unix_s, UTC).date().isoformat()
+
+
+def time_text(unix_s: float) -> str:
+    """Return a time for browsers without scripts."""
+    return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%d %H:%M UTC")
+
+
+def _read_template(name: str) -> str | None:
+    """Return `PACKAGE/templates/FILE` for the name PACKAGE/FILE. A name without a package is in `core`."""
+    package, _, file = name.rpartition("/")
+    path = files("penncloud.web") / (package or "core") / "templates" / file
+    return path.read_text("utf-8") if path.is_file() else None
