@@ -10,7 +10,8 @@ from twisted.internet.interfaces import IListeningPort
 
 from penncloud.imap.context import ImapContext
 from penncloud.imap.fetch import MessageReader
-from penncloud.imap.server import ImapConnections, ImapServer
+from penncloud.imap.open_connections import ImapConnections
+from penncloud.imap.server import ImapServer
 from penncloud.platform.config import Cluster, Imap, Role
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError

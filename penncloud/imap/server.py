@@ -1,20 +1,14 @@
-"""IMAP server: accepts connections and limits their number."""
+"""IMAP server: a factory of sessions."""
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any
 
-from prometheus_client import CollectorRegistry, Gauge
 from twisted.internet.protocol import ServerFactory
-from twisted.internet.task import deferLater
 
 from penncloud.imap.context import ImapContext
+from penncloud.imap.open_connections import ImapConnections
 from penncloud.imap.session import ImapSession
-from penncloud.platform.config import Imap
-from penncloud.platform.connection_table import ConnectionTable
-
-# Time for running commands when the server stops.
-_STOP_TIMEOUT_S: Final = 10.0
 
 
 class ImapServer(ServerFactory):
@@ -31,49 +25,3 @@ class ImapServer(ServerFactory):
 
     def buildProtocol(self, addr: Any) -> ImapSession:
         return ImapSession(self._context, self._connections, is_encrypted=self._is_encrypted)
-
-
-class ImapConnections:
-    """Open connections of all ports."""
-
-    def __init__(self, reactor: Any, registry: CollectorRegistry, config: Imap) -> None:
-        self._reactor = reactor
-        self._sessions: set[ImapSession] = set()
-        self._is_stopping = False
-        self._table: ConnectionTable[ImapSession] = ConnectionTable(0)
-        self.configure(config)
-        Gauge("penncloud_imap_sessions", "Open connections.", registry=registry).set_function(
-            lambda: len(self._sessions)
-        )
-
-    def configure(self, config: Imap) -> None:
-        self._table.limit = config.max_connections
-        self._table.limit_per_client = config.max_connections_per_client
-
-    def add(self, session: ImapSession) -> bool:
-        """Return whether the connection can be used."""
-        self._sessions.add(session)
-        surplus = None if self._is_stopping else self._table.add(session, session.client)
-        if surplus is not None and surplus is not session:
-            surplus.say_bye("Too many connections")
-        return not self._is_stopping and surplus is not session
-
-    def set_silent(self, session: ImapSession, silent: bool) -> None:
-        """Record whether the server waits for the client. If there are too many, such sessions are closed."""
-        self._table.set_silent(session, silent)
-
-    def remove(self, session: ImapSession) -> None:
-        self._sessions.discard(session)
-        self._table.remove(session)
-
-    async def stop(self) -> None:
-        """Close all sessions. Running commands are completed first, within a time limit."""
-        self._is_stopping = True
-        deadline_s = self._reactor.seconds() + _STOP_TIMEOUT_S
-        while self._sessions and self._reactor.seconds() < deadline_s:
-            for session in list(self._sessions):
-                if not session.is_busy or session.is_idle:
-                    session.say_bye("The server is stopping. Please reconnect.")
-            await deferLater(self._reactor, 0.05, lambda: None)
-        for session in list(self._sessions):
-            session.transport.abortConnection()

@@ -9,7 +9,7 @@ from __future__ import annotations
 import binascii
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from twisted.internet.defer import Deferred
 from twisted.internet.protocol import connectionDone
@@ -22,6 +22,7 @@ from penncloud.imap.connection import Connection, ConnectionLost, Literal, TooLo
 from penncloud.imap.context import ImapContext, find_folder_by_name
 from penncloud.imap.folder_commands import FolderCommands
 from penncloud.imap.message_commands import MessageCommands
+from penncloud.imap.open_connections import ImapConnections
 from penncloud.imap.search_commands import SearchCommands
 from penncloud.imap.selected import ClientState, SelectedFolder, parse_client_state
 from penncloud.imap.syntax import Arguments, BadCommand, Refused
@@ -39,9 +40,6 @@ from penncloud.services.mail.folders import (
 )
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.store.table import Subscription, Unavailable
-
-if TYPE_CHECKING:
-    from penncloud.imap.server import ImapConnections
 
 # Time for a client to log in.
 _LOGIN_TIMEOUT_S: Final = 60.0

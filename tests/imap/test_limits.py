@@ -12,7 +12,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.imap import fetch, keywords, search, structure, threads
 from penncloud.imap.connection import Connection
 from penncloud.imap.listing import ListRequest, list_names
-from penncloud.imap.server import ImapConnections
+from penncloud.imap.open_connections import ImapConnections
 from penncloud.services.mail import contents, mime
 from penncloud.services.mail.folders import Folder
 from tests.imap.world import HELLO, RawClient, SessionTestCase

@@ -16,7 +16,8 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.imap.context import ImapContext
 from penncloud.imap.fetch import MessageReader
-from penncloud.imap.server import ImapConnections, ImapServer
+from penncloud.imap.open_connections import ImapConnections
+from penncloud.imap.server import ImapServer
 from penncloud.platform.config import Imap
 from penncloud.platform.listening import listen, port_of
 from penncloud.services.identity.accounts import Accounts

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Awaitable, Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final, Protocol, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from twisted.internet.defer import maybeDeferred
 
@@ -15,17 +15,15 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.store.client.cluster_table import ClusterTable
 from penncloud.store.client.directory import DEADLINE_S, CoordinatorClient
 from penncloud.store.client.snapshot import ClusterSnapshot, Snapshot
-from penncloud.store.placement.tablets import TabletMap
+from penncloud.store.client.store_table import StoreTable as StoreTable  # noqa: PLC0414
 from penncloud.store.table import (
     BACKUP_ROW,
     BLOB_COLUMN,
     BLOB_ROWS,
     BUCKET_MARK,
     StorageFailed,
-    Table,
     Unavailable,
 )
-from penncloud.store.wire.messages import Cells
 
 # The modules of other stores are imported when they are used, because they have optional requirements.
 if TYPE_CHECKING:
@@ -33,42 +31,6 @@ if TYPE_CHECKING:
 
 _CHECK_TIMEOUT_S: Final = 5.0
 _SCHEMES: Final = ("postgresql://", "postgres://")
-
-
-class StoreTable(Table, Protocol):
-    """A table with its connections."""
-
-    def start(self) -> None: ...
-
-    def stop(self) -> Awaitable[None] | None:
-        """Close the connections. Calls in progress raise Unavailable."""
-        ...
-
-    def use_coordinators(self, addresses: Sequence[str]) -> None:
-        """Use the coordinators at these addresses (host:port) and the configured ones."""
-        ...
-
-    async def tablet_map(self) -> TabletMap: ...
-
-    async def scan_tablet(
-        self,
-        tablet: int,
-        row: bytes,
-        col: bytes,
-        limit: int,
-        max_value: int,
-        *,
-        deadline_s: float | None = None,
-    ) -> Cells:
-        """See `services.cell_browser.RawCells`."""
-        ...
-
-    async def advance_version(self, tablet: int, minimum: int) -> bool:
-        """Increase the version of a tablet to at least `minimum`.
-
-        Return False if only mutations can do that.
-        """
-        ...
 
 
 def connect_table(environment: Environment, cluster: Cluster) -> StoreTable:

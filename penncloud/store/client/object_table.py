@@ -6,7 +6,7 @@ The chunk in row `blob/ID/N` is the object with this key.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from twisted.internet.defer import Deferred, DeferredList, maybeDeferred
 from twisted.python.failure import Failure
@@ -14,6 +14,7 @@ from twisted.python.failure import Failure
 from penncloud.store.client.s3 import Bucket
 from penncloud.store.client.s3_responses import StoredObject
 from penncloud.store.client.snapshot import CellDeleted, TabletSnapshot
+from penncloud.store.client.store_table import StoreTable
 from penncloud.store.placement.tablets import HASH_SPACE
 from penncloud.store.server.backup_messages import SnapshotCell
 from penncloud.store.table import (
@@ -31,9 +32,6 @@ from penncloud.store.table import (
     check_mutation,
 )
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
-
-if TYPE_CHECKING:
-    from penncloud.store.client.connect import StoreTable
 
 # Objects are never overwritten, so they have a constant version.
 _VERSION: Final = 1

@@ -8,7 +8,7 @@ measured with the reader's clock, because the clocks of the servers can differ.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 from attrs import define, field
@@ -30,10 +30,8 @@ from penncloud.store.client.directory import (
     OnCoordinators,
     ServerRegistration,
 )
+from penncloud.store.client.store_table import StoreTable
 from penncloud.store.table import Subscription, Table, scan_all
-
-if TYPE_CHECKING:
-    from penncloud.store.client.connect import StoreTable
 
 ROW: Final = b"servers"
 _SERVER: Final = b"server/"

@@ -1,0 +1,46 @@
+"""The interface that the tables of all stores have, besides that for services."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Sequence
+from typing import Protocol
+
+from penncloud.store.placement.tablets import TabletMap
+from penncloud.store.table import Table
+from penncloud.store.wire.messages import Cells
+
+
+class StoreTable(Table, Protocol):
+    """A table with its connections."""
+
+    def start(self) -> None: ...
+
+    def stop(self) -> Awaitable[None] | None:
+        """Close the connections. Calls in progress raise Unavailable."""
+        ...
+
+    def use_coordinators(self, addresses: Sequence[str]) -> None:
+        """Use the coordinators at these addresses (host:port) and the configured ones."""
+        ...
+
+    async def tablet_map(self) -> TabletMap: ...
+
+    async def scan_tablet(
+        self,
+        tablet: int,
+        row: bytes,
+        col: bytes,
+        limit: int,
+        max_value: int,
+        *,
+        deadline_s: float | None = None,
+    ) -> Cells:
+        """See `services.cluster.cell_browser.RawCells`."""
+        ...
+
+    async def advance_version(self, tablet: int, minimum: int) -> bool:
+        """Increase the version of a tablet to at least `minimum`.
+
+        Return False if only mutations can do that.
+        """
+        ...
