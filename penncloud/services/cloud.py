@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from argon2 import PasswordHasher
 
 from penncloud.platform.config import Cluster, Role
 from penncloud.platform.environment import Environment
+from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.feature import BaseFeature
 from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.common import Common
 from penncloud.services.files.feature import FilesFeature
+from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.mail.feature import MailFeature
 from penncloud.store.table import Table
 
@@ -22,6 +26,12 @@ FEATURES: Final = (
     ChatFeature,
     ClusterFeature,
 )
+DECLARATIONS: Final[Sequence[type[Feature]]] = (BaseFeature, IdentityFeature, *FEATURES)
+
+
+def find_row_kind(row: bytes) -> RowKind | None:
+    """Return the declaration of a row, or None if it is the row of another program."""
+    return next((kind for each in DECLARATIONS for kind in each.rows if kind.matches(row)), None)
 
 
 class Cloud(Common):

@@ -1,9 +1,6 @@
 """Signed tokens: short texts that clients keep and that every server of the cluster can verify.
 
 They avoid store writes for temporary state. Clients can read the value of a token and use it repeatedly.
-
-Row
-    devices   key   random key of the signatures
 """
 
 from __future__ import annotations

@@ -1,10 +1,9 @@
 """Rate limits, counted in the store for the whole cluster.
 
-Rows
-    throttle/LIMIT/XX   YY   `_Count` of all keys whose SHA-256 begins with the bytes XX YY (in hex)
+The first two bytes of a key's SHA-256 select its counter. So an attacker who invents keys can neither fill
+the store nor evict other counters.
 
-The number of counters is fixed, so an attacker who invents keys can neither fill the store nor evict other
-counters. Two keys share a counter with a probability of 1 in 65,536. Then they also share its limit.
+Two keys share a counter with a probability of 1 in 65,536. Then they also share its limit.
 """
 
 from __future__ import annotations

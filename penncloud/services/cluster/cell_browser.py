@@ -147,6 +147,7 @@ class DisplayedCell:
 
     tablet: int
     server: str
+    raw_row: bytes
     row: str
     col: str
     version: int
@@ -244,6 +245,7 @@ def _displayed_cell(line: CellLine, tablet: int, server: str) -> DisplayedCell:
     return DisplayedCell(
         tablet=tablet,
         server=server,
+        raw_row=line.row,
         row=quote(line.row).decode(),
         col=quote(line.col).decode(),
         version=line.version,

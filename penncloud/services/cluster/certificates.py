@@ -1,13 +1,5 @@
 """The public certificate, which all servers use for browsers, mail programs and other mail servers.
 
-    row certificate
-      current      JSON `PublicCertificate`: the certificate in use, with its key
-      renewal      JSON `RenewalState`: when the next one can be ordered, and the last error
-      schedule     JSON: when the authority wants it to be renewed, see `certificate_schedule`
-      warning      JSON: the latest mail to the administrators, see `certificate_warnings`
-      challenges   JSON object: responses to the challenges of the certificate authority
-      account      PEM, key of the account at the authority
-
 The authority verifies a host name by requesting /.well-known/acme-challenge/TOKEN there (RFC 8555, 8.3). Any
 frontend can respond, because the responses are in the store.
 """

@@ -16,6 +16,7 @@ from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.cloud import find_row_kind
 from penncloud.services.cluster.admin import (
     ACTIONS,
     Action,
@@ -136,6 +137,7 @@ class AdminPages:
             problem="",
             limit=CELLS_PER_PAGE,
             at_start=not at,
+            find_row_kind=find_row_kind,
         )
 
     async def value(self, request: WebRequest) -> bytes:
