@@ -31,7 +31,7 @@ from argon2 import PasswordHasher
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.identity.names import find_name
+from penncloud.services.identity.names import find_name, is_reserved, was_administrator_deleted
 from penncloud.services.identity.passwords import Passwords, check_password
 from penncloud.store.table import (
     Conflict,
@@ -40,6 +40,7 @@ from penncloud.store.table import (
     PutCell,
     SubOperation,
     Table,
+    delete_all,
     prefix_stop,
     scan_all,
 )
@@ -81,6 +82,10 @@ class AccountChanged(PennCloudError):
     """The account has been changed since it was read, for example by an administrator."""
 
 
+class AccountLeaving(PennCloudError):
+    """The account is being deleted, so it cannot be changed."""
+
+
 class InvalidLink(PennCloudError):
     """A link for choosing a new password has expired, or was used or replaced."""
 
@@ -88,6 +93,11 @@ class InvalidLink(PennCloudError):
 class _Reset(msgspec.Struct, frozen=True):
     token_hash: str
     expires: float  # Unix seconds
+
+
+class _Leaving(msgspec.Struct, frozen=True):
+    heir: str
+    was_disabled: bool
 
 
 class Account(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -102,8 +112,19 @@ class Account(msgspec.Struct, frozen=True, omit_defaults=True):
     recovery_address: str = ""  # receives a link for choosing a new password
     quota: int | None = None  # in bytes, see `quotas`; None: the default
     two_factor: bool = False  # the password alone is not enough to log in
+    leaving: _Leaving | None = None  # see `Accounts.lock`
     name: str = ""
     version: int = 0
+
+    @property
+    def is_leaving(self) -> bool:
+        """Whether the account is being deleted. It is then also disabled."""
+        return self.leaving is not None
+
+    @property
+    def heir(self) -> str:
+        """The user who gets the data and the mail of an account that is being deleted, or ""."""
+        return self.leaving.heir if self.leaving else ""
 
     @property
     def is_admin(self) -> bool:
@@ -129,6 +150,12 @@ def check_not_foreign(name: str, error: type[PennCloudError] = BadName) -> None:
     """Raise `error` if a result of `user_names.user_name` is still a mail address."""
     if "@" in name:
         raise error(f"“{name[:100]}” is not an address in a domain of this cloud.")
+
+
+async def check_not_reserved(table: Table, name: str) -> None:
+    """Raise NameTaken if this is the name of a deleted user or group, and has not been released."""
+    if await is_reserved(table, name):
+        raise NameTaken(f"The name {name} was in use before. An administrator can release it.")
 
 
 def user_row(name: str) -> bytes:
@@ -222,6 +249,7 @@ class Accounts:
         # The user would get the mail for this address.
         if kind := await find_name(self._table, name):
             raise NameTaken(f"There is already a mail address {name} ({kind}).")
+        await check_not_reserved(self._table, name)
 
     async def exists(self, name: str) -> bool:
         """Return whether the account exists, disabled or not."""
@@ -338,6 +366,34 @@ class Accounts:
         """Allow or forbid logging in; forbidding also ends all sessions. Raises NoSuchAccount."""
         return await self._change(name, None, end_sessions=not enabled, disabled=not enabled)
 
+    @retry_on_conflict
+    async def lock(self, name: str, heir: str) -> None:
+        """Disable an account for its deletion, if it exists. It cannot be changed until `unlock`."""
+        account = await self.get(name)
+        if account is None or (account.is_leaving and account.disabled and account.heir == heir):
+            return
+        was_disabled = account.leaving.was_disabled if account.leaving else account.disabled
+        locked = msgspec.structs.replace(
+            account, disabled=True, leaving=_Leaving(heir, was_disabled)
+        )
+        operations = [account.if_unchanged, locked.put, *await self._end_sessions(name)]
+        await self._table.mutate(user_row(name), operations)
+
+    @retry_on_conflict
+    async def unlock(self, name: str) -> None:
+        """Undo `lock`, if the account is locked. Its sessions stay ended."""
+        account = await self.get(name)
+        if account is not None and account.leaving is not None:
+            unlocked = msgspec.structs.replace(
+                account, disabled=account.leaving.was_disabled, leaving=None
+            )
+            await self._table.mutate(user_row(name), [account.if_unchanged, unlocked.put])
+
+    async def delete(self, name: str) -> None:
+        """Delete the row of an account. `leaving.deletions` does this after deleting its data."""
+        await delete_all(self._table, user_row(name), b"", b"")
+        await self._table.delete(_INDEX, name.encode())
+
     async def names(self) -> AsyncIterator[str]:
         """Yield all names in alphabetical order, possibly including some whose account was never created.
 
@@ -360,8 +416,8 @@ class Accounts:
                 yield account
 
     async def needs_first_administrator(self, name: str) -> bool:
-        """Return whether there is neither an administrator nor an account `name`."""
-        if await self.exists(name):
+        """Return whether there is neither an administrator nor an account `name`, and none was deleted."""
+        if await self.exists(name) or await was_administrator_deleted(self._table):
             return False
         # The administrators in a restored backup can have other names.
         async for account in self.all():
@@ -404,6 +460,8 @@ class Accounts:
         account = await self.get(name)
         if account is None:
             raise NoSuchAccount(f"There is no account {name}.")
+        if account.is_leaving:
+            raise AccountLeaving(f"The account {name} is being deleted.")
         if version not in (None, account.version):
             raise AccountChanged("The account has been changed in the meantime. Please try again.")
         changed = msgspec.structs.replace(account, **changes)
@@ -412,7 +470,6 @@ class Accounts:
             operations.append(await self.check_reset_token(name, reset_token))
             operations.extend(await self._deletions(name, APP_PASSWORD_PREFIX))
         if end_sessions:
-            operations += [DeleteCell(col) for col in (TRUSTED_DEVICES, PENDING_LOGINS, _RESET)]
             operations.extend(await self._end_sessions(name))
         result = await self._table.mutate(user_row(name), operations)
         return msgspec.structs.replace(changed, version=result.version)
@@ -421,7 +478,8 @@ class Accounts:
         """Return operations that delete all sessions, and fail if a session is started in the meantime."""
         logins = await self._table.get(user_row(name), LOGINS)
         deletions = await self._deletions(name, SESSION_PREFIX)
-        return [IfVersion(LOGINS, logins.version if logins else 0), *deletions]
+        others = map(DeleteCell, (TRUSTED_DEVICES, PENDING_LOGINS, _RESET))
+        return [IfVersion(LOGINS, logins.version if logins else 0), *deletions, *others]
 
     async def _deletions(self, name: str, prefix: bytes) -> Sequence[DeleteCell]:
         """Return operations that delete the cells with a prefix. If there are too many, delete some now."""

@@ -8,6 +8,9 @@ from penncloud.store.table import Table, prefix_stop
 
 GROUPS: Final = b"groups"  # see `groups`
 ALIASES: Final = b"mail-aliases"  # see `mail.aliases`
+DELETIONS: Final = b"deletions"  # see `leaving.deletions`
+RESERVED_PREFIX: Final = b"owner/"
+ADMINISTRATOR_DELETED: Final = b"administrator-deleted"
 
 
 async def find_name(table: Table, name: str) -> Literal["group", "alias", ""]:
@@ -17,3 +20,12 @@ async def find_name(table: Table, name: str) -> Literal["group", "alias", ""]:
     prefix = name.encode() + b"\0"
     page = await table.scan(ALIASES, prefix, prefix_stop(prefix), limit=1)
     return "alias" if page.cells else ""
+
+
+async def is_reserved(table: Table, name: str) -> bool:
+    """Return whether an owner with this name is being deleted, or was deleted and has not been released."""
+    return await table.get(DELETIONS, RESERVED_PREFIX + name.encode()) is not None
+
+
+async def was_administrator_deleted(table: Table) -> bool:
+    return await table.get(DELETIONS, ADMINISTRATOR_DELETED) is not None
