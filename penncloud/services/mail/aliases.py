@@ -1,9 +1,7 @@
 """Aliases: addresses whose mail goes to users and groups.
 
-Cell in the row `mail-aliases`
-    LOCAL 0 DOMAIN    JSON list of the names of users and groups. 0 is the byte 0
-
-LOCAL is `*` for all addresses that would not exist otherwise. DOMAIN is empty for an alias in all domains.
+The local part `*` stands for all addresses that would not exist otherwise. The domain is empty for an alias
+in all domains.
 """
 
 from __future__ import annotations

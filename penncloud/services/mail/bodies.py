@@ -1,15 +1,5 @@
 """Message bodies. Each message is stored once, however many mailboxes and queue items refer to it.
 
-    row message/ID
-      raw                the content, if it has at most `INLINE_BYTES`
-      body               otherwise JSON `Body`: size, where the content is, and what precedes it
-      holder/REFERENCE   one cell per reference: `inbox/NAME`, `sent/NAME`, `queue/ITEM`
-      guard              rewritten when a reference is released, to detect concurrent releases
-      pending/, garbage/ state of the blob with a larger content, see `services.blobs`
-
-    row mail-intents/SHARD
-      TIME/PREFIX        intent to write messages whose ids begin with PREFIX
-
 A message is written in this order: the content, `body` with the references in one mutation, and the entries
 of the mailboxes and the queue. Before that, a server stores one intent for its next messages, and deletes
 it when all of them are complete. So after a crash the garbage collector finds unused bodies. See

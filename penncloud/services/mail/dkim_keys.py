@@ -1,8 +1,5 @@
 """Signing keys of the mail domain, shared by all servers.
 
-    row dkim/DOMAIN
-      keys   JSON list of `_StoredKey`: the key in use, and after a rotation also its successor
-
 The first key is created when it is needed. A key is used only after its public part has been published in
 DNS, because other servers reject signatures whose key they do not find.
 """

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from penncloud.platform.config import Http, Smtp
-from penncloud.services.base.declarations import Feature
+from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.common import Common
 from penncloud.services.mail.aliases import Aliases
 from penncloud.services.mail.bodies import Bodies
@@ -11,7 +13,7 @@ from penncloud.services.mail.bulk_changes import BulkChanges
 from penncloud.services.mail.drafts import Drafts
 from penncloud.services.mail.garbage_collector import GarbageCollector
 from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.mail.mailbox import Mailbox
+from penncloud.services.mail.mailbox import Mailbox, invalidate_uids
 from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.notices import Notices
 from penncloud.services.mail.outbox import Outbox
@@ -20,11 +22,114 @@ from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
 
+_MAILBOX: Final = RowKind(
+    "mail/{owner}",
+    "A mailbox: its folders, the entries of its messages, and its owner's settings for mail.",
+    {
+        "format": "`2`, or `closed` while the owner leaves",
+        "folders": "JSON list of `Folder`",
+        "folders/FOLDER/last-uid": "counter: UID of the newest message",
+        "folders/FOLDER/messages": "counter: number of messages",
+        "folders/FOLDER/unread": "counter: number of unread messages",
+        "folders/FOLDER/listed-uid": "UID of the newest message that a mail program has listed",
+        "folders/reading-pane": "`off`: webmail does not show messages next to the list",
+        "last-created": "`Folder.created` of the newest folder, which may have been deleted",
+        "deleted-folder/FOLDER": "empty; the folder is deleted, but not yet its messages",
+        "subscribed/NAME": "empty; a subscription that has outlived its folder",
+        "message/FOLDER/UID": "a message: its flags, a line break, and `Entry` as JSON",
+        "dated/FOLDER/TIME/UID": "the same without `Entry.fields`, sorted by date in milliseconds",
+        "at/ID/REFERENCE/FOLDER/UID": "empty; finds the entries of a body. REFERENCE is `i` or `s`",
+        "thread/THREAD/FOLDER/UID": "empty; finds the entries of a thread",
+        "mid/DIGEST": "`ThreadedMessage` as JSON; finds the thread of a Message-ID",
+        "change/VERSION": "changed flags and deleted messages, `Change` as JSON",
+        "change-start": "the newest VERSION of `change` that has been deleted",
+        "used": "counter: size of all messages",
+        "delivered/DAY/TOKEN": "idempotency mark of a delivery: the id of the message",
+        "imported/TOKEN": "empty; an import has added this message, which may have been deleted",
+        "released/ID/REFERENCE": "empty; an entry is deleted, but its body not yet released",
+        "given-up/ID": "empty; a tombstone: this message can no longer be added",
+        "bulk/ID": "an unfinished change of many messages, as JSON",
+        "training/DAY/ID": "`spam` or `ham`: the spam filter has to learn this message",
+        "settings": "filters, vacation reply, name and signature, `MailSettings` as JSON",
+        "answered/DAY/ADDRESS": "empty; the vacation reply was sent to this address",
+        "recipients": "JSON `[day, count]`: recipients of the owner's mail on the last day",
+        "recent-recipients": "JSON list of names and addresses written to, the latest first",
+        "image-senders": "JSON list of the senders whose remote images are always shown",
+        "converted/BOX/POSITION": "id of the message that had this position in version 0.2",
+        "inbox/POSITION": "version 0.2: a received message, `Entry` as JSON",
+        "sent/POSITION": "version 0.2: a sent message, `Entry` as JSON",
+        "unread/POSITION": "version 0.2: empty; the received message is unread",
+        "at/ID/PLACE": "version 0.2: empty; PLACE is `i` or `s` and the position",
+        "thread/THREAD/PLACE": "version 0.2: empty; finds the messages of a thread",
+        "counted": "version 0.2: empty; `used` is the size of all messages",
+    },
+    is_counted=True,
+)
+_ROWS: Final = (
+    _MAILBOX,
+    RowKind(
+        "mail-index/{owner}",
+        "The search index of a mailbox, which can be created again from the messages.",
+        {
+            "2-state": "the published segments and the indexed messages, `IndexState` as JSON",
+            "2-segment/ID/documents/NUMBER": "up to 1,000 messages of a segment, from NUMBER on",
+            "2-segment/ID/terms/TERM": "a block of terms from TERM on, each with its messages",
+            "flags": "UIDs of the unread, starred and answered messages of each folder",
+            "state": "version 0.3: like `2-state`, with other terms",
+            "segment/ID/PART": "version 0.3: like `2-segment`, with other terms",
+            "retired": "Unix seconds: since when the index of version 0.3 is not needed",
+        },
+    ),
+    RowKind(
+        "mail-import/{owner}",
+        "How far imports from other mail servers have come.",
+        {"FOLDER": "a checkpoint of the source. FOLDER is a digest of source and folder"},
+    ),
+    RowKind(
+        "message/{id}",
+        "The body of a message, stored once for all mailboxes and queue items that refer to it.",
+        {
+            "raw": "the content, if it is small",
+            "body": "otherwise `Body` as JSON: the size, the blob, and what precedes it",
+            "holder/REFERENCE": "empty; one for each of `inbox/OWNER`, `sent/OWNER`, `queue/ITEM`",
+            "guard": "empty; rewritten to detect concurrent changes of the references",
+            "pending/BLOB": "a blob that is being written",
+            "garbage/BLOB": "a blob that is being deleted",
+        },
+    ),
+    RowKind(
+        "mail-intents/{shard}",
+        "Bodies that servers are writing, so that unused ones are found after a crash.",
+        {"TIME/PREFIX": "empty; the ids of the messages begin with PREFIX"},
+    ),
+    RowKind(
+        "queue/{shard}",
+        "A part of the queue of outgoing mail.",
+        {
+            "item/ID": "`Item` as JSON",
+            "due/MS/ID": "the item's domain. MS is the time of the next attempt; none while on hold",
+            "done/DAY/ID": "idempotency mark of a finished item, `Done` as JSON",
+            "given-up/ID": "empty; a tombstone: this message can no longer be queued",
+        },
+    ),
+    RowKind(
+        "mail-aliases",
+        "Addresses whose mail goes to users and groups.",
+        {"ADDRESS": "JSON list of their names. ADDRESS is the local part, a zero byte, the domain"},
+    ),
+    RowKind(
+        "dkim/{domain}",
+        "The keys with which the mail of a domain is signed.",
+        {"keys": "JSON list of selectors and private keys: the one in use, and its successor"},
+    ),
+)
+
 
 class MailFeature(Feature):
     """Mailboxes, aliases and the queue of outgoing mail."""
 
     name = "mail"
+    rows = _ROWS
     has_pages = True
 
     def __init__(self, common: Common) -> None:
@@ -70,3 +175,7 @@ class MailFeature(Feature):
 
     def bulk_changes(self, mailbox: Mailbox) -> BulkChanges:
         return BulkChanges(self._table, self._environment, mailbox, self.search(mailbox))
+
+    async def repair_restored(self, row: bytes) -> None:
+        if _MAILBOX.matches(row):
+            await invalidate_uids(self._table, row, self._environment.now())

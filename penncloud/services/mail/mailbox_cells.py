@@ -1,39 +1,4 @@
-"""Cells of a mailbox. Each user has one row, which lists the user's messages in folders.
-
-    row mail/NAME
-      format                      b"2"
-      folders                     JSON list of `Folder`
-      folders/FOLDER/last-uid     counter: UID of the newest message
-      folders/FOLDER/messages     counter: number of messages
-      folders/FOLDER/unread       counter: number of messages without the flag \\Seen
-      folders/FOLDER/listed-uid   UID of the newest message that a mail program has listed
-      folders/reading-pane        "off": webmail does not show messages next to the list. This is read
-                                  together with the folders
-      last-created                `Folder.created` of the newest folder, which may have been deleted
-      subscribed/NAME             empty; a subscription that has outlived its folder, see `subscriptions`
-      message/FOLDER/UID          a message: flags, separated by spaces, a line break, and `Entry` as JSON
-      dated/FOLDER/TIME/UID       copy of the cell `message` without `Entry.fields`, so that one read returns
-                                  the newest messages. TIME is the date in milliseconds
-      change/VERSION              changed flags and deleted messages, `Change` as JSON
-      change-start                the newest VERSION of `change` that has been deleted
-      at/ID/REFERENCE/FOLDER/UID  empty; finds the entries of message ID. REFERENCE is "i" or "s"
-      thread/THREAD/FOLDER/UID    empty; finds the entries of a thread
-      mid/DIGEST                  `ThreadedMessage` as JSON; finds the thread of a Message-ID, to add replies
-      delivered/DAY/TOKEN         idempotency mark of a delivery: the id of the message
-      imported/TOKEN              empty; an import has added this message, see `imports`. Never deleted
-      bulk/ID                     a change of many messages that is not complete, see `bulk_changes`
-      training/DAY/ID             the spam filter has to learn message ID, see `training`
-      released/ID/REFERENCE       empty; the entry is deleted, but the reference to the body not yet released.
-                                  REFERENCE is "inbox" or "sent"
-      deleted-folder/FOLDER       empty; the folder is deleted, but not yet its messages
-      used                        size of all messages, see `services.quotas`
-      settings                    filters and vacation reply, see `settings`
-      answered/DAY/ADDRESS        the user's vacation reply was sent to this address
-      recipients                  JSON `[day, count]`: recipients of the user's mail on the last day
-      image-senders               senders whose remote images are always shown, see `image_senders`
-      recent-recipients           JSON list of the last people to whom the user has written, see `recipients`
-      converted/BOX/POSITION      id of the message with this position in version 0.2, see `mailbox_upgrade`
-      given-up/ID                 tombstone of message ID, see `tombstones`
+"""Cells of a mailbox. Each owner has one row, which lists the messages in folders; see `feature`.
 
 UIDs count up in each folder, as IMAP requires; columns contain them as 16 hexadecimal digits. A message
 that is moved gets a new UID. The version of its cell is its modification sequence (RFC 7162).

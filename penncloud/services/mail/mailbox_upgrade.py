@@ -1,13 +1,6 @@
 """Creation of mailboxes, and conversion of those of version 0.2.
 
-Version 0.2 had two lists of messages:
-
-    inbox/POSITION, sent/POSITION    a message, `Entry` as JSON
-    unread/POSITION                  empty; the message in the inbox is unread
-    at/ID/BOX+POSITION               BOX is `i` or `s`
-    thread/THREAD/BOX+POSITION
-    counted                          empty; `used` is the size of all messages
-
+Version 0.2 had two lists of messages, `inbox` and `sent`.
 Links to messages contained the position, so the conversion writes `converted/BOX/POSITION` with the id.
 
 Each mutation moves some messages to the new format, on condition that no other server has moved them.

@@ -1,12 +1,5 @@
 """The queue of outgoing mail. It is in the store, so any server can continue the work of a failed one.
 
-    row queue/SHARD
-      item/ID          `Item` as JSON
-      due/MS/ID        domain of the item; MS is the time of the next attempt in Unix ms, 12 hex digits.
-                       Items on hold have no such cell, so servers do not find them
-      done/DAY/ID      idempotency mark of a finished item, `Done` as JSON
-      given-up/ID      tombstone of message ID, see `tombstones`
-
 An item without `domain` is a submission: a message as the user sent it. Processing it delivers the message to
 local recipients and replaces it by one item per external domain, in one mutation. All items of a submission
 are in the same row. The mutation that finishes an item adds `done/`, so an id is executed once.

@@ -1,8 +1,4 @@
-"""Suggestions for recipients: people to whom a user has written, and the users of the cloud.
-
-Cell in the row `mail/NAME`
-    recent-recipients    JSON list of up to `MAX_RECENT` pairs of name and address, the latest first
-"""
+"""Suggestions for recipients: people to whom a user has written, and the users of the cloud."""
 
 from __future__ import annotations
 

@@ -4,9 +4,6 @@ A message is identified by a digest of its content and the name of its folder. T
 writes a mark with them, which is never deleted (`Mailbox.add_imported`). So an import can be interrupted and
 repeated at any time, and does not bring back messages that the user has deleted.
 
-    row mail-import/NAME
-      FOLDER       checkpoint: the source has to read only the following messages of this folder
-
 Several batches of messages are stored at the same time, but added to the folder one after the other, so that
 the messages keep their order.
 """

@@ -1,11 +1,5 @@
 """The search index of a user's mail: adds new messages, and merges segments.
 
-    row mail-index/NAME
-      2-state        the published segments and the indexed messages of each folder, `IndexState` as JSON
-      2-segment/...  see `segments`
-      flags          see `flags`
-      retired        Unix seconds: since when the index of version 1 is no longer needed here
-
 The columns begin with the version of the terms. Version 1, with `state` and `segment/...`, has other words.
 Servers of 0.3 use it during an upgrade, so it is deleted only after a week.
 

@@ -1,11 +1,6 @@
 """Segments of a search index: sorted terms, each with the messages that contain it.
 
-A segment covers some messages and is never changed. Its messages are numbered from 0, newest first. Cells of
-the index that belong to a segment:
-
-    2-segment/ID/documents/NUMBER   up to 1,000 messages from NUMBER on, as `Document`
-    2-segment/ID/terms/TERM         a block of terms, of which TERM is the first: term -> numbers
-
+A segment covers some messages and is never changed. Its messages are numbered from 0, newest first.
 Numbers are stored as differences, which mostly take one byte. All values are compressed MessagePack.
 """
 
