@@ -54,7 +54,7 @@ class Common:
         self.sessions = Sessions(table, environment, session_hours * 3600)
         self.groups = Groups(table, self.accounts)
         self.invitations = Invitations(table, environment)
-        self.quotas = Quotas(table, cluster.quota_bytes)
+        self.quotas = Quotas(table, self.features, cluster.quota_bytes)
         self.features += [BaseFeature(table), IdentityFeature(table)]
 
     def feature(self, kind: type[_F]) -> _F:

@@ -14,9 +14,9 @@ from penncloud.platform.config import Imap
 from penncloud.services.base.throttle import Limit
 from penncloud.services.identity import authentication
 from penncloud.services.identity.app_passwords import AppPasswords
-from penncloud.services.identity.quotas import Quotas
 from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.store.table import Unavailable
+from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import MemoryTable
 from tests.imap.world import HELLO, PASSWORD, ImapWorld, RawClient, SessionTestCase
 
@@ -200,7 +200,9 @@ class FolderTests(SessionTestCase):
             self.assertIn(f"NO [{code}] ", (await client.command(text))[-1], text)
 
     async def test_quota(self) -> None:
-        self.world.mail.local_delivery.quotas = Quotas(self.world.mail.table, 10_000)
+        self.world.mail.local_delivery.quotas = cloud_on(
+            self.world.mail.table, quota_bytes=10_000
+        ).quotas
         client = await self.world.client()
         await client.command("APPEND INBOX {5000+}\r\n" + "x" * 5000)
         lines = await client.command("GETQUOTAROOT INBOX")

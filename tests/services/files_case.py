@@ -9,7 +9,8 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.files import ROOT, Entry, Files
+from penncloud.services.files import ROOT, Entry
+from tests.harness.clouds import cloud_on
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import environment_for
 
@@ -24,7 +25,7 @@ class FilesWorld:
         self.table = UnreliableTable()
         self.time = 1_000_000.0
         self.environment = environment_for(Clock(), lambda: self.time)
-        self.files = Files(self.table, self.environment)
+        self.files = cloud_on(self.table, self.environment).files
         self.home = self.files.home("ann")
 
     async def upload(

@@ -18,6 +18,7 @@ from penncloud.services.mail.garbage_collector import GarbageCollector
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.outbox import Outbox, Submission
 from penncloud.services.mail.queue import Queue
+from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import MemoryTable
 from tests.services.unreliable_table import UnreliableTable
 
@@ -70,7 +71,12 @@ class MailWorld:
         self.bodies = Bodies(self.table, self.environment)
         self.users = Users(self.table, self.environment, "alice", "bob", "carol", "admin")
         self.local_delivery = LocalDelivery(
-            self.table, self.bodies, self.environment, self.users, domain
+            self.table,
+            self.bodies,
+            self.environment,
+            self.users,
+            domain,
+            cloud_on(self.table).quotas,
         )
         self.queue = self.queue_of("http-1")
         self.outbox = self.outbox_of(self.queue)

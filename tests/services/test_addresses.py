@@ -9,6 +9,7 @@ from penncloud.services.identity.accounts import Accounts, NameTaken
 from penncloud.services.identity.groups import Groups
 from penncloud.services.mail.aliases import Aliases, BadAlias
 from penncloud.services.mail.local_delivery import LocalDelivery
+from tests.harness.clouds import cloud_on
 from tests.services.mail_world import MailWorld
 
 
@@ -67,7 +68,12 @@ class AddressTests(TestCase):
         accounts = Accounts(self.world.table, self.world.environment)
         await accounts.create("chair", "a long password", administrator=True)
         delivery = LocalDelivery(
-            self.world.table, self.world.bodies, self.world.environment, accounts, "penncloud"
+            self.world.table,
+            self.world.bodies,
+            self.world.environment,
+            accounts,
+            "penncloud",
+            cloud_on(self.world.table).quotas,
         )
         found = await delivery.find_users(parse_address("admin@penncloud"))
         self.assertEqual([each.user for each in found], ["chair"])

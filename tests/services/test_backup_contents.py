@@ -24,10 +24,11 @@ from penncloud.services.backups import (
 from penncloud.services.backups.contents import find_gaps
 from penncloud.services.backups.repository import SavedCell
 from penncloud.services.base.blobs import CHUNK_BYTES
-from penncloud.services.files import ROOT, Files, Item
+from penncloud.services.files import ROOT, Item
 from penncloud.services.files.partial_uploads import EXPIRE_S
 from penncloud.services.mail.bodies import INLINE_BYTES
 from penncloud.store.client.object_table import ObjectSnapshot
+from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import MemoryTable
 from tests.services import test_backups
 from tests.services.mail_world import MailWorld
@@ -55,7 +56,7 @@ class Cloud(MailWorld):
 
     def __init__(self, table: UnreliableTable | None = None) -> None:
         super().__init__(table=table)
-        self.files = Files(self.table, self.environment)
+        self.files = cloud_on(self.table, self.environment).files
         self.home = self.files.home("alice")
         self.uploads = self.files.partial_uploads("alice")
 

@@ -17,7 +17,6 @@ from penncloud.services.files import (
     BadName,
     Changed,
     Entry,
-    Files,
     Folder,
     Home,
     IntoItself,
@@ -31,8 +30,9 @@ from penncloud.services.files import (
 )
 from penncloud.services.files.entries import numbered_name
 from penncloud.services.files.trash import KEPT_S
-from penncloud.services.identity.quotas import QuotaExceeded, Quotas
+from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import PutCell, Unavailable
+from tests.harness.clouds import cloud_on
 from tests.services.files_case import ROW, FilesCase
 
 DAY_S = 86_400
@@ -250,7 +250,7 @@ class SmallFileTests(FilesCase):
 
     def test_quota(self) -> None:
         """Not even an empty file can be stored when the quota is used up."""
-        files = Files(self.world.table, self.world.environment, Quotas(self.world.table, 10))
+        files = cloud_on(self.world.table, self.world.environment, 10).files
         home = files.home("ann")
         self.fails(home.create_file(ROOT, "f", bytes(11)), QuotaExceeded)
         self.run_now(home.create_file(ROOT, "f", bytes(10)))
@@ -271,7 +271,7 @@ class SmallFileTests(FilesCase):
         for steps in range(16):
             self.setUp()
             environment = evolve(self.world.environment, entropy=random.Random(8).randbytes)
-            homes = [self.home, Files(self.world.table, environment).home("ann")]
+            homes = [self.home, cloud_on(self.world.table, environment).files.home("ann")]
             one, two = (
                 partial(home.create_file, ROOT, "f", b"x", upload_id="0123456789abcdef")
                 for home in homes
@@ -293,7 +293,7 @@ class RepeatedUploadTests(FilesCase):
         super().setUp()
         world = self.world
         environment = evolve(world.environment, entropy=random.Random(8).randbytes)
-        self.other_server = Files(world.table, environment).home("ann")
+        self.other_server = cloud_on(world.table, environment).files.home("ann")
 
     def options(self) -> list[dict[str, Any]]:
         """Return options of three uploads: a new file, a numbered one, and a replacement."""
@@ -624,16 +624,16 @@ class TrashTests(FilesCase):
 
     def test_empty(self) -> None:
         """Emptying the trash frees its space."""
-        quotas = Quotas(self.world.table)
+        quotas = cloud_on(self.world.table).quotas
         file = self.run_now(self.home.find(ROOT, "notes"))
         assert file is not None
         self.run_now(self.world.upload(ROOT, "notes", b"longer", replace=file.version))
         self.delete("photos")
         self.delete("notes")
-        self.assertEqual(self.run_now(quotas.usage("ann")).files, 10)
+        self.assertEqual(self.run_now(quotas.usage("ann")).parts["files"], 10)
         self.run_now(self.home.trash.empty())
         self.run_now(self.world.files.clean_up("ann"))
-        self.assertEqual(self.run_now(quotas.usage("ann")).files, 0)
+        self.assertEqual(self.run_now(quotas.usage("ann")).parts["files"], 0)
 
     def test_delete_forever(self) -> None:
         deleted = self.delete("notes")

@@ -20,7 +20,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.files import ROOT, FilesError, Item
 from penncloud.services.files.versions import version_sizes
-from penncloud.services.identity.quotas import Quotas
+from tests.harness.clouds import cloud_on
 from tests.services.files_case import ROW, FilesWorld
 from tests.services.files_model import FilesModel
 
@@ -213,7 +213,7 @@ class OneClientMachine(RuleBasedStateMachine):
         contents = [col for col in columns if col.startswith(b"content/")]
         stored = len(world.table.chunk_rows()) + len(contents)
         assert stored == len(versions) + sum(bool(e.data) for e in entries)
-        usage = run_now(Quotas(world.table).usage("ann"))
+        usage = run_now(cloud_on(world.table).quotas.usage("ann"))
         size = sum(len(entry.data or b"") for entry in entries)
         assert usage.total == size + sum(versions)
         assert run_now(world.home.root()).size == size

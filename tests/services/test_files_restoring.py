@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from penncloud.services.files import ROOT, Entry, Files, Item, NoSuchEntry, NoSuchLink
+from penncloud.services.files import ROOT, Entry, Item, NoSuchEntry, NoSuchLink
 from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.quotas import Quotas
+from tests.harness.clouds import cloud_on
 from tests.services.test_files_sharing import SharingCase
 
 
@@ -55,9 +55,7 @@ class RestoreTests(SharingCase):
 
     def test_quota_is_exceeded(self) -> None:
         file, _ = self.delete(self.file), self.delete(self.photos)
-        self.home = Files(
-            self.world.table, self.world.environment, Quotas(self.world.table, 1)
-        ).home("ann")
+        self.home = cloud_on(self.world.table, self.world.environment, 1).files.home("ann")
         self.assertEqual(self.restore(file).id, self.file.id)
 
     def test_file_is_taken_out_of_a_deleted_folder(self) -> None:

@@ -24,8 +24,8 @@ from penncloud.services.files.aside import SAVING_S
 from penncloud.services.files.locks import Lock
 from penncloud.services.files.temporary_names import is_backup_name, is_temporary
 from penncloud.services.identity.accounts import Account, user_row
-from penncloud.services.identity.quotas import Quotas
 from penncloud.store.table import Unavailable
+from tests.harness.clouds import cloud_on
 from tests.services.files_case import FilesCase
 from tests.services.test_files_model import run_now
 
@@ -94,7 +94,7 @@ class SavingCase(FilesCase):
         async def check() -> None:
             tree = self.world.files.tree(user)
             await tree.trash.delete_detached()
-            used = (await Quotas(self.world.table).usage(user)).files
+            used = (await cloud_on(self.world.table).quotas.usage(user)).parts["files"]
             self.assertEqual(used, sum([size async for size in tree.sizes()]))
             sizes = [entry.size async for entry in list_all(tree, ROOT)]
             self.assertEqual((await tree.root()).size, sum(sizes))
@@ -318,7 +318,9 @@ class MoveBetweenOwnersTests(SavingCase):
         self.assertEqual((self.versions(file), file.created), ([b"1"], self.world.time - 100))
         for user in ("ann", "carl"):
             self.check_counters(user)
-        self.assertEqual(self.run_now(Quotas(self.world.table).usage("carl")).files, 0)
+        self.assertEqual(
+            self.run_now(cloud_on(self.world.table).quotas.usage("carl")).parts["files"], 0
+        )
 
     def test_owner_can_restore_what_was_moved_out(self) -> None:
         self.run_as("carl", "MOVE a.doc /a.doc")

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Any
 from unicodedata import normalize
 
-from penncloud.services.files import ROOT, Files, Item, NoSuchEntry, name_search
+from penncloud.services.files import ROOT, Item, NoSuchEntry, name_search
 from penncloud.services.files.sorting import Order, list_sorted
+from tests.harness.clouds import cloud_on
 from tests.services.files_case import ROW, FilesCase
 from tests.services.unreliable_table import UnreliableTable
 
@@ -71,7 +72,7 @@ class SearchTests(FilesCase):
         for column, (_, value) in self.world.table.rows()[row].items():
             self.run_now(self.world.table.delete(row, column))
             self.run_now(self.world.table.put(row, column[3:], value.removeprefix(b"v2/")))
-        self.home = Files(self.world.table, self.world.environment).home("ann")
+        self.home = cloud_on(self.world.table, self.world.environment).files.home("ann")
         self.assertEqual(self.search("lodz"), ["Łódź"])
 
     def test_best_results_first(self) -> None:
@@ -106,7 +107,7 @@ class SearchTests(FilesCase):
         self.upload(self.turin, "a.txt")
         self.search("a")
         self.upload(self.photos, "b.txt")
-        self.home = Files(self.world.table, self.world.environment).home("ann")
+        self.home = cloud_on(self.world.table, self.world.environment).files.home("ann")
         scans: list[bytes] = []
         scan = UnreliableTable.scan
 
@@ -131,7 +132,7 @@ class SearchTests(FilesCase):
         row = b"file-names/ann"
         [part, _] = self.world.table.columns(row)
         self.run_now(self.world.table.put(row, part, b"x"))
-        self.home = Files(self.world.table, self.world.environment).home("ann")
+        self.home = cloud_on(self.world.table, self.world.environment).files.home("ann")
         self.assertEqual(self.search("a.txt"), ["Photos/Turin/a.txt"])
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from penncloud.services.files import ROOT, VISITOR, Destination, Home, Item, ReadOnly
 from penncloud.services.files.partial_uploads import EXPIRE_S
 from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.quotas import QuotaExceeded, Quotas
+from penncloud.services.identity.quotas import QuotaExceeded
+from tests.harness.clouds import cloud_on
 from tests.services.files_case import FilesCase
 from tests.web.frontend import QUICK
 
@@ -37,7 +38,7 @@ class SpaceCase(FilesCase):
         return b"".join(self.run_now(self.world.content(each.of(file)))[:1] for each in versions)
 
     def used(self, user: str = "ann") -> int:
-        return self.run_now(Quotas(self.world.table).usage(user)).total
+        return self.run_now(cloud_on(self.world.table).quotas.usage(user)).total
 
     async def send_parts(
         self, user: str, sizes: list[int], destination: Destination | None = None

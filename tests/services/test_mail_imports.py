@@ -13,7 +13,7 @@ from attrs import frozen
 from imapclient import imap_utf7
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
-from penncloud.services.identity.quotas import QuotaExceeded, Quotas
+from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.imports import (
     Counts,
     ImapAccount,
@@ -29,6 +29,7 @@ from penncloud.services.mail.imports.folder_names import target_name
 from penncloud.services.mail.imports.source import PIECE_BYTES
 from penncloud.store.table import Unavailable
 from tests.certificates import TestAuthority
+from tests.harness.clouds import cloud_on
 from tests.services import dovecot
 from tests.services.mail_world import MailWorld
 
@@ -55,7 +56,7 @@ class ImportTestCase(TestCase):
         self.problems: list[str] = []
         self.notes: list[str] = []
         self.parts: list[float] = []
-        self.quotas = Quotas(self.world.table)
+        self.quotas = cloud_on(self.world.table).quotas
 
     def progress(self, folder: SourceFolder, counts: Counts, part: float) -> None:
         self.parts.append(part)
@@ -351,11 +352,11 @@ class RepeatedImportTests(ImportTestCase):
         self.assertEqual(len(self.world.rows(b"message/")), 33)
 
     async def test_quota(self) -> None:
-        self.quotas = Quotas(self.world.table, 3000)
+        self.quotas = cloud_on(self.world.table, quota_bytes=3000).quotas
         with self.assertRaises(QuotaExceeded):
             await self.run_import(self.source)
-        self.assertLessEqual((await self.quotas.usage("bob")).mails, 3000)
-        self.quotas = Quotas(self.world.table)
+        self.assertLessEqual((await self.quotas.usage("bob")).parts["mail"], 3000)
+        self.quotas = cloud_on(self.world.table).quotas
         await self.run_import(self.source)
         self.assertEqual(await self.subjects(), self.expected)
 

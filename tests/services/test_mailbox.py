@@ -448,7 +448,7 @@ class UpgradeTests(TestCase):
         self.assertEqual(len(await self.box.thread(await self.box.get("inbox", 1))), 32)
         self.assertTrue(await self.box.has_reference("sent", "m31"))
         usage = await self.world.local_delivery.quotas.usage("bob")
-        self.assertEqual(usage.mails, 320)
+        self.assertEqual(usage.parts["mail"], 320)
 
     async def test_upgrade(self) -> None:
         await self.put_messages()

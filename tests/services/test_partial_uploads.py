@@ -17,7 +17,6 @@ from penncloud.services.files import (
     BadName,
     ContinuedElsewhere,
     Entry,
-    Files,
     Item,
     NameTaken,
     NoSuchUpload,
@@ -27,8 +26,9 @@ from penncloud.services.files import (
 )
 from penncloud.services.files.partial_uploads import EXPIRE_S
 from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.quotas import QuotaExceeded, Quotas
+from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import Unavailable
+from tests.harness.clouds import cloud_on
 from tests.services.files_case import ROW, FilesCase
 from tests.web.frontend import QUICK
 
@@ -42,7 +42,7 @@ class PartialUploadsCase(FilesCase):
         super().setUp()
         self.uploads = self.world.files.partial_uploads("ann")
         environment = evolve(self.world.environment, entropy=random.Random(8).randbytes)
-        self.other_server = Files(self.world.table, environment).partial_uploads("ann")
+        self.other_server = cloud_on(self.world.table, environment).files.partial_uploads("ann")
 
     async def write(self, number: int, data: bytes, upload_id: str = "up") -> None:
         part = await self.uploads.write_part(upload_id, number)
@@ -57,7 +57,7 @@ class PartialUploadsCase(FilesCase):
         return appender.offset
 
     def used(self) -> int:
-        return self.run_now(Quotas(self.world.table).usage("ann")).files
+        return self.run_now(cloud_on(self.world.table).quotas.usage("ann")).parts["files"]
 
     def remains(self, row: bytes = ROW) -> list[bytes]:
         """Return the columns of uploads, parts and blobs that do not belong to files."""
@@ -314,8 +314,7 @@ class EndTests(PartialUploadsCase):
         self.check_nothing_left()
 
     def test_quota(self) -> None:
-        limited: Any = Quotas(self.world.table, 10)
-        files = Files(self.world.table, self.world.environment, limited)
+        files = cloud_on(self.world.table, self.world.environment, 10).files
         self.uploads = files.partial_uploads("ann")
         self.fails(self.uploads.create("up", size=11), QuotaExceeded)
         self.run_now(self.uploads.create("up", size=10))
@@ -352,7 +351,9 @@ class SharedFolderTests(PartialUploadsCase):
                 self.run_now(self.world.files.clean_up(name))
         self.assertEqual(self.run_now(self.world.snapshot()), {"ours": {"f": data}})
         self.assertEqual(self.used(), len(data))
-        self.assertEqual(self.run_now(Quotas(self.world.table).usage("bob")).files, 0)
+        self.assertEqual(
+            self.run_now(cloud_on(self.world.table).quotas.usage("bob")).parts["files"], 0
+        )
         self.assertEqual(self.remains() + self.remains(b"files/bob"), [])
 
     def test_server_fails_at_any_point(self) -> None:

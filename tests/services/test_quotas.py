@@ -7,16 +7,17 @@ from collections.abc import AsyncIterator
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.sizes import parse_quota, quota_text
-from penncloud.services.files import ROOT, Files, Item
+from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.files import ROOT, Item
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.quotas import (
     QuotaExceeded,
-    Quotas,
     Usage,
     compute_used,
 )
 from penncloud.services.mail.mailbox_reader import mailbox_row
 from penncloud.services.mail.outbox import MailboxesFull
+from tests.harness.clouds import cloud_on
 from tests.services.files_case import ROW, FilesCase
 from tests.services.mail_world import MailWorld
 
@@ -26,8 +27,8 @@ QUOTA = 1000
 class FileQuotaTests(FilesCase):
     def setUp(self) -> None:
         super().setUp()
-        self.quotas = Quotas(self.world.table, QUOTA)
-        self.world.files = Files(self.world.table, self.world.environment, self.quotas)
+        cloud = cloud_on(self.world.table, self.world.environment, QUOTA)
+        self.quotas, self.world.files = cloud.quotas, cloud.files
         self.home = self.world.home = self.world.files.home("ann")
 
     def used(self) -> int:
@@ -144,21 +145,21 @@ class MailQuotaTests(TestCase):
     async def test_mails(self) -> None:
         """Mails count for the sender and the recipients until they delete them."""
         world = MailWorld()
-        quotas = Quotas(world.table)
+        quotas = cloud_on(world.table).quotas
         await world.outbox.send("t1", world.submission("bob@penncloud"))
         inbox = world.local_delivery.mailbox("bob")
         [message] = (await inbox.page("inbox"))[0]
         size = message.entry.size
         self.assertGreater(size, 0)
         for name in ("alice", "bob"):
-            self.assertEqual((await quotas.usage(name)).mails, size)
+            self.assertEqual((await quotas.usage(name)).parts["mail"], size)
         await inbox.delete("inbox", [message.uid])
-        self.assertEqual((await quotas.usage("bob")).mails, 0)
+        self.assertEqual((await quotas.usage("bob")).parts["mail"], 0)
 
     async def test_large_message(self) -> None:
         """A message that does not fit is not sent."""
         world = MailWorld()
-        world.local_delivery.quotas = Quotas(world.table, 1000)
+        world.local_delivery.quotas = cloud_on(world.table, quota_bytes=1000).quotas
         large = world.submission("bob@penncloud", message=world.message("x\n" * 1000))
         with self.assertRaises(QuotaExceeded):
             await world.outbox.send("t1", large)
@@ -169,10 +170,75 @@ class MailQuotaTests(TestCase):
         """Without space, a user neither sends nor receives messages."""
         world = MailWorld()
         await world.outbox.send("t1", world.submission("bob@penncloud"))
-        world.local_delivery.quotas = Quotas(world.table, 10)
+        world.local_delivery.quotas = cloud_on(world.table, quota_bytes=10).quotas
         with self.assertRaises(QuotaExceeded):
             await world.outbox.send("t2", world.submission("carol@penncloud"))
         await world.table.delete(mailbox_row("alice"), b"used")
         with self.assertRaisesRegex(MailboxesFull, "bob@penncloud"):
             await world.outbox.send("t3", world.submission("carol@penncloud", "bob@penncloud"))
         self.assertEqual((await world.local_delivery.mailbox("carol").page("inbox"))[0], [])
+
+
+NOTES = RowKind("notes/{owner}", "The notes of an owner.", is_counted=True)
+
+
+class NotesFeature(Feature):
+    name = "notes"
+    rows = (NOTES,)
+
+
+class NewFeatureTests(FilesCase):
+    def setUp(self):
+        super().setUp()
+        self.cloud = cloud_on(self.world.table, self.world.environment, QUOTA)
+        self.cloud.features.append(NotesFeature(self.world.table))
+
+    def write(self, owner="ann", **notes):
+        cells = {name.encode(): text for name, text in notes.items()}
+        return self.cloud.quotas.write(NOTES, owner, cells)
+
+    def usage(self, owner="ann"):
+        return self.run_now(self.cloud.quotas.usage(owner))
+
+    def test_written_replaced_and_deleted_cells_are_counted(self):
+        self.run_now(self.write(a=bytes(100), b=bytes(50)))
+        self.assertEqual(self.usage().parts, {"files": 0, "mail": 0, "notes": 150})
+        self.run_now(self.write(a=bytes(30), b=None, missing=None))
+        self.assertEqual(self.usage().total, 30)
+        space = self.run_now(self.cloud.files.tree("ann").space.use())
+        self.assertEqual(space.parts["notes"], 30)
+
+    def test_features_share_the_quota(self):
+        home = self.cloud.files.home("ann")
+        self.run_now(home.create_file(ROOT, "a", bytes(600)))
+        self.run_now(self.write(a=bytes(300)))
+        error = self.fails(self.write(b=bytes(101)), QuotaExceeded)
+        self.assertRegex(str(error), r"files with versions and trash 600 \w+, notes 300")
+        self.assertIn(
+            "notes 300", str(self.fails(home.create_file(ROOT, "b", bytes(101)), QuotaExceeded))
+        )
+        self.assertIsNone(self.run_now(self.world.table.get(NOTES.row("ann"), b"b")))
+
+    def test_full_owner_can_replace_and_delete(self):
+        self.run_now(self.write(a=bytes(QUOTA)))
+        self.run_now(self.write(a=b"x" * QUOTA))
+        self.run_now(self.write(a=None))
+        self.assertEqual(self.usage().total, 0)
+
+    def test_space_is_taken_after_the_usage_was_read(self):
+        answers, usage = [self.usage()], self.cloud.quotas.usage
+        self.run_now(self.write(a=bytes(600)))
+
+        async def stale(name):
+            return answers.pop() if answers else await usage(name)
+
+        self.patch(self.cloud.quotas, "usage", stale)
+        self.fails(self.write(b=bytes(600)), QuotaExceeded)
+
+    def test_group_has_a_quota_of_its_own(self):
+        self.run_now(self.cloud.groups.create("lab"))
+        self.assertEqual(self.usage("lab").quota, QUOTA)
+        self.run_now(self.cloud.groups.set_quota("lab", 10))
+        self.run_now(self.cloud.groups.set_members("lab", []))
+        self.fails(self.write("lab", a=bytes(11)), QuotaExceeded)
+        self.fails(self.cloud.files.tree("lab").create_file(ROOT, "a", bytes(11)), QuotaExceeded)

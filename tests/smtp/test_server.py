@@ -19,10 +19,10 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster, Smtp
 from penncloud.platform.dns import DnsClient
-from penncloud.services.identity.quotas import Quotas
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.server import SmtpServer
 from penncloud.store.server.space import SMALL_BYTES
+from tests.harness.clouds import cloud_on
 from tests.services.dns_zone import Zone
 from tests.services.mail_world import MailWorld
 from tests.waiting import PATIENCE_S
@@ -228,7 +228,7 @@ class CommandTests(ServerCase):
 
     async def test_full_mailbox(self) -> None:
         """The sender's server is asked to try again later, also if only this message is too large."""
-        self.world.local_delivery.quotas = Quotas(self.world.table, 100)
+        self.world.local_delivery.quotas = cloud_on(self.world.table, quota_bytes=100).quotas
         replies = await self.send_commands(
             b"MAIL FROM:<x@y> SIZE=101",
             b"RCPT TO:<bob@penncloud>",

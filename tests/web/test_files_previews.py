@@ -8,7 +8,8 @@ from io import BytesIO
 from PIL import Image
 
 from penncloud.services.base.blobs import GRACE_S, PREVIEW_ROWS
-from penncloud.services.files import ROOT, Files
+from penncloud.services.files import ROOT
+from tests.harness.clouds import cloud_on
 from tests.services.test_previews import image_file
 from tests.web.frontend import environment_for
 from tests.web.test_files import Client, FilesCase
@@ -36,9 +37,9 @@ class ThumbnailTests(FilesCase):
         self.assertEqual((await self.browser.get(url)).body, b"stored")
 
         await self.client.post("/file/delete", {"folder": ROOT, "items": [{"name": "a.png"}]})
-        tree = Files(self.table, environment_for(None)).tree("ann")
+        tree = cloud_on(self.table, environment_for(None)).files.tree("ann")
         await tree.trash.empty()
-        later = Files(self.table, environment_for(None, lambda: 1_700_000_001 + GRACE_S))
+        later = cloud_on(self.table, environment_for(None, lambda: 1_700_000_001 + GRACE_S)).files
         await later.clean_up("ann")
         self.assertIsNone(await self.table.get(row, b"thumbnail"))
 

@@ -20,6 +20,7 @@ from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Queue
 from penncloud.services.mail.summary import summarize
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
+from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import MemoryTable
 from tests.services.dns_zone import Zone
 from tests.web.frontend import Answer, Browser, start_frontend
@@ -694,7 +695,12 @@ class MailTests(MailCase):
         environment = self.frontend.context.environment
         accounts = self.frontend.context.cloud.accounts
         local_delivery = LocalDelivery(
-            self.frontend.table, self.bodies(), environment, accounts, "penncloud"
+            self.frontend.table,
+            self.bodies(),
+            environment,
+            accounts,
+            "penncloud",
+            cloud_on(self.frontend.table).quotas,
         )
         queue = Queue(self.frontend.table, environment, "smtp-1", 1)
         outbox = Outbox(environment, self.bodies(), local_delivery, queue)

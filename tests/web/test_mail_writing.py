@@ -11,7 +11,7 @@ from email.message import EmailMessage
 from twisted.internet import reactor
 
 from penncloud.platform.dns import DnsClient
-from penncloud.services.files import ROOT, Files
+from penncloud.services.files import ROOT
 from tests.services.dns_zone import Zone
 from tests.web.frontend import Answer, start_frontend
 from tests.web.test_mail import MailCase, multipart
@@ -153,14 +153,14 @@ class WritingTests(MailCase):
 
     async def store(self, folder: str, name: str, content: bytes) -> None:
         context = self.frontend.context
-        home = Files(context.table, context.environment, context.cloud.quotas).home("alice")
+        home = context.cloud.files.home("alice")
         upload = await home.upload(folder, name)
         await upload.write(content)
         await upload.finish()
 
     async def test_files_of_the_cloud_are_attached(self) -> None:
         context = self.frontend.context
-        home = Files(context.table, context.environment, context.cloud.quotas).home("alice")
+        home = context.cloud.files.home("alice")
         folder = (await home.create_folder(ROOT, "Photos")).id
         await self.store(ROOT, "a.txt", b"AA")
         await self.store(folder, "Ü &.png", b"png")

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from attrs import evolve
 
-from penncloud.services.files import ROOT, Files
+from penncloud.services.files import ROOT
+from tests.harness.clouds import cloud_on
 from tests.web.dav.client import DavCase
 
 
@@ -26,7 +27,7 @@ class TextDownloadTests(DavCase):
             return results[-1]
 
         environment = evolve(self.frontend.context.environment, run_in_thread=run_in_thread)
-        home = Files(self.table, environment).home("ann")
+        home = cloud_on(self.table, environment).files.home("ann")
         file = await home.create_file(ROOT, "a.txt", "Grüße aus Köln".encode("cp1252"))
         self.assertEqual([await home.charset(file)], results)
         self.assertEqual(results, ["windows-1252"])

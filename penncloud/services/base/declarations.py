@@ -30,7 +30,7 @@ class RowKind:
     pattern: the name of the rows, with placeholders such as `{owner}` or `{id}`.
     contents: one sentence about what such a row is.
     columns: what each column holds. Capitals stand for the variable part of its name.
-    is_counted: the counter `used` of the row counts towards the owner's quota, see `quotas.add_to_used`.
+    is_counted: the counter `used` of the row counts towards the owner's quota, see `Quotas.write`.
     """
 
     pattern: str
@@ -77,13 +77,14 @@ class Feature:
 
     name: ClassVar[str]  # of its packages in `services` and `web`, and of its folder in exports
     rows: ClassVar[Sequence[RowKind]] = ()
+    usage_label: ClassVar[str] = ""  # what users call its data in counted rows; by default, `name`
     has_pages: ClassVar[bool] = False  # its package in `web` has a function `mount(app, context)`
 
     def __init__(self, table: Table) -> None:
         self._table = table
 
     async def usage(self, owner: str) -> int:
-        """Return the bytes that count towards the quota of an owner."""
+        """Return the bytes that count towards the quota of an owner. Called only if a row `is_counted`."""
         rows = [kind.row(owner) for kind in self.rows if kind.is_counted]
         cells = await gather(self._table.get(row, USED) for row in rows)
         # A counter is negative if data was deleted that version 0.2 has not counted.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from penncloud.services.base.declarations import Feature
+from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.common import Common
 from penncloud.services.files.home import Files
 
@@ -11,6 +11,8 @@ class FilesFeature(Feature):
     """Files and folders, with their trash, versions and shares."""
 
     name = "files"
+    rows = (RowKind("files/{owner}", "The files of an owner.", is_counted=True),)
+    usage_label = "files with versions and trash"
     has_pages = True
 
     def __init__(self, common: Common) -> None:

@@ -44,13 +44,11 @@ from penncloud.store.table import Table, scan_all
 
 
 class Files:
-    """The files of all users. Without `quotas`, there is no limit."""
+    """The files of all owners."""
 
-    def __init__(
-        self, table: Table, environment: Environment, quotas: Quotas | None = None
-    ) -> None:
+    def __init__(self, table: Table, environment: Environment, quotas: Quotas) -> None:
         self._table = table
-        self._quotas = quotas or Quotas(table)
+        self._quotas = quotas
         self._environment = environment
         self._blobs = Blobs(table, environment)
         self.names = NameSearch(environment.run_in_thread)

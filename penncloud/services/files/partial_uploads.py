@@ -42,6 +42,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.blobs import CHUNK_BYTES, BlobRef, Blobs, BlobWriter
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.files.entries import AlreadyStored, BadName, Entry, FilesError
+from penncloud.services.files.space import FILES
 from penncloud.services.files.tree import files_row
 from penncloud.services.identity.quotas import QuotaExceeded, add_to_used
 from penncloud.store.table import (
@@ -472,7 +473,7 @@ class PartialUploads:
         if destination.owner in ("", self._user):
             usage = await self._tree.space.usage()
             if size_bytes <= usage.free + (0 if was_waiting else freed):
-                return False, add_to_used(size_bytes, usage.max_files_bytes)
+                return False, add_to_used(size_bytes, usage.maximum(FILES))
         total = await self._waiting_bytes(destination) + size_bytes - (freed if was_waiting else 0)
         maximum = min(await self._max_waiting(destination, total), MAX_COUNTER)
         return True, [AddToCell(_waiting_column(destination), size_bytes, maximum)]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from attrs import evolve, frozen
+from attrs import frozen
 
 from penncloud.services.base.blobs import Blobs
 from penncloud.services.base.concurrency import retry_on_conflict
@@ -22,6 +22,7 @@ from penncloud.services.files.versions import (
 )
 from penncloud.services.identity.quotas import QuotaExceeded, Quotas, Usage
 
+FILES: Final = "files"  # the name of this feature
 # Versions among which a write looks for the oldest. They are held in memory.
 _MAX_COMPARED: Final = 50_000
 # Versions that are held in memory while all of them are deleted.
@@ -40,13 +41,13 @@ class SpaceUse:
     @property
     def parts(self) -> dict[str, int]:
         """The sizes by the names that users see."""
-        unfinished = self.usage.files - self.files - self.versions - self.trash
+        unfinished = self.usage.parts[FILES] - self.files - self.versions - self.trash
         return {
             "files": self.files,
             "earlier versions": self.versions,
             "trash": self.trash,
             "unfinished uploads": max(0, unfinished),
-            "mail": self.usage.mails,
+            **self.usage.labelled(but=FILES),
         }
 
 
@@ -88,7 +89,7 @@ class Space:
         usage = await self.usage(size_bytes)
         if _missing_bytes(usage, size_bytes, replaced_bytes):
             versions = await self._oldest_versions()
-            usage = evolve(usage, files=usage.files - sum(each.size for _, each in versions))
+            usage = usage.without(FILES, sum(each.size for _, each in versions))
             if _missing_bytes(usage, size_bytes, replaced_bytes):
                 raise await self._refusal()
         return usage.free + replaced_bytes
@@ -110,7 +111,7 @@ class Space:
             freed += versions[count][1].size
             count += 1
         await delete_versions(self._tree.table, self._tree.row, versions[:count], self._blobs)
-        return evolve(usage, files=usage.files - freed)
+        return usage.without(FILES, freed)
 
     @retry_on_conflict
     async def delete_all_versions(self) -> None:

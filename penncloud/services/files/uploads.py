@@ -25,7 +25,7 @@ from penncloud.services.files.entries import (
     clean_name,
 )
 from penncloud.services.files.folder_sizes import add_to_sizes
-from penncloud.services.files.space import Space
+from penncloud.services.files.space import FILES, Space
 from penncloud.services.files.trash import Trash
 from penncloud.services.files.tree import (
     RECENT,
@@ -311,7 +311,7 @@ class UploadTree(Tree):
             *if_name_unchanged(folder.id, name, replaced),
             *put_entry(entry),
             *add_to_sizes(*sizes, now=now),
-            *add_to_used(added_bytes, usage.max_files_bytes),
+            *add_to_used(added_bytes, usage.maximum(FILES)),
         ]
         try:
             result = await self.table.mutate(self.row, operations)

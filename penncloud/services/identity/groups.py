@@ -22,7 +22,7 @@ from penncloud.services.identity.accounts import (
     is_valid_name,
 )
 from penncloud.services.identity.names import GROUPS, find_name
-from penncloud.store.table import Conflict, DeleteCell, IfVersion, Table, scan_all
+from penncloud.store.table import Cell, Conflict, DeleteCell, IfVersion, Table, scan_all
 
 _ROW: Final = GROUPS
 
@@ -36,13 +36,20 @@ class Group(msgspec.Struct, frozen=True, omit_defaults=True):
 
     members: tuple[str, ...] = ()
     description: str = ""
+    quota: int | None = None  # in bytes, see `quotas`; None: the default
     name: str = ""
+
+
+async def find_group(table: Table, name: str) -> Group | None:
+    """Return the group with this name, or None. Raises Unavailable."""
+    cell = await table.get(_ROW, name.encode()) if is_valid_name(name) else None
+    return None if cell is None else _group(cell)
 
 
 async def group_members(table: Table, name: str) -> tuple[str, ...]:
     """Return the members of a group, or () if it does not exist. Raises Unavailable."""
-    cell = await table.get(_ROW, name.encode()) if is_valid_name(name) else None
-    return () if cell is None else msgspec.json.decode(cell.value, type=Group).members
+    group = await find_group(table, name)
+    return () if group is None else group.members
 
 
 class Groups:
@@ -80,12 +87,7 @@ class Groups:
 
     async def all(self) -> list[Group]:
         """Return all groups in the order of their names."""
-        return [
-            msgspec.structs.replace(
-                msgspec.json.decode(cell.value, type=Group), name=cell.col.decode()
-            )
-            async for cell in scan_all(self._table, _ROW)
-        ]
+        return [_group(cell) async for cell in scan_all(self._table, _ROW)]
 
     async def add(self, name: str, *users: str) -> Group:
         """Add users to a group. Raises NoSuchGroup, NoSuchAccount."""
@@ -110,6 +112,12 @@ class Groups:
                 await self.remove(group.name, user)
 
     @retry_on_conflict
+    async def set_quota(self, name: str, quota: int | None) -> None:
+        """Set how many bytes a group may store (0: no limit, None: the default). Raises NoSuchGroup."""
+        group, version = await self._read(name)
+        await self._put(msgspec.structs.replace(group, quota=quota), version)
+
+    @retry_on_conflict
     async def delete(self, name: str) -> None:
         """Delete a group. Its members keep their accounts. Raises NoSuchGroup."""
         _, version = await self._read(name)
@@ -120,9 +128,12 @@ class Groups:
     async def _change(self, name: str, change: Callable[[tuple[str, ...]], set[str]]) -> Group:
         group, version = await self._read(name)
         changed = msgspec.structs.replace(group, members=tuple(sorted(change(group.members))))
-        value = msgspec.json.encode(msgspec.structs.replace(changed, name=""))
-        await self._table.put_if_version(_ROW, name.encode(), version, value)
+        await self._put(changed, version)
         return changed
+
+    async def _put(self, group: Group, version: int) -> None:
+        value = msgspec.json.encode(msgspec.structs.replace(group, name=""))
+        await self._table.put_if_version(_ROW, group.name.encode(), version, value)
 
     async def _check_accounts(self, names: Collection[str]) -> None:
         for name in names:
@@ -134,5 +145,9 @@ class Groups:
         cell = await self._table.get(_ROW, name.encode()) if is_valid_name(name) else None
         if cell is None:
             raise NoSuchGroup(f"There is no group {name}.")
-        group = msgspec.json.decode(cell.value, type=Group)
-        return msgspec.structs.replace(group, name=name), cell.version
+        return _group(cell), cell.version
+
+
+def _group(cell: Cell) -> Group:
+    group = msgspec.json.decode(cell.value, type=Group)
+    return msgspec.structs.replace(group, name=cell.col.decode())

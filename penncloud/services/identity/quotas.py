@@ -1,39 +1,39 @@
-"""Quotas: how many bytes of files and mails a user stores, and how many are allowed.
+"""Quotas: how many bytes an owner stores in all features, and how many are allowed.
 
-Rows
-    files/NAME, mail/NAME   used      sum of the sizes of all files or mails in this row, a counter
-                            counted   empty; `used` includes what was stored by version 0.2
+A row whose kind `is_counted` has the counter `used`, which every mutation changes that adds or removes data.
+A mutation changes only one row, so a counter's maximum is what the other features left when the usage was
+read. Writes to different features at the same time can thus exceed the quota, and so can mail, which is
+checked before it is received. The quota itself is a field of the account or group.
 
-Every mutation that adds or removes files or mails also changes `used`. A mutation changes only one row, so
-files and mails have separate counters. Only the counter of files has a maximum. Mail is checked before it is
-received, so messages that arrive at the same time can exceed the quota. The quota itself is a field of the
-account.
-
-Version 0.2 had no counters, so the first cleanup of a user's data computes them.
+Version 0.2 had no counters. `compute_used` computes one, and then writes the empty cell `counted`.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from functools import cached_property
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
-from penncloud.services.base.concurrency import gather
+from penncloud.services.base.concurrency import both, gather, retry_on_conflict
+from penncloud.services.base.declarations import USED, Feature, RowKind
 from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.groups import find_group
 from penncloud.store.table import (
     AddToCell,
     Conflict,
+    DeleteCell,
     IfVersion,
+    LimitExceeded,
     PutCell,
     SubOperation,
     Table,
 )
 from penncloud.store.wire.limits import MAX_COUNTER
 
-_USED: Final = b"used"
 _COUNTED: Final = b"counted"
 # The sizes are added up again if they change meanwhile, at most so many times. Then the next cleanup tries.
 _ATTEMPTS: Final = 5
@@ -45,25 +45,35 @@ class QuotaExceeded(PennCloudError):
 
 @frozen
 class Usage:
-    """Sizes in bytes. A quota of 0 is no limit."""
+    """Sizes in bytes. A quota of 0 is no limit.
 
-    files: int
-    mails: int
+    parts: what each feature uses, by its name. labels: `Feature.usage_label`, by the same names.
+    """
+
+    parts: Mapping[str, int]
     quota: int
+    labels: Mapping[str, str]
 
     @property
     def total(self) -> int:
-        return self.files + self.mails
+        return sum(self.parts.values())
 
     @property
     def free(self) -> int:
         """Free space in bytes."""
         return max(0, self.quota - self.total) if self.quota else MAX_COUNTER
 
-    @property
-    def max_files_bytes(self) -> int:
-        """The maximum of the counter of files."""
-        return min(self.files + self.free, MAX_COUNTER)
+    def maximum(self, feature: str) -> int:
+        """Return the maximum of a feature's counter, for `add_to_used`."""
+        return min(self.parts[feature] + self.free, MAX_COUNTER)
+
+    def without(self, feature: str, size_bytes: int) -> Usage:
+        """Return the usage after a feature has deleted so much."""
+        return evolve(self, parts={**self.parts, feature: self.parts[feature] - size_bytes})
+
+    def labelled(self, but: str = "") -> dict[str, int]:
+        """Return the parts by the names that users see, except that of the feature `but`."""
+        return {self.labels[name]: size for name, size in self.parts.items() if name != but}
 
     def can_store(self, size_bytes: int) -> bool:
         """Return whether so much can be added. If the quota is used up, not even an empty file can.
@@ -75,7 +85,7 @@ class Usage:
     def check(self, size_bytes: int) -> None:
         """Raise QuotaExceeded if so much cannot be added, see `can_store`."""
         if not self.can_store(size_bytes):
-            raise self.refusal({"files with versions and trash": self.files, "mail": self.mails})
+            raise self.refusal(self.labelled())
 
     def refusal(self, parts: Mapping[str, int]) -> QuotaExceeded:
         """Return the error for the user whose space this is. `parts` names what takes the space."""
@@ -92,46 +102,76 @@ class Usage:
 
 
 class Quotas:
-    """The quotas of all users. `default_bytes` is for accounts without one of their own (0: no limit)."""
+    """The quotas of all owners. `default_bytes` is for those without one of their own (0: no limit)."""
 
-    def __init__(self, table: Table, default_bytes: int = 0) -> None:
+    def __init__(self, table: Table, features: Sequence[Feature], default_bytes: int) -> None:
         self._table = table
+        self._features = features
         self._default_bytes = default_bytes
 
-    async def usage(self, name: str) -> Usage:
-        files, mails, quota = await gather(
-            (self._used(b"files/", name), self._used(b"mail/", name), self._quota(name))
-        )
-        return Usage(files, mails, quota)
+    async def usage(self, owner: str) -> Usage:
+        parts, quota = await both(self._parts(owner), self._quota(owner))
+        return self._usage(parts, quota)
 
-    async def check(self, name: str, size_bytes: int = 0) -> None:
-        """Raise QuotaExceeded if the user cannot add so much, see `Usage.can_store`."""
-        (await self.usage(name)).check(size_bytes)
+    async def check(self, owner: str, size_bytes: int = 0) -> None:
+        """Raise QuotaExceeded if the owner cannot add so much, see `Usage.can_store`."""
+        (await self.usage(owner)).check(size_bytes)
 
-    async def can_store(self, name: str, quota: int | None, size_bytes: int) -> bool:
+    async def can_store(self, owner: str, quota: int | None, size_bytes: int) -> bool:
         """Return whether so much can be added, see `Usage.can_store`. `quota` is that of the account."""
         quota = self._default_bytes if quota is None else quota
-        if not quota:
-            return True
-        files, mails = await gather((self._used(b"files/", name), self._used(b"mail/", name)))
-        return Usage(files, mails, quota).can_store(size_bytes)
+        return not quota or self._usage(await self._parts(owner), quota).can_store(size_bytes)
 
-    async def _quota(self, name: str) -> int:
-        account = await find_account(self._table, name)
-        return self._default_bytes if account is None or account.quota is None else account.quota
+    @retry_on_conflict
+    async def write(self, kind: RowKind, owner: str, cells: Mapping[bytes, bytes | None]) -> int:
+        """Write cells of an owner's counted row in one mutation, and return its version.
 
-    async def _used(self, area: bytes, name: str) -> int:
-        cell = await self._table.get(area + name.encode(), _USED)
-        # Files that were not counted may have been deleted.
-        return 0 if cell is None else max(0, int(cell.value))
+        None deletes a cell. The sizes of the values count, less those of the values that they replace.
+        Raises QuotaExceeded, unless the row does not grow.
+        """
+        row = kind.row(owner)
+        usage, found = await both(
+            self.usage(owner), gather(self._table.get(row, column) for column in cells)
+        )
+        operations: list[SubOperation] = []
+        added = 0
+        for (column, value), old in zip(cells.items(), found, strict=True):
+            operations.append(IfVersion(column, old.version if old else 0))
+            operations.append(DeleteCell(column) if value is None else PutCell(column, value))
+            added += len(value or b"") - (old.size if old else 0)
+        if added > 0:
+            usage.check(added)
+        [feature] = [each.name for each in self._features if kind in each.rows]
+        operations += add_to_used(added, usage.maximum(feature))
+        try:
+            return (await self._table.mutate(row, operations)).version
+        except LimitExceeded as error:
+            raise Conflict(0, None) from error  # Another write has taken the space.
+
+    async def _parts(self, owner: str) -> dict[str, int]:
+        sizes = await gather(each.usage(owner) for each in self._counted)
+        return {each.name: size for each, size in zip(self._counted, sizes, strict=True)}
+
+    async def _quota(self, owner: str) -> int:
+        found = await find_account(self._table, owner) or await find_group(self._table, owner)
+        return self._default_bytes if found is None or found.quota is None else found.quota
+
+    def _usage(self, parts: Mapping[str, int], quota: int) -> Usage:
+        labels = {each.name: each.usage_label or each.name for each in self._counted}
+        return Usage(parts, quota, labels)
+
+    @cached_property
+    def _counted(self) -> list[Feature]:
+        """The features that use space. Their list is not yet complete when this object is built."""
+        return [each for each in self._features if any(kind.is_counted for kind in each.rows)]
 
 
 def add_to_used(size_bytes: int, maximum: int = MAX_COUNTER) -> list[SubOperation]:
-    """Return the operations that count added files or mails, or removed ones if the size is negative.
+    """Return the operations that count added data, or removed data if the size is negative.
 
-    Moving files needs them too, with 0, so that `compute_used` notices it.
+    Moving data within its row needs them too, with 0, so that `compute_used` notices it.
     """
-    return [AddToCell(_USED, size_bytes, maximum)]
+    return [AddToCell(USED, size_bytes, maximum)]
 
 
 async def compute_used(table: Table, row: bytes, sizes: Callable[[], AsyncIterator[int]]) -> None:
@@ -139,17 +179,17 @@ async def compute_used(table: Table, row: bytes, sizes: Callable[[], AsyncIterat
     if await table.get(row, _COUNTED) is not None:
         return
     for _ in range(_ATTEMPTS):
-        used = await table.get(row, _USED)
+        used = await table.get(row, USED)
         total = 0
         async for size in sizes():
             total += size
         operations: list[SubOperation] = [
-            IfVersion(_USED, 0 if used is None else used.version),
-            PutCell(_USED, str(total).encode()),
+            IfVersion(USED, 0 if used is None else used.version),
+            PutCell(USED, str(total).encode()),
             PutCell(_COUNTED, b""),
         ]
         try:
             await table.mutate(row, operations)
         except Conflict:
-            continue  # Files or mails were added, moved or removed meanwhile.
+            continue  # Data was added, moved or removed meanwhile.
         return

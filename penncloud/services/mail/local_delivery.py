@@ -56,7 +56,7 @@ class LocalDelivery:
     _environment: Environment
     _accounts: Accounts
     domain: str
-    quotas: Quotas = field(default=Factory(lambda self: Quotas(self._table), takes_self=True))
+    quotas: Quotas
     other_domains: Sequence[str] = ()
     _batches: DeliveryBatches = field(
         default=Factory(lambda self: DeliveryBatches(self._table), takes_self=True), init=False

@@ -13,7 +13,6 @@ from penncloud.services.base.blobs import Blobs
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.quotas import Quotas
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.local_delivery import LocalDelivery
@@ -25,6 +24,7 @@ from penncloud.store.table import Unavailable
 from tests.harness.checkers.history import Outcome
 from tests.harness.checkers.workload import Access, User, Workload, must_succeed
 from tests.harness.checkers.workloads import Registers
+from tests.harness.clouds import cloud_on
 
 # Sizes of messages and files. Some are larger than the cells that the store writes separately.
 _SIZES = (100, 3000, 20_000, 150_000)
@@ -53,7 +53,9 @@ class Mail(Workload):
             environment, table = access.environment, access.table
             bodies = Bodies(table, environment)
             accounts = Accounts(table, environment)
-            local_delivery = LocalDelivery(table, bodies, environment, accounts, _DOMAIN)
+            local_delivery = LocalDelivery(
+                table, bodies, environment, accounts, _DOMAIN, cloud_on(table).quotas
+            )
             outbox = Outbox(environment, bodies, local_delivery, Queue(table, environment, "mx", 1))
             self._delivery = InboundDelivery(
                 environment, local_delivery, outbox, "mx", DnsClient(None)
@@ -129,7 +131,7 @@ class Files(Registers):
     def _tree(self, access: Access) -> FileTree:
         table, environment = access.table, access.environment
         blobs = Blobs(table, environment)
-        return FileTree(table, environment, blobs, Quotas(table), self._user)
+        return FileTree(table, environment, blobs, cloud_on(table).quotas, self._user)
 
     async def step(self, user: User) -> None:
         key = user.rng.choice(self._keys)

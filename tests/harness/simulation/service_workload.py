@@ -36,6 +36,7 @@ from penncloud.smtp.client import ClientSession, Content, Timeouts, Transaction
 from penncloud.store.table import Unavailable
 from tests.harness.checkers.history import Outcome
 from tests.harness.checkers.workload import SETTLE_S, LivenessError, User, Workload, must_succeed
+from tests.harness.clouds import cloud_on
 from tests.harness.simulation.cluster import HTTP_PORT, SMTP_PORT
 
 PASSWORD: Final = "correct horse battery"
@@ -375,7 +376,12 @@ class ServiceWorkload(Workload):
         table, environment = user.access.table, user.access.environment
         bodies = Bodies(table, environment)
         local_delivery = LocalDelivery(
-            table, bodies, environment, Accounts(table, environment), Cluster().domain
+            table,
+            bodies,
+            environment,
+            Accounts(table, environment),
+            Cluster().domain,
+            cloud_on(table).quotas,
         )
         self._found.subjects.clear()
         for name in [own, *(person.name for person in self._people.values())]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from penncloud.services.files import ROOT, Files, Item
+from penncloud.services.files import ROOT, Item
 from penncloud.web.dav import _depth
 from tests.web.dav.client import DavCase
 
@@ -16,7 +16,7 @@ class InfiniteDepthTests(DavCase):
             await self.check(201, "MKCOL" if path.endswith("/") else "PUT", f"/dav/{path}")
         context = self.frontend.context
         await context.cloud.accounts.create("bob", "correct horse")
-        self.files = Files(self.table, context.environment)
+        self.files = context.cloud.files
         self.bob = self.files.home("bob")
         shared = await self.bob.create_folder(ROOT, "shared")
         inner = await self.bob.create_folder(shared.id, "inner")

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from penncloud.services.files import Files
 from tests.web.dav.client import DavCase
 
 
 class SavingTests(DavCase):
     async def test_link_shows_the_file_that_has_replaced_a_renamed_and_deleted_one(self):
         context = self.frontend.context
-        files = Files(self.table, context.environment)
+        files = context.cloud.files
         await self.check(201, "PUT", "/dav/vault.kdbx", b"old")
         link = await files.shares("ann").create_link(await files.home("ann").lookup(["vault.kdbx"]))
         await self.check(201, "PUT", "/dav/new.kdbx", b"new")
@@ -20,7 +19,7 @@ class SavingTests(DavCase):
         self.assertEqual((await self.check(200, "GET", f"/s/{link.token}?download=1")).body, b"new")
 
     async def test_rclone_deletes_the_file_onto_which_it_moves_another(self):
-        files = Files(self.table, self.frontend.context.environment)
+        files = self.frontend.context.cloud.files
         for name, agent, pause_s, status in (
             ("moved", "rclone/v1.73.3", 1, 200),
             ("later", "rclone/v1.73.3", 30, 404),

@@ -14,7 +14,6 @@ from twisted.protocols.basic import LineReceiver
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.rpc.endpoints import client_endpoint, connect
-from penncloud.services.files import Files
 from tests.harness.memory_table import MemoryTable
 from tests.waiting import PATIENCE_S
 from tests.web.dav.client import DAV, LOCK, DavCase, properties, proppatch
@@ -184,7 +183,7 @@ class FileTests(DavCase):
         await self.check(204, "MOVE", "/dav/y", destination="/dav/x")
         await self.check(204, "DELETE", "/dav/x")
         context = self.frontend.context
-        home = Files(self.table, context.environment).home("ann")
+        home = context.cloud.files.home("ann")
         trashed = (await home.trash.entries()).entries
         self.assertEqual([each.entry.name for each in trashed], ["x"])
         self.assertEqual(len(await home.versions(trashed[0].entry)), 2)
@@ -413,7 +412,7 @@ class SharedFolderTests(DavCase):
         await super().setUp()
         context = self.frontend.context
         await context.cloud.accounts.create("bob", "correct horse")
-        self.files = Files(self.table, context.environment)
+        self.files = context.cloud.files
         for path in ("/dav/work", "/dav/work/team"):
             await self.check(201, "MKCOL", path)
         await self.check(201, "PUT", "/dav/work/team/plan", b"1")

@@ -2,7 +2,6 @@ from __future__ import annotations
 
 import hashlib
 
-from penncloud.services.files import Files
 from tests.web.nextcloud.client import FILES, NC, OC, ClientCase
 
 _CHECKSUM = f"SHA1:{hashlib.sha1(b'abc').hexdigest()}"
@@ -59,7 +58,7 @@ class PropertyTests(ClientCase):
         """Clients see whose folder it is and what they may do in it."""
         context = self.frontend.context
         await context.cloud.accounts.create("bob", "correct horse")
-        files = Files(context.table, context.environment)
+        files = context.cloud.files
         folder = await files.home("bob").create_folder("root", "Photos")
         await files.home("bob").create_folder(folder.id, "2026")
         await files.shares("bob").share(folder, "ann", can_edit=False)

@@ -7,7 +7,6 @@ from xml.etree import ElementTree
 from PIL import Image
 
 from penncloud.platform.config import Cluster
-from penncloud.services.files import Files
 from tests.web.nextcloud.client import FILES, ClientCase
 
 
@@ -52,7 +51,7 @@ class ServerInfoTests(ClientCase):
         """Photos have previews, also in a folder that another user shares."""
         context = self.frontend.context
         await context.cloud.accounts.create("bob", "correct horse")
-        files = Files(context.table, context.environment)
+        files = context.cloud.files
         folder = await files.home("bob").create_folder("root", "Photos")
         await files.shares("bob").share(folder, "ann", can_edit=True)
         photo = BytesIO()
