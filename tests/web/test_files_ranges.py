@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 from email.message import Message
+from types import SimpleNamespace
 from urllib.parse import unquote
 
 from hypothesis import given
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
+from twisted.web.http_headers import Headers
 
+from penncloud.services.base.http_dates import http_date
+from penncloud.web.core.conditions import is_cached
 from penncloud.web.core.security import download_type
 from penncloud.web.files._downloads import (
     NotSatisfiable,
     Range,
     disposition,
-    http_date,
-    is_cached,
     is_unmodified,
     parse_range,
 )
@@ -70,13 +72,20 @@ class Ranges(SynchronousTestCase):
 
     def test_cached(self) -> None:
         """ETags have precedence over dates, and invalid headers are ignored."""
-        self.assertTrue(is_cached('"x", W/"a"', None, '"a"', 0))
-        self.assertTrue(is_cached("*", None, '"a"', 0))
-        self.assertFalse(is_cached('"b"', http_date(2e9), '"a"', 1e9))
-        self.assertTrue(is_cached(None, http_date(1e9), '"a"', 1e9))
-        self.assertFalse(is_cached(None, http_date(1e9 - 1), '"a"', 1e9))
+
+        def has(etags, date, modified=0):
+            sent = {"if-none-match": etags, "if-modified-since": date}
+            headers = Headers({name: [each] for name, each in sent.items() if each is not None})
+            request = SimpleNamespace(getHeader=sent.get, requestHeaders=headers)
+            return is_cached(request, SimpleNamespace(etag="a", modified=modified))
+
+        self.assertTrue(has('"x", W/"a"', None))
+        self.assertTrue(has("*", None))
+        self.assertFalse(has('"b"', http_date(2e9), 1e9))
+        self.assertTrue(has(None, http_date(1e9), 1e9))
+        self.assertFalse(has(None, http_date(1e9 - 1), 1e9))
         for nonsense in ("", "yesterday", "Mon, 99 Foo 2020"):
-            self.assertFalse(is_cached(None, nonsense, '"a"', 0))
+            self.assertFalse(has(None, nonsense))
 
 
 class Names(SynchronousTestCase):

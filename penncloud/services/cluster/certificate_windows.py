@@ -5,8 +5,7 @@ The library `acme` can ask, too, but it hides the window and its explanation, an
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
-from email.utils import parsedate_to_datetime
+from datetime import datetime
 from typing import Annotated, Final, TypeVar
 
 import msgspec
@@ -17,6 +16,7 @@ from cryptography import x509
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.resources import version
 from penncloud.services.base import base64url
+from penncloud.services.base.http_dates import parse_http_date
 
 REQUEST_TIMEOUT_S: Final = 20
 _MAX_RESPONSE_BYTES: Final = 64 * 1024
@@ -81,11 +81,8 @@ def parse_retry_after(text: str, now: float) -> float | None:
     text = text.strip()
     if text.isascii() and text.isdecimal():
         return float(text)
-    try:
-        date = parsedate_to_datetime(text)
-        return max(0.0, date.replace(tzinfo=date.tzinfo or UTC).timestamp() - now)
-    except (ValueError, OverflowError):
-        return None
+    date = parse_http_date(text)
+    return None if date is None else max(0.0, date - now)
 
 
 def fetch_window(authority: str, chain: str, now: float) -> Window | None:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import contextlib
 import math
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Final, Literal, TypeVar, cast
 from urllib.parse import quote, unquote
 
@@ -53,6 +53,7 @@ _VISITOR_COOKIE_S: Final = 24 * 3600
 # "program" routes, clients send their password with each request; cookies and CSRF tokens are not used.
 Access = Literal["open", "public", "user", "admin", "program"]
 ErrorBody = Callable[[WebRequest, WebError], bytes]
+ErrorStatuses = Mapping[type[PennCloudError], int]
 _Handler = TypeVar("_Handler", bound=Callable[..., Any])
 
 
@@ -66,6 +67,7 @@ class Route:
     csrf_in_body: bool
     programs: bool
     error_body: ErrorBody | None
+    errors: ErrorStatuses
 
 
 class Application(Klein):
@@ -92,6 +94,7 @@ class Application(Klein):
         csrf_in_body: bool = False,
         programs: bool = False,
         error_body: ErrorBody | None = None,
+        errors: ErrorStatuses | None = None,
         **rule: Any,
     ) -> Callable[[_Handler], _Handler]:
         """Register the decorated function, which is called with the request and the variables in `url`.
@@ -102,10 +105,13 @@ class Application(Klein):
             Otherwise it is in the field `csrf` of a form, or in the header X-CSRF-Token.
         programs: programs can also log in with HTTP Basic authentication.
         error_body: returns the body of error responses. Otherwise it is a page, or JSON for scripts.
+        errors: the status for errors of services, whose text is the message. The first matching class counts.
         """
         if max_body_bytes is None:
             max_body_bytes = FORM_BYTES if access in ("user", "admin") else SMALL_BODY_BYTES
-        route = Route(access, streamed, max_body_bytes, csrf_in_body, programs, error_body)
+        route = Route(
+            access, streamed, max_body_bytes, csrf_in_body, programs, error_body, errors or {}
+        )
 
         def register(function: _Handler) -> _Handler:
             # Unique, although routes can share a function, and features can use the same names.
@@ -143,6 +149,11 @@ class Application(Klein):
                 if isinstance(result, Awaitable):
                     result = await result
                 return self._complete(request, result)
+            except tuple(route.errors) as error:
+                status = next(
+                    each for kind, each in route.errors.items() if isinstance(error, kind)
+                )
+                raise WebError(status, sentence(error)) from error
             finally:
                 self._slots.release(_slot_name(request), request.body)
 

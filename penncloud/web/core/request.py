@@ -247,6 +247,13 @@ class WebRequest(Request):
         """Receive the whole body into `data`. Raises the errors of `Body.read`."""
         self.data = b"".join([piece async for piece in self.body])
 
+    async def load_small(self, max_bytes: int) -> bytes | None:
+        """Receive and return the body of a streamed route, or None if it may be larger than `max_bytes`."""
+        if self.body.length is None or self.body.length > max_bytes:
+            return None
+        await self.load()
+        return self.data
+
     def form(self) -> Form:
         """Return the posted form, or an empty one. Raises WebError if it is invalid."""
         if self._form is None:

@@ -1,4 +1,4 @@
-"""Conditions of requests: the headers If-Match etc. (RFC 9110, 13.1) and If (RFC 4918, 10.4)."""
+"""The header If, with conditions on locks and ETags (RFC 4918, 10.4)."""
 
 from __future__ import annotations
 
@@ -8,10 +8,7 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.services.files import Entry
 from penncloud.web.core.errors import WebError
-from penncloud.web.core.request import WebRequest
-from penncloud.web.files import check_unchanged, has_etag, list_header
 
 # Addresses, tokens, ETags and parentheses. A lock in a folder that is moved or deleted takes four.
 MAX_IF_PARTS: Final = 400
@@ -20,21 +17,6 @@ _PART: Final = re.compile(
 )
 # Some libraries send a lock token without the angle brackets, or without the parentheses.
 _ONLY_TOKEN: Final = re.compile(r"\(?<?(urn:uuid:[0-9a-f-]{36})>?\)?")
-
-
-def check_conditions(request: WebRequest, entry: Entry | None) -> None:
-    """Raise WebError (412) unless the entry is in a state in which the client wants to change it.
-
-    `entry` is None if it does not exist. If-None-Match of GET and HEAD is not checked here: it has another
-    status.
-    """
-    check_unchanged(request, entry)
-    if_none_match = list_header(request, "if-none-match")
-    if if_none_match is None or entry is None or request.method in (b"GET", b"HEAD"):
-        return
-    # RFC 9110, 13.1.2: weak ETags match, too.
-    if has_etag(if_none_match.replace("W/", ""), f'"{entry.etag}"'):
-        raise WebError(412, "The file already exists.")
 
 
 @frozen

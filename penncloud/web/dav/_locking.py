@@ -12,10 +12,10 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.files import NoSuchEntry
 from penncloud.services.files.locks import MAX_TIMEOUT_S, Lock, Locked, NoSuchLock
+from penncloud.web.core.conditions import check_conditions
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav._call import Call
-from penncloud.web.dav._conditions import check_conditions
 from penncloud.web.dav._errors import DavError, locked_error
 from penncloud.web.dav._properties import Context, Resource, active_lock
 from penncloud.web.dav._xml import CONTENT_TYPE, DECLARATIONS, HEADER, parse, serialize

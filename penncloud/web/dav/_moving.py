@@ -6,9 +6,9 @@ import math
 
 from penncloud.services.files import Entry, Item
 from penncloud.services.files.locks import is_below
+from penncloud.web.core.conditions import check_conditions
 from penncloud.web.core.errors import WebError
 from penncloud.web.dav._call import Call, Target
-from penncloud.web.dav._conditions import check_conditions
 from penncloud.web.dav._times import Times
 
 

@@ -14,6 +14,8 @@ from typing import Final
 
 from attrs import define, frozen
 
+from penncloud.services.base.http_dates import http_date
+from penncloud.services.base.media_types import media_type
 from penncloud.services.files import Entry
 from penncloud.services.files.favourites import FAVOURITE, Favourites
 from penncloud.services.files.locks import Lock, Path
@@ -21,7 +23,6 @@ from penncloud.services.identity.quotas import Usage
 from penncloud.web.dav._addresses import Root
 from penncloud.web.dav._times import CREATED, MODIFIED, creation_time
 from penncloud.web.dav._xml import PropertyQuery, Tag, escape
-from penncloud.web.files import http_date, media_type
 
 LOCKDISCOVERY: Final = "{DAV:}lockdiscovery"
 QUOTA_AVAILABLE: Final = "{DAV:}quota-available-bytes"

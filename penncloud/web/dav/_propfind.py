@@ -10,8 +10,8 @@ from attrs import evolve
 from penncloud.services.files import ROOT, Entry, NoSuchEntry
 from penncloud.services.files.favourites import FAVOURITE, is_shared
 from penncloud.services.files.locks import Path
+from penncloud.web.core.conditions import check_conditions
 from penncloud.web.dav._call import Call
-from penncloud.web.dav._conditions import check_conditions
 from penncloud.web.dav._depth import covered
 from penncloud.web.dav._properties import (
     LOCKDISCOVERY,

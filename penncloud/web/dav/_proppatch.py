@@ -11,8 +11,8 @@ from attrs import define, field
 
 from penncloud.services.files import Entry
 from penncloud.services.files.favourites import FAVOURITE, Favourites
+from penncloud.web.core.conditions import check_conditions
 from penncloud.web.dav._call import Call
-from penncloud.web.dav._conditions import check_conditions
 from penncloud.web.dav._properties import CHECKSUMS, propstat
 from penncloud.web.dav._times import CREATED, MODIFIED, parse_time
 from penncloud.web.dav._xml import Tag, multistatus, parse_proppatch

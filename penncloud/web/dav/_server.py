@@ -6,19 +6,20 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 from urllib.parse import quote
 
-from penncloud.services.base.blobs import UploadExpired
+from penncloud.services.base.blobs import INLINE_BYTES, UploadExpired
 from penncloud.services.base.concurrency import both
 from penncloud.services.files import Entry, Files, FilesError, NameTaken
 from penncloud.services.files.favourites import Favourites
 from penncloud.services.files.locks import Path
 from penncloud.web.core.application import Application
+from penncloud.web.core.conditions import check_conditions
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav._addresses import Root
 from penncloud.web.dav._call import Call, Target
 from penncloud.web.dav._checksums import Checksum
-from penncloud.web.dav._conditions import IfHeader, check_conditions
+from penncloud.web.dav._conditions import IfHeader
 from penncloud.web.dav._errors import error_body, web_error
 from penncloud.web.dav._locking import Locking
 from penncloud.web.dav._moving import copy, delete, move
@@ -27,7 +28,7 @@ from penncloud.web.dav._propfind import Describer, propfind
 from penncloud.web.dav._proppatch import proppatch
 from penncloud.web.dav._times import Times
 from penncloud.web.dav._xml import PropertyQuery, parse_propfind
-from penncloud.web.files import in_background, send_content, small_content
+from penncloud.web.files import in_background, send_content
 
 # Maximum body of all requests except PUT.
 _MAX_XML_BYTES: Final = 128 * 1024
@@ -194,7 +195,7 @@ class WebDav:
 
         checksum = Checksum(request)
         # A small file is received first, so that everything has to be checked only once.
-        content = await small_content(request)
+        content = await request.load_small(INLINE_BYTES)
         if content is not None:
             checksum.update(content)
             checksum.check()

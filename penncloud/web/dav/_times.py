@@ -8,10 +8,10 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.services.base.http_dates import parse_http_date
 from penncloud.services.files import Entry
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav._xml import stored_text
-from penncloud.web.files import parse_http_date
 
 # The properties of WebDAV, Nextcloud and Windows, in this order.
 MODIFIED: Final = (

@@ -21,41 +21,28 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.events import RowHint
 from penncloud.web.files._actions import Actions
 from penncloud.web.files._details import Details
-from penncloud.web.files._downloads import (
-    check_unchanged,
-    has_etag,
-    http_date,
-    list_header,
-    parse_http_date,
-    send_content,
-)
+from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import describe, has_thumbnail, icon, media_type, url_of
 from penncloud.web.files._previews import MAX_TEXT_BYTES, Previews
 from penncloud.web.files._search import SearchPages
 from penncloud.web.files._shares import LinkPages, ShareDialog, end_of_day, send_share_notice
 from penncloud.web.files._trash import TrashActions
 from penncloud.web.files._tus import Tus
-from penncloud.web.files._uploads import Uploads, in_background, small_content
+from penncloud.web.files._uploads import Uploads, in_background
 from penncloud.web.files._zip import ZipDownloads
 
 __all__ = [
     "MAX_TEXT_BYTES",
     "Previews",
-    "check_unchanged",
     "describe",
     "end_of_day",
-    "has_etag",
     "has_thumbnail",
-    "http_date",
     "icon",
     "in_background",
-    "list_header",
     "media_type",
     "mount",
-    "parse_http_date",
     "send_content",
     "send_share_notice",
-    "small_content",
     "url_of",
 ]
 

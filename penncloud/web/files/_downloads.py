@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import math
 import re
 from contextlib import aclosing
-from datetime import UTC
-from email.utils import parsedate_to_datetime
 from typing import Final
 from urllib.parse import quote
 
 from attrs import frozen
-from twisted.web.http import datetimeToString
 
+from penncloud.services.base.http_dates import http_date
 from penncloud.services.base.media_types import media_type
 from penncloud.services.files import Entry, FileTree, Home
+from penncloud.web.core.conditions import check_conditions, is_cached
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import download_type
@@ -34,14 +32,9 @@ async def send_content(
 ) -> None:
     """Respond to GET or HEAD with a file. `view`: display it if its type is safe."""
     etag = f'"{entry.etag}"'
-    check_unchanged(request, entry)
+    check_conditions(request, entry)
     _set_headers(request, entry, etag, view)
-    if is_cached(
-        list_header(request, "if-none-match"),
-        request.getHeader("if-modified-since"),
-        etag,
-        entry.modified,
-    ):
+    if is_cached(request, entry):
         request.setResponseCode(304)
         request.finish()
         return
@@ -136,72 +129,12 @@ def parse_range(header: str, size: int) -> Range | None:
     return Range(start, stop - start)
 
 
-def http_date(unix_s: float) -> str:
-    """Return a date for the header Last-Modified."""
-    date: bytes = datetimeToString(unix_s)
-    return date.decode("ascii")
-
-
-def parse_http_date(text: str) -> float | None:
-    """Return the Unix time for a date in one of the three formats of RFC 9110, 5.6.7, or None."""
-    try:
-        date = parsedate_to_datetime(text)
-    except (ValueError, OverflowError):
-        return None
-    return (date if date.tzinfo else date.replace(tzinfo=UTC)).timestamp()
-
-
 def is_unmodified(if_range: str | None, etag: str, modified: float) -> bool:
     """Return whether an If-Range header matches (RFC 9110, 13.1.5)."""
     if if_range is None:
         return True
     value = if_range.strip()
     return value in (etag, http_date(modified))
-
-
-def list_header(request: WebRequest, name: str) -> str | None:
-    """Return a header whose list of values can be spread over several lines (RFC 9110, 5.3)."""
-    lines = request.requestHeaders.getRawHeaders(name.encode())
-    return None if lines is None else b",".join(lines).decode("utf-8", "replace")
-
-
-def check_unchanged(request: WebRequest, entry: Entry | None) -> None:
-    """Raise WebError (412) if If-Match or If-Unmodified-Since is false (RFC 9110, 13.2.2).
-
-    `entry` is None if it does not exist.
-    """
-    if_match = list_header(request, "if-match")
-    if if_match is not None:
-        is_changed = not has_etag(if_match, None if entry is None else f'"{entry.etag}"')
-    else:
-        since = request.getHeader("if-unmodified-since")
-        is_changed = entry is not None and is_modified_since(since, entry.modified) is True
-    if is_changed:
-        raise WebError(412, "The file has been changed in the meantime.")
-
-
-def is_cached(
-    if_none_match: str | None, if_modified_since: str | None, etag: str, modified: float
-) -> bool:
-    """Return whether the client has this version (RFC 9110, 13.1.2 and 13.1.3)."""
-    if if_none_match is not None:
-        return has_etag(if_none_match.replace("W/", ""), etag)
-    return if_modified_since is not None and is_modified_since(if_modified_since, modified) is False
-
-
-def has_etag(header: str, etag: str | None) -> bool:
-    """Return whether a list of ETags, or "*", includes the ETag of a file; None: there is no file.
-
-    The quotes can be missing, because some libraries remove them from the ETags that they return.
-    """
-    tags = [tag.strip() for tag in header.split(",")]
-    return etag is not None and (etag in tags or etag.strip('"') in tags or tags == ["*"])
-
-
-def is_modified_since(header: str | None, modified: float) -> bool | None:
-    """Return whether a file is newer than the date in a header, or None without a valid date."""
-    since = parse_http_date(header) if header else None
-    return None if since is None else math.floor(modified) > since
 
 
 def disposition(kind: str, name: str) -> str:

@@ -25,6 +25,7 @@ from typing import Final
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.blobs import UploadExpired
+from penncloud.services.base.http_dates import http_date
 from penncloud.services.files import (
     AlreadyStored,
     Changed,
@@ -43,7 +44,6 @@ from penncloud.web.core.forms import Form, parse_number
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._actions import Actions
 from penncloud.web.files._arguments import folder_at
-from penncloud.web.files._downloads import http_date
 from penncloud.web.files._entries import error_response
 from penncloud.web.files._uploads import in_background, modified_time
 

@@ -73,7 +73,7 @@ class Uploads:
             "modified": modified_time(query),
             "upload_id": upload_id(request),
         }
-        content = await small_content(request)
+        content = await request.load_small(INLINE_BYTES)
         if content is not None:
             _check_size(len(content), expected)
             try:
@@ -225,15 +225,6 @@ class FormUpload:
         if error.retryable:
             raise error
         self.errors.append(sentence(error))
-
-
-async def small_content(request: WebRequest) -> bytes | None:
-    """Receive and return the body of a streamed route if `Home.create_file` can store it with one write."""
-    length = request.body.length
-    if length is None or length > INLINE_BYTES:
-        return None
-    await request.load()
-    return request.data
 
 
 def modified_time(fields: Form) -> float | None:

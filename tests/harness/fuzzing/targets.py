@@ -33,7 +33,7 @@ from penncloud.services.mail.imports.mbox import read_mbox
 from penncloud.services.mail.imports.source import Unreadable
 from penncloud.services.mail.search import query, texts
 from penncloud.smtp import commands, conversion, data
-from penncloud.web.core import forms
+from penncloud.web.core import conditions, forms
 from penncloud.web.core.errors import WebError
 from penncloud.web.dav import _addresses, _conditions, _times, _xml
 from penncloud.web.files import _downloads
@@ -232,7 +232,7 @@ def dav_header(given):
         _addresses.Root("/dav").path_of_url(request, given)
     with suppress(_downloads.NotSatisfiable):
         _downloads.parse_range(_text(given), 1000)
-    _downloads.has_etag(_text(given), '"1"')
+    conditions.has_etag(_text(given), "1")
     _times.parse_time(_text(given))
 
 

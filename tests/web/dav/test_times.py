@@ -7,10 +7,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.base.http_dates import http_date
 from penncloud.services.files import ROOT, Item
 from penncloud.services.files.tree import put_entry
 from penncloud.web.dav._times import parse_time
-from penncloud.web.files import http_date
 from tests.web.dav.client import DAV, proppatch, statuses
 from tests.web.nextcloud.client import FILES, ClientCase
 
