@@ -9,8 +9,8 @@ import zipfile
 from pathlib import Path
 from urllib.parse import quote
 
-from penncloud.services.files import Entry
-from penncloud.web.files._zip_format import Member, zip_pieces
+from penncloud.services.base.zip_format import Member, zip_pieces
+from tests.services.test_zip_format import each_of
 from tests.web.dav.programs import ProgramCase
 
 _JAVA = f"java '{Path(__file__).with_name('ReadZip.java')}' <files.zip"
@@ -72,18 +72,26 @@ class DownloadTests(ZipCase):
 class LargeFileTests(ZipCase):
     async def test_sizes_and_offsets_above_32_bits(self):
         """The archive is a sparse file, which needs less than 1 GB of the disk."""
-        sizes = {"between 2 and 4 GB": 2**31 + 1, "above 4 GB": 2**32 + 1, "last": 1}
+        sizes = {
+            "between 2 and 4 GB": 2**31 + 1,
+            "above 4 GB": 2**32 + 1,
+            "unknown": 2**32 + 2,
+            "last": 1,
+        }
         zeros = bytes(2**20)
 
-        async def read(entry):
-            for start in range(0, entry.size, len(zeros)):
-                yield zeros[: entry.size - start]
+        async def read(size):
+            for start in range(0, size, len(zeros)):
+                yield zeros[: size - start]
 
-        members = [Member(name, Entry("", name, "file", 1e9, size)) for name, size in sizes.items()]
+        members = [
+            Member(name, read(size), 1e9, None if name == "unknown" else size)
+            for name, size in sizes.items()
+        ]
         path = self.directory / "files.zip"
         self.addCleanup(path.unlink)
         with path.open("wb") as file:
-            async for piece in zip_pieces(members, read):
+            async for piece in zip_pieces(each_of(members)):
                 for start in range(0, len(piece), 4096):
                     page = piece[start : start + 4096]
                     if zeros.startswith(page):

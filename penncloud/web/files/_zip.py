@@ -5,17 +5,17 @@ A zip file is created while it is sent, so it needs neither a temporary file nor
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing
 from typing import Final
 
+from penncloud.services.base.zip_format import MAX_PATH_BYTES, Member, zip_pieces
 from penncloud.services.files import Entry, Files, FilesError, FileTree, Home, NoSuchEntry, list_all
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
 from penncloud.web.files._downloads import disposition
 from penncloud.web.files._entries import error_response
-from penncloud.web.files._zip_format import MAX_PATH_BYTES, Member, zip_pieces
 
 # The members of a zip file are kept in memory, with about 1 kB each.
 MAX_MEMBERS: Final = 20_000
@@ -68,36 +68,42 @@ async def send_zip(
     request: WebRequest, home: Home | FileTree, name: str, selected: Sequence[Entry]
 ) -> None:
     """Send a zip file with files and folders. Raises FilesError or WebError before the response begins."""
-    members = await _find_members(home, selected)
+    found = await _find_members(home, selected)
+
+    async def members() -> AsyncIterator[Member]:
+        for path, entry in found:
+            content = None if entry.is_folder else home.read(entry)
+            yield Member(path, content, entry.modified, entry.size)
+
     request.setHeader("content-type", "application/zip")
     request.setHeader("content-disposition", disposition("attachment", f"{name}.zip"))
-    async with aclosing(zip_pieces(members, home.read)) as pieces:
+    async with aclosing(zip_pieces(members())) as pieces:
         async for piece in pieces:
             await request.send(piece)
     request.finish()
 
 
-async def _find_members(home: Home | FileTree, selected: Sequence[Entry]) -> list[Member]:
-    """Return the selected entries and everything below them. Raises WebError if that is too much."""
-    members = [
-        Member(name, entry) for name, entry in {each.name: each for each in selected}.items()
-    ]
+async def _find_members(
+    home: Home | FileTree, selected: Sequence[Entry]
+) -> list[tuple[str, Entry]]:
+    """Return the selected entries and all below them, with their paths. Raises WebError if too many."""
+    members = list({each.name: each for each in selected}.items())
     paths_bytes = 0
-    for member in members:  # grows meanwhile
-        if not member.entry.is_folder:
+    for parent_path, parent in members:  # grows meanwhile
+        if not parent.is_folder:
             continue
-        async for entry in list_all(home, member.entry.id):
+        async for entry in list_all(home, parent.id):
             if len(members) == MAX_MEMBERS:
                 raise WebError(
                     413,
                     f"A zip file can have at most {MAX_MEMBERS:,} files. Download the folders one by one.",
                 )
-            path = f"{member.path}/{entry.name}"
+            path = f"{parent_path}/{entry.name}"
             paths_bytes += len(path.encode())
             if len(path.encode()) > MAX_PATH_BYTES or paths_bytes > MAX_PATHS_BYTES:
                 raise WebError(
                     413,
                     "The folders are nested too deeply for a zip file. Download them one by one.",
                 )
-            members.append(Member(path, entry))
+            members.append((path, entry))
     return members

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import random
 import struct
+import tracemalloc
 import zipfile
 import zlib
 
@@ -13,8 +14,7 @@ from hypothesis import strategies as st
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.files import Entry
-from penncloud.web.files._zip_format import Member, zip_pieces
+from penncloud.services.base.zip_format import BadMember, Member, zip_pieces
 
 
 def read_as_stream(data):
@@ -41,34 +41,63 @@ def read_as_stream(data):
     return found
 
 
+async def each_of(items):
+    for item in items:
+        yield item
+
+
 class ZipFormatTests(SynchronousTestCase):
-    def write(self, contents, piece_bytes=2**20, modified=1e9):
+    def pack(self, members):
+        async def join():
+            return b"".join([piece async for piece in zip_pieces(each_of(members))])
+
+        return Deferred.fromCoroutine(join())
+
+    def write(self, contents, piece_bytes=2**20, modified=1e9, has_sizes=True):
         """Return a zip file with these contents. Names of folders end with a slash."""
 
-        async def read(entry):
-            content = contents[entry.id]
-            for start in range(0, len(content), piece_bytes):
-                yield content[start : start + piece_bytes]
+        def read(content):
+            starts = range(0, len(content), piece_bytes)
+            return each_of([b"", *(content[start : start + piece_bytes] for start in starts)])
 
-        async def write():
-            members = [
-                Member(
-                    name.rstrip("/"),
-                    Entry(name, "", "folder", modified, size=99)
-                    if name.endswith("/")
-                    else Entry(name, "", "file", modified, size=len(content)),
-                )
-                for name, content in contents.items()
-            ]
-            return b"".join([piece async for piece in zip_pieces(members, read)])
-
-        return self.successResultOf(Deferred.fromCoroutine(write()))
+        members = [
+            Member(name.rstrip("/"), None, modified, 99)
+            if name.endswith("/")
+            else Member(name, read(content), modified, len(content) if has_sizes else None)
+            for name, content in contents.items()
+        ]
+        return self.successResultOf(self.pack(members))
 
     def check(self, contents, **options):
-        data = self.write(contents, **options)
-        self.assertEqual(read_as_stream(data), contents)
-        with zipfile.ZipFile(io.BytesIO(data)) as archive:
-            self.assertEqual({name: archive.read(name) for name in archive.namelist()}, contents)
+        for has_sizes in (True, False):
+            data = self.write(contents, has_sizes=has_sizes, **options)
+            self.assertEqual(read_as_stream(data), contents)
+            with zipfile.ZipFile(io.BytesIO(data)) as archive:
+                found = {name: archive.read(name) for name in archive.namelist()}
+            self.assertEqual(found, contents)
+
+    def test_content_of_another_size_than_announced_is_an_error(self):
+        for size in (2, 70_000):
+            packing = self.pack([Member("a", each_of([b"abc", bytes(66_000)]), 1e9, size)])
+            self.assertIn("66003 instead of", str(self.failureResultOf(packing, BadMember).value))
+
+    def test_too_long_path_is_an_error(self):
+        self.failureResultOf(self.pack([Member("a/" * 40_000, None, 1e9)]), BadMember)
+
+    def test_more_members_than_16_bits_can_count(self):
+        data = self.successResultOf(self.pack(Member(str(n), None, 1e9) for n in range(65_540)))
+        self.assertEqual(struct.unpack_from("<Q", data, data.rindex(b"PK\6\6") + 32), (65_540,))
+        self.assertEqual(zipfile.ZipFile(io.BytesIO(data)).namelist()[-1], "65539/")
+
+    def test_memory_does_not_grow_with_the_directory(self):
+        async def count():
+            members = (Member(f"{n:020000}", None, 1e9) for n in range(1500))
+            return sum([len(piece) async for piece in zip_pieces(each_of(members))])
+
+        tracemalloc.start()
+        self.addCleanup(tracemalloc.stop)
+        self.assertGreater(self.successResultOf(Deferred.fromCoroutine(count())), 60_000_000)
+        self.assertLess(tracemalloc.get_traced_memory()[1], 12_000_000)
 
     def test_folders_empty_files_and_names(self):
         self.check({"Größe/": b"", "Größe/empty": b"", "日本語.txt": b"text", "😀": b"PK\7\10" * 9})
@@ -95,12 +124,8 @@ class ZipFormatTests(SynchronousTestCase):
 
     def test_zip64_only_for_sizes_above_32_bits(self):
         """Readers of streams choose the form of the descriptor by the size, not by the header."""
-
-        async def read(entry):
-            yield b"x"
-
         for size, version, extra_id in ((3 * 2**30, 20, 0x5455), (2**32, 45, 1)):
-            pieces = zip_pieces([Member("f", Entry("1", "f", "file", 0.0, size=size))], read)
+            pieces = zip_pieces(each_of([Member("f", each_of([bytes(2**20)]), 0.0, size)]))
 
             async def first(pieces=pieces):
                 piece = await anext(pieces)

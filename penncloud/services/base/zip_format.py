@@ -1,0 +1,208 @@
+"""Writes a zip file while it is sent, in a form that programs can also read while it arrives.
+
+The section numbers are those of PKWARE's APPNOTE 6.3.10.
+
+The checksum of a file is known only after its content, so it follows in a data descriptor. Readers such as
+Java's ZipInputStream then need a content that marks its own end, which a stored member does not. So contents
+are in the format Deflate, in blocks without compression: most large files are compressed already.
+
+These readers also expect ZIP64 sizes in a descriptor exactly if a size needs more than 32 bits. The module
+`zipfile` writes them from 2 GB on, so it cannot be used.
+
+The directory, without which no program takes the file for complete, is written only if nothing has failed.
+"""
+
+from __future__ import annotations
+
+import math
+import struct
+import time
+import zlib
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator
+from contextlib import aclosing
+from tempfile import SpooledTemporaryFile
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+
+MAX_PATH_BYTES: Final = 0xFFFE
+# Smaller parts are joined. So an error at the beginning can still set the status of a response.
+_PIECE_BYTES: Final = 64 * 1024
+# A larger directory waits in a temporary file.
+_DIRECTORY_MEMORY_BYTES: Final = 4 * 1024 * 1024
+# In a field for a count, a size or an offset, these values mean that the real one is in a ZIP64 record.
+_MAX_16: Final = 0xFFFF
+_MAX_32: Final = 0xFFFFFFFF
+# A block of Deflate without compression (RFC 1951, 3.2.4): is it the last, its length, and the complement.
+_BLOCK: Final = struct.Struct("<?HH")
+_BLOCK_BYTES: Final = 0xFFFF
+_STORED, _DEFLATED = 0, 8
+_HAS_DESCRIPTOR, _UTF8 = 1 << 3, 1 << 11
+_VERSION, _VERSION_ZIP64 = 20, 45
+_MADE_ON_UNIX: Final = 3 << 8 | _VERSION_ZIP64
+# Unix file types and permissions, and the MS-DOS attribute of folders.
+_FOLDER_ATTRIBUTES: Final = 0o40755 << 16 | 0x10
+_FILE_ATTRIBUTES: Final = 0o100644 << 16
+# Extra fields: 64-bit sizes, and the time of modification in UTC. The ordinary time has no time zone.
+_ZIP64, _TIMESTAMP = 0x0001, 0x5455
+# The ordinary time is between 1980 and 2107. In Unix seconds:
+_FIRST_DOS_TIME, _LAST_DOS_TIME = 315_532_800, 4_354_819_198
+
+
+class BadMember(PennCloudError):
+    """The path of a member is too long, or its content does not have the announced size."""
+
+
+@frozen
+class Member:
+    """A file in a zip file, or a folder if it has no `content`.
+
+    path: with slashes between the names. modified: Unix seconds. size: in bytes; None if it is unknown.
+    """
+
+    path: str
+    content: AsyncIterator[bytes] | None
+    modified: float
+    size: int | None = None
+
+    @property
+    def has_descriptor(self) -> bool:
+        return self.content is not None and self.size != 0
+
+    @property
+    def is_zip64(self) -> bool:
+        """Whether it is known in advance that a size needs more than 32 bits."""
+        size = self.size if self.content is not None and self.size else 0
+        return size + _BLOCK.size * -(-size // _BLOCK_BYTES) > _MAX_32
+
+
+async def zip_pieces(members: AsyncIterable[Member]) -> AsyncGenerator[bytes, None]:
+    """Yield a zip file in pieces, with bounded memory. Raises BadMember and the errors of the contents."""
+    pending: list[bytes | memoryview] = []
+    pending_bytes = 0
+    async with aclosing(_parts(members)) as parts:
+        async for more in parts:
+            pending += more
+            pending_bytes += sum(map(len, more))
+            if pending_bytes >= _PIECE_BYTES:
+                yield b"".join(pending)
+                pending, pending_bytes = [], 0
+    if pending:
+        yield b"".join(pending)
+
+
+async def _parts(members: AsyncIterable[Member]) -> AsyncGenerator[list[bytes | memoryview], None]:
+    offset = count = 0
+    with SpooledTemporaryFile(_DIRECTORY_MEMORY_BYTES) as directory:
+        async for member in members:
+            if len(member.path.encode()) > MAX_PATH_BYTES:
+                raise BadMember(f"“{member.path[:100]}…” is nested too deeply for a zip file")
+            header, descriptor = _local_header(member), b""
+            yield [header]
+            crc = size = packed_size = 0
+            if member.content is not None and member.has_descriptor:
+                try:
+                    async for piece in member.content:
+                        blocks = _blocks(piece, size, member.size)
+                        crc, size = zlib.crc32(piece, crc), size + len(piece)
+                        packed_size += sum(map(len, blocks))
+                        yield blocks
+                finally:
+                    if isinstance(member.content, AsyncGenerator):
+                        await member.content.aclose()
+                if member.size is None:
+                    yield [_BLOCK.pack(True, 0, 0xFFFF)]
+                    packed_size += _BLOCK.size
+                elif size != member.size:
+                    raise BadMember(f"“{member.path}” has {size} instead of {member.size} bytes")
+                layout = "<4sLQQ" if packed_size > _MAX_32 else "<4sLLL"  # 4.3.9
+                descriptor = struct.pack(layout, b"PK\7\10", crc, packed_size, size)
+                yield [descriptor]
+            directory.write(_central_header(member, crc, packed_size, size, offset))
+            offset += len(header) + packed_size + len(descriptor)
+            count += 1
+        end = _end_of_directory(count, directory.tell(), offset)
+        directory.seek(0)
+        while piece := directory.read(_PIECE_BYTES):
+            yield [piece]
+        yield [end]
+
+
+def _blocks(piece: bytes, position: int, size: int | None) -> list[bytes | memoryview]:
+    """Return the piece at a position of a content, with the headers of the blocks that begin in it."""
+    parts: list[bytes | memoryview] = []
+    rest = memoryview(piece)
+    if size is None:
+        # Each piece has blocks of its own, and none of them is the last one.
+        position = 0
+    end = max(size or 0, position + len(piece))
+    while rest:
+        in_block = position % _BLOCK_BYTES
+        if not in_block:
+            length = min(end - position, _BLOCK_BYTES)
+            parts.append(_BLOCK.pack(position + length == size, length, length ^ 0xFFFF))
+        part = rest[: _BLOCK_BYTES - in_block]
+        parts.append(part)
+        rest = rest[len(part) :]
+        position += len(part)
+    return parts
+
+
+def _local_header(member: Member) -> bytes:
+    """Return the header before the content (4.3.7). Checksum and sizes are 0 or in the descriptor."""
+    size, large = (_MAX_32, [0, 0]) if member.is_zip64 else (0, [])
+    fields, name_and_extra = _common_fields(member, 0, size, size, large)
+    return b"PK\3\4" + fields + name_and_extra
+
+
+def _central_header(member: Member, crc: int, packed_size: int, size: int, offset: int) -> bytes:
+    """Return the header in the central directory (4.3.12)."""
+    large = []
+    if max(packed_size, offset) >= _MAX_32:
+        large = [size, packed_size, offset]
+        size = packed_size = offset = _MAX_32
+    fields, name_and_extra = _common_fields(member, crc, packed_size, size, large)
+    attributes = _FOLDER_ATTRIBUTES if member.content is None else _FILE_ATTRIBUTES
+    start = struct.pack("<4sH", b"PK\1\2", _MADE_ON_UNIX)
+    return start + fields + struct.pack("<HHHLL", 0, 0, 0, attributes, offset) + name_and_extra
+
+
+def _common_fields(
+    member: Member, crc: int, packed_size: int, size: int, large: list[int]
+) -> tuple[bytes, bytes]:
+    """Return the fixed and the variable fields of both headers. `large` has the values for ZIP64 (4.5.3)."""
+    name = (member.path + "/" * (member.content is None)).encode()
+    seconds = math.floor(member.modified)
+    extra = struct.pack(f"<HH{len(large)}Q", _ZIP64, 8 * len(large), *large) if large else b""
+    if -(2**31) <= seconds < 2**32:
+        extra += struct.pack("<HHBL", _TIMESTAMP, 5, 1, seconds % 2**32)
+    dos = time.gmtime(min(max(seconds, _FIRST_DOS_TIME), _LAST_DOS_TIME))
+    fields = struct.pack(
+        "<HHHHHLLLHH",
+        _VERSION_ZIP64 if large else _VERSION,
+        _UTF8 | (_HAS_DESCRIPTOR if member.has_descriptor else 0),
+        _DEFLATED if member.has_descriptor else _STORED,
+        dos.tm_hour << 11 | dos.tm_min << 5 | dos.tm_sec // 2,
+        (dos.tm_year - 1980) << 9 | dos.tm_mon << 5 | dos.tm_mday,
+        crc,
+        packed_size,
+        size,
+        len(name),
+        len(extra),
+    )
+    return fields, name + extra
+
+
+def _end_of_directory(count: int, size: int, offset: int) -> bytes:
+    """Return the records after the central directory (4.3.14 to 4.3.16)."""
+    records = b""
+    if max(size, offset) >= _MAX_32 or count >= _MAX_16:
+        versions = (_MADE_ON_UNIX, _VERSION_ZIP64)
+        records = struct.pack(
+            "<4sQHHLLQQQQ", b"PK\6\6", 44, *versions, 0, 0, count, count, size, offset
+        )
+        records += struct.pack("<4sLQL", b"PK\6\7", 0, offset + size, 1)
+    count, size, offset = min(count, _MAX_16), min(size, _MAX_32), min(offset, _MAX_32)
+    return records + struct.pack("<4sHHHHLLH", b"PK\5\6", 0, 0, count, count, size, offset, 0)
