@@ -65,6 +65,10 @@ class Throttle:
         changed = _Count(count.since, count.events + 1)
         await self._table.put_if_version(*_cell(limit, key), version, msgspec.json.encode(changed))
 
+    async def forget(self, limit: Limit, key: str) -> None:
+        """Delete the counter of a key that no longer exists."""
+        await self._table.delete(*_cell(limit, key))
+
     async def _read(self, limit: Limit, key: str) -> tuple[_Count, int]:
         """Return the count of the current window and the version of its cell."""
         now = self._now()

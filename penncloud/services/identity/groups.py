@@ -19,6 +19,7 @@ from penncloud.services.identity.accounts import (
     NameTaken,
     NoSuchAccount,
     check_not_foreign,
+    check_not_reserved,
     is_valid_name,
 )
 from penncloud.services.identity.names import GROUPS, find_name
@@ -73,6 +74,8 @@ class Groups:
             raise NameTaken(f"There is already a user {name}.")
         if await find_name(self._table, name) == "alias":
             raise NameTaken(f"There is already an alias {name}.")
+        if await find_group(self._table, name) is None:
+            await check_not_reserved(self._table, name)
         await self._check_accounts(members)
         group = Group(tuple(sorted({*members})), description)
         try:
