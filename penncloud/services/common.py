@@ -12,6 +12,9 @@ from penncloud.rpc.registration import new_incarnation
 from penncloud.services.base.audit import AuditLog
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.feature import BaseFeature
+from penncloud.services.base.job_runner import JobRunner
+from penncloud.services.base.jobs import Jobs
+from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.throttle import Throttle
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.authentication import Authenticator
@@ -46,6 +49,10 @@ class Common:
         self.role = role or Role()
         self.incarnation = new_incarnation(environment)
         self.features: list[Feature] = []
+        self.jobs = Jobs(table, environment)
+        server = self.role.id or "a command"
+        self.job_runner = JobRunner(self.jobs, table, environment, server, self.incarnation)
+        self.migrations = Migrations(table)
         self.audit = AuditLog(table, environment)
         self.throttle = Throttle(table, environment.now)
         self.accounts = Accounts(table, environment, hasher)
@@ -55,7 +62,7 @@ class Common:
         self.groups = Groups(table, self.accounts)
         self.invitations = Invitations(table, environment)
         self.quotas = Quotas(table, self.features, cluster.quota_bytes)
-        self.features += [BaseFeature(table), IdentityFeature(table)]
+        self.features += [BaseFeature(table, self.jobs), IdentityFeature(table)]
 
     def feature(self, kind: type[_F]) -> _F:
         """Return the feature of this class."""

@@ -132,6 +132,7 @@ class HttpNode:
             workers=lambda: self._server.workers,
         )
         self._registration.start()
+        self._cloud.job_runner.start()
         self._cleanup.start()
         self._certificate_renewal.start()
         self._ensuring_admin = Deferred.fromCoroutine(
@@ -148,6 +149,7 @@ class HttpNode:
             self._ensuring_admin.cancel()
         self._cleanup.stop()
         self._certificate_renewal.stop()
+        await self._cloud.job_runner.stop()
         if self._registration is not None:
             await self._registration.stop()
         await self._server.stop()

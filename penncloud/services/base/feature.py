@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.jobs import Jobs
+from penncloud.store.table import Table
 
 
 class BaseFeature(Feature):
@@ -14,6 +16,14 @@ class BaseFeature(Feature):
             "blob/{id}/{number}",
             "A chunk of the content of a file or message. With a bucket, it is an object there.",
             {"data": "the bytes, written once"},
+        ),
+        RowKind(
+            "jobs/{kind}",
+            "The background work of one kind.",
+            {
+                "job/KEY": "JSON: the times of the next runs, the last error, and the lease",
+                "due/MS/KEY": "JSON: the lease. MS is the time of the next run in hex, and 0 during a run",
+            },
         ),
         RowKind("audit", "The audit log.", {"e/TIME/ID": "JSON: an action of an administrator"}),
         RowKind(
@@ -29,3 +39,11 @@ class BaseFeature(Feature):
             },
         ),
     )
+
+    def __init__(self, table: Table, jobs: Jobs) -> None:
+        super().__init__(table)
+        self._jobs = jobs
+
+    async def delete(self, owner: str) -> None:
+        for kind in self._jobs.owner_kinds:
+            await self._jobs.cancel(kind, owner)

@@ -1,0 +1,282 @@
+"""Jobs: background work that is noted in the store, so that any frontend can do it.
+
+A job has a kind and a key, often the name of an owner. Its handler gets only the key, finds in the data what
+there is to do, and can be interrupted and repeated at any point. `job_runner` calls the handlers.
+
+A request is the promise that a run *begins* at its time or later. So a job keeps the times of all its
+requests, and a run takes only those that have passed when it begins. Neither a run that is in progress nor an
+earlier one can swallow a request, and a process can rely on a request until its time without reading it.
+
+Each kind has its own row. A server never reads the kinds that it does not know, and a backlog of one kind
+does not delay the others.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from typing import Final
+
+import msgspec
+from attrs import frozen
+from twisted.logger import Logger
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
+from penncloud.store.table import (
+    Conflict,
+    DeleteCell,
+    IfVersion,
+    MutationResult,
+    PutCell,
+    StorageFailed,
+    SubOperation,
+    Table,
+    Unavailable,
+    prefix_stop,
+    scan_all,
+)
+
+# A request covers a change if it is this far ahead: the time for the mutation, and for clocks that differ.
+MARGIN_S: Final = 60.0
+MAX_REQUESTS: Final = 8
+_MAX_REMEMBERED: Final = 20_000
+_MAX_ATTEMPTS: Final = 16
+# A user's change waits so long for the row of its job.
+_REQUEST_DEADLINE_S: Final = 2.0
+_JOB: Final = b"job/"
+_DUE: Final = b"due/"
+
+# Does the work of a key. Returns the Unix time at which there is more to do, or None.
+Handler = Callable[[str], Awaitable[float | None]]
+
+
+class NoSuchJob(PennCloudError):
+    """There is no job of this kind with this key."""
+
+
+@frozen
+class JobKind:
+    """Jobs with the same handler.
+
+    name: in commands and metrics, such as `files-cleanup`.
+    purpose: one sentence for administrators.
+    delay_s: longest time from a change to the run, see `Jobs.expect_change`. At least twice `MARGIN_S`.
+    is_per_owner: the key is an owner, and a run without need is harmless. The sweep runs it for all owners.
+    is_standing: each frontend requests a run with the empty key when it starts, for `delay_s` later.
+    """
+
+    name: str
+    purpose: str
+    delay_s: float = 300.0
+    is_per_owner: bool = False
+    is_standing: bool = False
+
+    @property
+    def row(self) -> bytes:
+        return b"jobs/" + self.name.encode()
+
+
+class Lease(msgspec.Struct, frozen=True):
+    """The run of a job that is in progress. `run` is unique among the runs of all servers."""
+
+    server: str
+    run: str
+    renewals: int = 0
+
+
+class Job(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The state of a job. Times are Unix seconds."""
+
+    requests: tuple[float, ...] = ()  # in ascending order
+    again: float | None = None  # as the handler has asked, or the end of the pause after a failure
+    failures: int = 0  # since the last success
+    error: str = ""  # of the last failure
+    lease: Lease | None = None
+
+    @property
+    def due(self) -> float | None:
+        """The time of the next run; None if there is nothing to do."""
+        if self.failures or not self.requests:
+            return self.again
+        return self.requests[0] if self.again is None else min(self.again, self.requests[0])
+
+
+@frozen
+class DueJob:
+    """An entry in the index of a kind. Running jobs come first, and their `due` is 0."""
+
+    column: bytes
+    key: str
+    due: float
+    lease: Lease | None
+
+
+class Jobs:
+    """Schedules jobs, and reads and changes their state. The methods raise Unavailable."""
+
+    _log = Logger()
+
+    def __init__(self, table: Table, environment: Environment) -> None:
+        self._table = table
+        self._now = environment.now
+        self.handlers: dict[JobKind, Handler] = {}
+        # The time of a stored request by kind and key, oldest entry first.
+        self._requested: dict[tuple[str, str], float] = {}
+
+    def declare(self, handlers: Mapping[JobKind, Handler]) -> None:
+        """Make kinds known, so that they are run and listed. Scheduling does not need this."""
+        for kind, handler in handlers.items():
+            if any(kind.name == known.name for known in self.handlers):
+                raise ValueError(f"the job kind {kind.name} is declared twice")
+            self.handlers[kind] = handler
+
+    @property
+    def owner_kinds(self) -> list[JobKind]:
+        return [kind for kind in self.handlers if kind.is_per_owner]
+
+    async def schedule(self, kind: JobKind, key: str = "", delay_s: float = 0.0) -> None:
+        """Request a run that begins after `delay_s`. The request is durable when this returns."""
+        await self._request(kind, key, delay_s, delay_s)
+
+    async def mutate(
+        self, row: bytes, operations: Sequence[SubOperation], kind: JobKind, key: str
+    ) -> MutationResult:
+        """Execute a mutation that leaves work for a job, see `expect_change` and `Table.mutate`."""
+        await self.expect_change(kind, key)
+        return await self._table.mutate(row, operations)
+
+    async def expect_change(self, kind: JobKind, key: str) -> None:
+        """Request a run within `kind.delay_s` that sees a change which the caller makes next.
+
+        All changes until `MARGIN_S` before the run share the request, and cost no call to the store.
+
+        This raises nothing if the request cannot be stored, because users must be able to work, and to
+        delete, while one tablet is down or the disks are full. The next change or the sweep makes up for it.
+        """
+        name = kind.name, key
+        if self._requested.get(name, 0.0) >= self._now() + MARGIN_S:
+            return
+        try:
+            at = await self._request(kind, key, MARGIN_S, kind.delay_s, _REQUEST_DEADLINE_S)
+        except (Unavailable, StorageFailed) as error:
+            self._log.warn("cannot schedule {job}: {error}", job=" ".join(name), error=str(error))
+            return
+        self._requested.pop(name, None)
+        self._requested[name] = at
+        if len(self._requested) > _MAX_REMEMBERED:
+            del self._requested[next(iter(self._requested))]
+
+    async def cancel(self, kind: JobKind, key: str = "") -> None:
+        """Delete a job whose data is gone. A run in progress stops at the next renewal of its lease."""
+        self._requested.pop((kind.name, key), None)
+        await self.change(kind, key, lambda _: Job())
+
+    async def retry(self, kind: JobKind, key: str = "") -> None:
+        """Make a job due now, also during the pause after a failure. Raises NoSuchJob."""
+
+        def make_due(job: Job) -> Job:
+            if job.due is None:
+                raise NoSuchJob(f"there is no job {kind.name} {key}".rstrip())
+            return msgspec.structs.replace(job, again=self._now())
+
+        await self.change(kind, key, make_due)
+
+    async def find(self, kind: JobKind, key: str = "") -> Job | None:
+        cell = await self._table.get(kind.row, _JOB + key.encode())
+        return None if cell is None else _decode(cell.value)
+
+    async def all(self, kind: JobKind) -> AsyncIterator[tuple[str, Job]]:
+        """Yield the jobs of a kind in the order of their keys."""
+        async for cell in scan_all(self._table, kind.row, _JOB):
+            yield cell.col.removeprefix(_JOB).decode(), _decode(cell.value)
+
+    async def first_due(self, kind: JobKind, limit: int) -> list[DueJob]:
+        """Return the running jobs of a kind, and then those that are due first."""
+        page = await self._table.scan(kind.row, _DUE, prefix_stop(_DUE), limit=limit)
+        found = []
+        for cell in page.cells:
+            _, due_ms, key = cell.col.decode().split("/", 2)
+            lease = msgspec.json.decode(cell.value, type=Lease | None)
+            found.append(DueJob(cell.col, key, int(due_ms, 16) / 1000, lease))
+        return found
+
+    async def delete_if_stray(self, kind: JobKind, entry: DueJob) -> None:
+        """Delete an entry of the index that belongs to no job, as a damaged cell leaves it."""
+        column = _JOB + entry.key.encode()
+        cell = await self._table.get(kind.row, column)
+        if cell is None or _due_column(entry.key, _decode(cell.value)) != entry.column:
+            unchanged = IfVersion(column, 0 if cell is None else cell.version)
+            with contextlib.suppress(Conflict):
+                await self._table.mutate(kind.row, [unchanged, DeleteCell(entry.column)])
+
+    async def change(
+        self,
+        kind: JobKind,
+        key: str,
+        change: Callable[[Job], Job],
+        deadline_s: float | None = None,
+    ) -> Job:
+        """Replace a job atomically by `change(job)`, and return that. `Job()` stands for no job."""
+        column = _JOB + key.encode()
+        cell = await self._table.get(kind.row, column, deadline_s=deadline_s)
+        version, value = (0, None) if cell is None else (cell.version, cell.value)
+        for _ in range(_MAX_ATTEMPTS):
+            old = Job() if value is None else _decode(value)
+            new = change(old)
+            if new == old:
+                return new
+            operations: list[SubOperation] = [IfVersion(column, version)]
+            if old.due is not None:
+                operations += [DeleteCell(column), DeleteCell(_due_column(key, old))]
+            if new.due is not None:
+                operations += [
+                    PutCell(column, msgspec.json.encode(new)),
+                    PutCell(_due_column(key, new), msgspec.json.encode(new.lease)),
+                ]
+            try:
+                await self._table.mutate(kind.row, operations, deadline_s=deadline_s)
+            except Conflict as conflict:
+                version, value = conflict.version, conflict.value
+            else:
+                return new
+        raise Unavailable("too many concurrent changes of a job")
+
+    async def _request(
+        self,
+        kind: JobKind,
+        key: str,
+        earliest_s: float,
+        latest_s: float,
+        deadline_s: float | None = None,
+    ) -> float:
+        """Request a run in `latest_s`, unless one is requested between the two delays. Return its time."""
+        now = self._now()
+
+        def suitable(job: Job) -> list[float]:
+            return [at for at in job.requests if now + earliest_s <= max(at, now) <= now + latest_s]
+
+        def add(job: Job) -> Job:
+            if suitable(job):
+                return job
+            requests = sorted((*job.requests, now + latest_s))
+            if len(requests) > MAX_REQUESTS:
+                # The request that has to wait least for the following one joins that.
+                del requests[min(range(MAX_REQUESTS), key=lambda i: requests[i + 1] - requests[i])]
+            return msgspec.structs.replace(job, requests=tuple(requests))
+
+        job = await self.change(kind, key, add, deadline_s)
+        return max(suitable(job), default=now + latest_s)
+
+
+def _decode(value: bytes) -> Job:
+    try:
+        return msgspec.json.decode(value, type=Job)
+    except msgspec.MsgspecError as error:
+        # A run is always allowed, and replaces the cell.
+        return Job(again=0.0, failures=1, error=f"the state of the job is damaged: {error}")
+
+
+def _due_column(key: str, job: Job) -> bytes:
+    due = 0.0 if job.lease is not None else job.due or 0.0
+    return _DUE + b"%012x/" % int(max(due, 0.0) * 1000) + key.encode()
