@@ -15,7 +15,10 @@ from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.common import Common
 from penncloud.services.files.feature import FilesFeature
+from penncloud.services.identity.administration import UserAdministration
+from penncloud.services.identity.api_tokens import ApiTokens
 from penncloud.services.identity.feature import IdentityFeature
+from penncloud.services.mail.administration import MailAdministration
 from penncloud.services.mail.feature import MailFeature
 from penncloud.store.table import Table
 
@@ -52,3 +55,14 @@ class Cloud(Common):
         self.files = self.feature(FilesFeature).files
         self.mail = self.feature(MailFeature)
         self.chat = self.feature(ChatFeature).room
+        scopes = [each.name for each in self.features if each.has_pages]
+        self.api_tokens = ApiTokens(table, environment, self.audit, scopes)
+        self.user_admin = UserAdministration(
+            self.accounts,
+            self.authenticator,
+            self.groups,
+            self.invitations,
+            self.quotas,
+            self.audit,
+        )
+        self.mail_admin = MailAdministration(self.mail.aliases, self.mail.queue, self.audit)

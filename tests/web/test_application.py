@@ -102,6 +102,7 @@ class AdmissionTests(FrontendTests):
                 "/forgot",
                 "/reset",
                 "/healthz",
+                "/api/v1/openapi.json",
                 "/favicon.ico",
                 "/static/<version>/<path:name>",
                 "/.well-known/acme-challenge/<token>",

@@ -40,6 +40,7 @@ from penncloud.store.table import (
     PutCell,
     SubOperation,
     Table,
+    after,
     delete_all,
     prefix_stop,
     scan_all,
@@ -52,6 +53,7 @@ RESERVED: Final = frozenset(
 )
 SESSION_PREFIX: Final = b"session/"
 APP_PASSWORD_PREFIX: Final = b"app/"
+API_TOKEN_PREFIX: Final = b"token/"
 LOGINS: Final = b"logins"
 TRUSTED_DEVICES: Final = b"trusted-devices"
 PENDING_LOGINS: Final = b"pending-logins"
@@ -61,8 +63,8 @@ _ACCOUNT: Final = b"account"
 _INDEX: Final = b"users/index"
 # Every name is also the local part of a mail address, a dot-atom (RFC 5322, section 3.2.3).
 _NAME: Final = re.compile(r"(?!.*\.\.)[a-z](?:[a-z0-9._-]{0,30}[a-z0-9_-])?")
-# Sessions, and app passwords, deleted in one mutation, which may have 256 sub-operations.
-_MAX_DELETIONS: Final = 120
+# Sessions, app passwords and API tokens each, deleted in one mutation, which may have 256 sub-operations.
+_MAX_DELETIONS: Final = 80
 _ADMINISTRATORS_KEPT_S: Final = 60.0
 
 
@@ -306,7 +308,8 @@ class Accounts:
     async def reset_password(self, name: str, token: str, new: str, *, client: str = "") -> Account:
         """Set a new password with a token of `create_reset_token`, and end all sessions.
 
-        App passwords are deleted, because an intruder may have created one. Raises InvalidLink, BadPassword.
+        App passwords and API tokens are deleted, because an intruder may have created one.
+        Raises InvalidLink, BadPassword.
         """
         await self.check_reset_token(name, token)
         return await self._set_password(name, new, client=client, reset_token=token)
@@ -363,7 +366,7 @@ class Accounts:
         return 0.0 if cell is None else float(cell.value)
 
     async def set_enabled(self, name: str, enabled: bool) -> Account:
-        """Allow or forbid logging in; forbidding also ends all sessions. Raises NoSuchAccount."""
+        """Allow or forbid logging in; forbidding ends all sessions and API tokens. Raises NoSuchAccount."""
         return await self._change(name, None, end_sessions=not enabled, disabled=not enabled)
 
     @retry_on_conflict
@@ -402,10 +405,10 @@ class Accounts:
         async for cell in scan_all(self._table, _INDEX):
             yield cell.col.decode()
 
-    async def find_names(self, prefix: str, limit: int) -> list[str]:
-        """Return the first names with this prefix, see `names`."""
-        start = prefix.encode()
-        page = await self._table.scan(_INDEX, start, prefix_stop(start), limit=limit)
+    async def find_names(self, prefix: str, limit: int, following: str = "") -> list[str]:
+        """Return the first names with this prefix that are greater than `following`, see `names`."""
+        start = max(prefix.encode(), after(following.encode()))
+        page = await self._table.scan(_INDEX, start, prefix_stop(prefix.encode()), limit=limit)
         return [cell.col.decode() for cell in page.cells]
 
     async def all(self) -> AsyncIterator[Account]:
@@ -469,6 +472,8 @@ class Accounts:
         if reset_token:
             operations.append(await self.check_reset_token(name, reset_token))
             operations.extend(await self._deletions(name, APP_PASSWORD_PREFIX))
+        if reset_token or changed.disabled:
+            operations.extend(await self._deletions(name, API_TOKEN_PREFIX))
         if end_sessions:
             operations.extend(await self._end_sessions(name))
         result = await self._table.mutate(user_row(name), operations)

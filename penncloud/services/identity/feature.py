@@ -19,6 +19,7 @@ class IdentityFeature(Feature):
                 "reset": "JSON: a link for choosing a new password",
                 "session/HASH": "JSON: a session in a browser, by the SHA-256 of its token",
                 "app/HASH": "JSON: an app password, by its SHA-256",
+                "token/ID": "JSON: a token for the JSON API, with its SHA-256 and its scopes",
                 "two-factor": "JSON: authenticator app, passkeys and recovery codes",
                 "trusted-devices": "JSON: devices that need no second factor",
                 "pending-logins": "JSON: clients that still have to give the second factor",

@@ -26,10 +26,11 @@ from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.identity.sessions import Session
 from penncloud.store.table import InvalidRequest, StorageFull
-from penncloud.web.core.body import BodySlots
+from penncloud.web.core.body import MAX_WHOLE_BODIES, MAX_WHOLE_BODIES_PER_ACCOUNT, BodySlots
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import (
     BodyTooLarge,
@@ -53,6 +54,7 @@ _VISITOR_COOKIE_S: Final = 24 * 3600
 # "program" routes, clients send their password with each request; cookies and CSRF tokens are not used.
 Access = Literal["open", "public", "user", "admin", "program"]
 ErrorBody = Callable[[WebRequest, WebError], bytes]
+LogIn = Callable[[WebRequest], Awaitable[Session]]
 ErrorStatuses = Mapping[type[PennCloudError], int]
 _Handler = TypeVar("_Handler", bound=Callable[..., Any])
 
@@ -68,6 +70,7 @@ class Route:
     programs: bool
     error_body: ErrorBody | None
     errors: ErrorStatuses
+    log_in: LogIn
 
 
 class Application(Klein):
@@ -77,7 +80,9 @@ class Application(Klein):
         super().__init__()
         self._context = context
         self._routes: dict[str, Route] = {}
+        self._error_bodies: dict[bytes, ErrorBody] = {}
         self._slots = BodySlots()
+        self._whole_slots = BodySlots(MAX_WHOLE_BODIES, MAX_WHOLE_BODIES_PER_ACCOUNT)
         # Werkzeug would use the Host header in redirects to corrected addresses.
         self.url_map.strict_slashes = False
         self.url_map.merge_slashes = False
@@ -94,6 +99,7 @@ class Application(Klein):
         csrf_in_body: bool = False,
         programs: bool = False,
         error_body: ErrorBody | None = None,
+        log_in: LogIn | None = None,
         errors: ErrorStatuses | None = None,
         **rule: Any,
     ) -> Callable[[_Handler], _Handler]:
@@ -106,11 +112,20 @@ class Application(Klein):
         programs: programs can also log in with HTTP Basic authentication.
         error_body: returns the body of error responses. Otherwise it is a page, or JSON for scripts.
         errors: the status for errors of services, whose text is the message. The first matching class counts.
+        log_in: logs in a program, or raises WebError. By default, it uses HTTP Basic authentication.
         """
+        log_in = log_in or self._log_in_program
         if max_body_bytes is None:
             max_body_bytes = FORM_BYTES if access in ("user", "admin") else SMALL_BODY_BYTES
         route = Route(
-            access, streamed, max_body_bytes, csrf_in_body, programs, error_body, errors or {}
+            access,
+            streamed,
+            max_body_bytes,
+            csrf_in_body,
+            programs,
+            error_body,
+            errors or {},
+            log_in,
         )
 
         def register(function: _Handler) -> _Handler:
@@ -126,6 +141,10 @@ class Application(Klein):
             return function
 
         return register
+
+    def set_error_body(self, path: str, error_body: ErrorBody) -> None:
+        """Set the body of all error responses at and below a path, also of those without a route."""
+        self._error_bodies[f"{path}/".encode()] = error_body
 
     def find_route(self, method: bytes, path: bytes) -> Route | None:
         """Return the route of a request, or None if the response will be an error."""
@@ -155,7 +174,7 @@ class Application(Klein):
                 )
                 raise WebError(status, sentence(error)) from error
             finally:
-                self._slots.release(_slot_name(request), request.body)
+                self._slots_for(route, request).release(_slot_name(request), request.body)
 
         return self._shield(Deferred.fromCoroutine(respond()))
 
@@ -171,7 +190,7 @@ class Application(Klein):
         is_program = route.access == "program"
         has_password = is_program or (route.programs and request.basic_credentials is not None)
         if has_password:
-            await self._log_in_program(request)
+            request.session = await route.log_in(request)
         else:
             await self._find_session(request)
         if is_change:
@@ -184,7 +203,7 @@ class Application(Klein):
         may_grow = body.length is None and not body.is_complete
         may_be_large = request.session is not None or route.streamed
         if may_be_large and (request.has_large_body or may_grow):
-            self._slots.acquire(_slot_name(request), body)
+            self._slots_for(route, request).acquire(_slot_name(request), body)
         if not route.streamed:
             await request.load()
         if is_change and not route.csrf_in_body and not has_password:
@@ -193,8 +212,16 @@ class Application(Klein):
                 token = request.form().text("csrf", "")
             request.check_csrf(token or "")
 
-    async def _log_in_program(self, request: WebRequest) -> None:
-        """Log in with HTTP Basic authentication (RFC 7617), for this request only. Raises WebError."""
+    def _slots_for(self, route: Route, request: WebRequest) -> BodySlots:
+        size = request.body.length or route.max_body_bytes
+        return self._whole_slots if size > FORM_BYTES and not route.streamed else self._slots
+
+    async def _log_in_program(self, request: WebRequest) -> Session:
+        account = await self.verify_basic_credentials(request)
+        return Session(name=account.name, is_admin=account.is_admin)
+
+    async def verify_basic_credentials(self, request: WebRequest) -> Account:
+        """Return the account of HTTP Basic authentication (RFC 7617). Raises WebError."""
         challenge = {"www-authenticate": 'Basic realm="PennCloud", charset="UTF-8"'}
         if request.basic_credentials is None:
             raise WebError(401, "Please log in with your username and an app password.", challenge)
@@ -209,7 +236,7 @@ class Application(Klein):
             raise WebError(429, "Too many failed attempts.", retry) from error
         if account is None:
             raise WebError(401, "Incorrect username or password.", challenge)
-        request.session = Session(name=account.name, is_admin=account.is_admin)
+        return account
 
     async def _find_session(self, request: WebRequest) -> None:
         cookie = request.cookie(SESSION_COOKIE)
@@ -290,8 +317,10 @@ class Application(Klein):
             request.setHeader(name, value)
         if error.status in (302, 303):
             return self._complete(request, b"")
-        if request.error_body is not None:
-            return self._complete(request, request.error_body(request, error))
+        path = request.path + b"/"
+        inherited = (body for below, body in self._error_bodies.items() if path.startswith(below))
+        if error_body := request.error_body or next(inherited, None):
+            return self._complete(request, error_body(request, error))
         if not request.wants_page:
             return self._complete(request, json_response(request, {"error": error.message}))
         page = self._context.page(request, "error.html", status=error.status, text=error.message)

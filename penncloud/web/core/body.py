@@ -26,6 +26,9 @@ RATE_WINDOW_BYTES: Final = 240 * 1024
 # Large bodies in transfer at a time. An upload takes up to 6 MB of memory, a form 1 MB.
 MAX_BODIES: Final = 64
 MAX_BODIES_PER_ACCOUNT: Final = 16
+# The same for bodies above 1 MiB that a route needs whole: mail with attachments in the JSON API.
+MAX_WHOLE_BODIES: Final = 4
+MAX_WHOLE_BODIES_PER_ACCOUNT: Final = 2
 
 
 class Body:
@@ -162,15 +165,17 @@ class BodySlots:
     If no slot is free, an account gets one from the account with the most, if that has at least two more.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, total: int = MAX_BODIES, per_account: int = MAX_BODIES_PER_ACCOUNT) -> None:
+        self._total = total
+        self._per_account = per_account
         self._bodies: dict[str, list[Body]] = {}  # by account
 
     def acquire(self, account: str, body: Body) -> None:
         """Take a slot for `body`, and interrupt another body if necessary. Raises TooManyBodies."""
         own = len(self._bodies.get(account, ()))
-        if own >= MAX_BODIES_PER_ACCOUNT:
+        if own >= self._per_account:
             raise TooManyBodies(f"{own} uploads of this account are in progress")
-        if sum(map(len, self._bodies.values())) >= MAX_BODIES:
+        if sum(map(len, self._bodies.values())) >= self._total:
             self._interrupt_one(own)
         self._bodies.setdefault(account, []).append(body)
 
@@ -187,7 +192,7 @@ class BodySlots:
         bodies = self._bodies[account]
         unfinished = [body for body in bodies if not body.is_complete]
         if len(bodies) < own + 2 or not unfinished:
-            raise TooManyBodies(f"{MAX_BODIES} uploads are in progress")
+            raise TooManyBodies(f"{self._total} uploads are in progress")
         # The client has to send the least again, and the body is probably one of the slowest.
         chosen = min(unfinished, key=lambda body: body.received_bytes)
         self.release(account, chosen)

@@ -18,6 +18,7 @@ from penncloud.services.cluster.cell_browser import RawCells
 from penncloud.services.previews.renderer import Renderer
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
+from penncloud.web.core.endpoints import Endpoint
 from penncloud.web.core.events import Events
 from penncloud.web.core.rendering import create_templates
 from penncloud.web.core.request import WebRequest
@@ -60,6 +61,7 @@ class WebContext:
     static_url: Callable[[str], str]
     dns: DnsClient | None = None
     navigation: Navigation = field(factory=Navigation)
+    endpoints: list[Endpoint] = field(factory=list)  # of the JSON API
     renderer: Renderer = field(init=False)
     templates: Templates = field(init=False)
 

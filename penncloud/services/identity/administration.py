@@ -1,0 +1,209 @@
+"""What administrators do with accounts and groups, in pages, commands and the API.
+
+Each change is recorded in the audit log. `actor` is the administrator's account, or the user of a command.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from datetime import datetime
+from typing import Final
+from urllib.parse import urlencode
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.audit import AuditLog
+from penncloud.services.base.concurrency import TaskPool
+from penncloud.services.base.times import utc_time
+from penncloud.services.identity.accounts import (
+    Account,
+    Accounts,
+    NoSuchAccount,
+    check_not_foreign,
+)
+from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.identity.groups import Group, Groups
+from penncloud.services.identity.invitations import Invitations
+from penncloud.services.identity.quotas import Quotas, Usage
+
+_CONCURRENT_READS: Final = 50
+
+
+class OwnAccount(PennCloudError):
+    """Administrators cannot lock themselves out, or remove their own second factor without their password."""
+
+    def __init__(self) -> None:
+        super().__init__("You cannot do this with your own account.")
+
+
+class Storage(msgspec.Struct, frozen=True):
+    """What a user stores, in all and by feature. A limit of 0 is none."""
+
+    used_bytes: int
+    limit_bytes: int
+    used_bytes_by_feature: dict[str, int]
+
+
+class User(msgspec.Struct, frozen=True):
+    """An account. `quota_bytes` is null for the default of the cloud, and 0 for no limit."""
+
+    name: str
+    created: datetime
+    last_login: datetime | None
+    enabled: bool
+    administrator: bool
+    two_factor: bool
+    groups: list[str]
+    quota_bytes: int | None
+    storage: Storage
+
+
+@frozen
+class UserDetails:
+    """An account with what other rows say about it. `last_login` is in Unix seconds, or 0."""
+
+    account: Account
+    last_login: float
+    groups: list[str]
+    usage: Usage
+
+    @property
+    def public(self) -> User:
+        """The form for scripts, in the API and in `--json`."""
+        account, usage = self.account, self.usage
+        return User(
+            name=account.name,
+            created=utc_time(account.created),
+            last_login=utc_time(self.last_login) if self.last_login else None,
+            enabled=not account.disabled,
+            administrator=account.is_admin,
+            two_factor=account.two_factor,
+            groups=self.groups,
+            quota_bytes=account.quota,
+            storage=Storage(usage.total, usage.quota, dict(usage.parts)),
+        )
+
+
+@frozen
+class UserAdministration:
+    """Methods raise Unavailable, and the errors of the method of `Accounts` or `Groups` that they call."""
+
+    _accounts: Accounts
+    _authenticator: Authenticator
+    _groups: Groups
+    _invitations: Invitations
+    _quotas: Quotas
+    _audit: AuditLog
+
+    async def user(self, name: str) -> UserDetails:
+        """Raises NoSuchAccount."""
+        for found in await self.users([name]):
+            return found
+        raise NoSuchAccount(f"There is no account {name}.")
+
+    async def users(self, names: Sequence[str]) -> list[UserDetails]:
+        """Return those of the accounts that exist."""
+        all_groups = await self._groups.all()
+        found: dict[str, UserDetails] = {}
+
+        async def read(name: str) -> None:
+            if account := await self._accounts.get(name):
+                groups = [group.name for group in all_groups if name in group.members]
+                last_login = await self._accounts.last_login(name)
+                found[name] = UserDetails(
+                    account, last_login, groups, await self._quotas.usage(name)
+                )
+
+        pool = TaskPool(_CONCURRENT_READS)
+        for name in names:
+            await pool.start(read, name)
+        await pool.finish()
+        return [found[name] for name in names if name in found]
+
+    async def create_user(self, actor: str, name: str, password: str) -> None:
+        await self._accounts.create(name, password, reserved_names=True, client=actor)
+        await self._audit.record(actor, "create account", name)
+
+    async def set_password(self, actor: str, name: str, password: str) -> None:
+        await self._accounts.set_password(name, password)
+        await self._audit.record(actor, "change password", name)
+
+    async def set_enabled(self, actor: str, name: str, enabled: bool) -> Account:
+        """Raises OwnAccount."""
+        if name == actor and not enabled:
+            raise OwnAccount
+        account = await self._accounts.set_enabled(name, enabled)
+        await self._audit.record(actor, f"{'enable' if enabled else 'disable'} account", name)
+        return account
+
+    async def set_administrator(self, actor: str, name: str, administrator: bool) -> None:
+        """Raises OwnAccount."""
+        if name == actor and not administrator:
+            raise OwnAccount
+        await self._accounts.set_administrator(name, administrator)
+        action = f"{'grant' if administrator else 'remove'} administrator rights"
+        await self._audit.record(actor, action, name)
+
+    async def set_quota(self, actor: str, name: str, quota: int | None) -> None:
+        await self._accounts.set_quota(name, quota)
+        await self._audit.record(actor, "change quota", name)
+
+    async def turn_off_two_factor(self, actor: str, name: str) -> None:
+        """Raises OwnAccount, NoSuchAccount."""
+        if name == actor:
+            raise OwnAccount
+        await self._authenticator.two_factor.turn_off(name)
+        await self._audit.record(actor, "turn off two-factor authentication", name)
+
+    async def create_app_password(self, actor: str, name: str, label: str) -> str:
+        """Raises NoSuchAccount, TooManyPasswords."""
+        password = await self._authenticator.app_passwords.create(name, label)
+        await self._audit.record(actor, "create app password", name)
+        return password
+
+    async def create_reset_link(self, actor: str, name: str, cloud_url: str) -> str:
+        """Return a link with which a user can choose a new password."""
+        token = await self._accounts.create_reset_token(name)
+        await self._audit.record(actor, "reset password", name)
+        return _link(cloud_url, "reset", name=name, token=token)
+
+    async def invite(self, actor: str, note: str, cloud_url: str) -> str:
+        """Return a link with which one person can create an account."""
+        token = await self._invitations.create(actor, note)
+        await self._audit.record(actor, "invite", note)
+        return _link(cloud_url, "signup", invitation=token)
+
+    async def set_groups(self, actor: str, user: str, groups: Collection[str]) -> None:
+        await self._groups.set_groups(user, groups)
+        await self._audit.record(actor, "change groups", user)
+
+    async def create_group(
+        self, actor: str, name: str, description: str = "", members: Collection[str] = ()
+    ) -> Group:
+        group = await self._groups.create(name, description, members)
+        await self._audit.record(actor, "create group", name)
+        return group
+
+    async def set_members(self, actor: str, name: str, users: Collection[str]) -> Group:
+        group = await self._groups.set_members(name, users)
+        await self._audit.record(actor, "save group", name)
+        return group
+
+    async def add_members(self, actor: str, name: str, users: Sequence[str]) -> Group:
+        group = await self._groups.add(name, *users)
+        await self._audit.record(actor, f"add {', '.join(users)} to group", name)
+        return group
+
+    async def remove_members(self, actor: str, name: str, users: Sequence[str]) -> Group:
+        """Raises BadName for an address in another domain."""
+        for user in users:
+            check_not_foreign(user)
+        group = await self._groups.remove(name, *users)
+        await self._audit.record(actor, f"remove {', '.join(users)} from group", name)
+        return group
+
+
+def _link(cloud_url: str, page: str, **fields: str) -> str:
+    return f"{cloud_url.rstrip('/')}/{page}?{urlencode(fields)}"

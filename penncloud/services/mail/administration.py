@@ -1,0 +1,87 @@
+"""What administrators do with aliases and the queue, in pages, commands and the API.
+
+Each change is recorded in the audit log under the name `actor`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import Final, Literal, get_args
+
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.audit import AuditLog
+from penncloud.services.mail.aliases import Aliases, BadAlias
+from penncloud.services.mail.queue import Item, NotChanged, Queue
+
+QueueAction = Literal["retry", "hold", "release", "delete"]
+QUEUE_ACTIONS: Final[tuple[QueueAction, ...]] = get_args(QueueAction)
+
+
+class NotQueued(NotChanged):
+    def __init__(self) -> None:
+        super().__init__("the message is not in the queue")
+
+
+@frozen
+class MailAdministration:
+    """Every method raises Unavailable."""
+
+    _aliases: Aliases
+    _queue: Queue
+    _audit: AuditLog
+
+    async def put_alias(
+        self,
+        actor: str,
+        address: str,
+        targets: Sequence[str],
+        domains: Collection[str] | None,
+        *,
+        is_new: bool = False,
+    ) -> None:
+        """Store an alias, see `Aliases.put`. With `is_new`, do not replace one. Raises BadAlias."""
+        if is_new and address in map(str, await self._aliases.all()):
+            raise BadAlias(f"there is already an alias {address}")
+        await self._aliases.put(address, targets, domains)
+        await self._audit.record(actor, f"{'create' if is_new else 'save'} alias", address)
+
+    async def delete_alias(self, actor: str, address: str) -> None:
+        """Raises BadAlias."""
+        await self._aliases.delete(address)
+        await self._audit.record(actor, "delete alias", address)
+
+    async def waiting(self) -> list[Item]:
+        """Return the messages that wait for other mail servers, in the order of `queue_position`."""
+        items = [item async for item in self._queue.all() if item.domain and not item.is_deleted]
+        return sorted(items, key=queue_position)
+
+    async def change_queued(
+        self, actor: str, item_id: str, action: QueueAction, *, notify: bool = True
+    ) -> Item:
+        """Change a message and return it. `notify` tells its author of a deletion. Raises NotChanged."""
+        item = await self._queue.find(item_id)
+        if item is None:
+            raise NotQueued
+        entry = await self._audit.start(actor, f"{action} queued mail", item.envelope_text)
+        try:
+            match action:
+                case "retry":
+                    item = await self._queue.retry(item_id)
+                case "hold":
+                    item = await self._queue.hold(item_id)
+                case "release":
+                    item = await self._queue.release(item_id)
+                case "delete":
+                    item = await self._queue.delete(item_id, notify=notify)
+        except PennCloudError as error:
+            await self._audit.finish(entry, f"failed: {error}")
+            raise
+        await self._audit.finish(entry, "done")
+        return item
+
+
+def queue_position(item: Item) -> str:
+    """Return a text by which items are sorted, the oldest first."""
+    return f"{int(item.created * 1000):013}-{item.id}"

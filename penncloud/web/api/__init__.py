@@ -1,0 +1,30 @@
+"""The JSON API: its description, and the endpoints that belong to no feature's own package.
+
+`web.core.api` shows how to add an endpoint.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import Any
+
+from penncloud.web.api import _tokens
+from penncloud.web.api._description import describe
+from penncloud.web.core.api import ROOT, error_body
+from penncloud.web.core.application import Application, json_response
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import WebRequest
+
+
+def mount(app: Application, context: WebContext) -> None:
+    app.set_error_body(ROOT, error_body)
+    for api in (_tokens.api,):
+        api.mount(app, context)
+
+    @cache
+    def description() -> dict[str, Any]:
+        return describe(context.endpoints, context.cloud.api_tokens.password_scopes)
+
+    @app.route(f"{ROOT}/openapi.json", access="open")
+    def openapi(request: WebRequest) -> bytes:
+        return json_response(request, description())

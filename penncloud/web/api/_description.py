@@ -1,0 +1,120 @@
+"""The OpenAPI 3.1 description of the endpoints."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Mapping, Sequence
+from http import HTTPStatus
+from types import NoneType
+from typing import Any, Final
+
+import msgspec
+
+from penncloud.platform.resources import version
+from penncloud.web.core.api import CODES, ROOT, Error
+from penncloud.web.core.endpoints import Download, Endpoint
+
+_INTRODUCTION: Final = """\
+Send a token as `Authorization: Bearer TOKEN`. Create one at `/account/tokens`, or with
+`penncloud token create`. Basic authentication with an app password reaches only the user's own data.
+
+Lists are paged: repeat the request with `cursor` set to `next_cursor` until that is null. Status 400 means
+that a request does not match this description; 403, 404 and 409 that it cannot be executed. After 503 it may
+have been executed. Later releases add fields to responses, and codes to errors."""
+# Responses that any request can get, and those for requests with a body.
+_COMMON: Final = (400, 401, 403, 404, 413, 429, 503, 507)
+_WITH_BODY: Final = (408, 415)
+# The server refuses NUL in a path, and a slash ends a variable even if it is percent-encoded.
+_VARIABLE: Final = {"pattern": r"^[^/\x00]+$"}
+
+
+def describe(endpoints: Sequence[Endpoint], password_scopes: Sequence[str]) -> dict[str, Any]:
+    """Return the description. Basic authentication gives `password_scopes`."""
+    types = [Error, *(kind for each in endpoints for kind in _json_types(each))]
+    references, components = msgspec.json.schema_components(
+        types, ref_template="#/components/schemas/{name}"
+    )
+    schemas = dict(zip(types, references, strict=True))
+    paths: dict[str, dict[str, Any]] = {}
+    for endpoint in endpoints:
+        operation = _operation(endpoint, schemas)
+        if endpoint.scope in password_scopes:
+            operation["security"].append({"password": []})
+        paths.setdefault(ROOT + endpoint.path, {})[endpoint.method.lower()] = operation
+    return {
+        "openapi": "3.1.0",
+        "info": {"title": "PennCloud", "version": version(), "description": _INTRODUCTION},
+        "paths": paths,
+        "components": {
+            "schemas": components,
+            "securitySchemes": {
+                "token": {"type": "http", "scheme": "bearer"},
+                "password": {"type": "http", "scheme": "basic"},
+            },
+        },
+    }
+
+
+def _json_types(endpoint: Endpoint) -> list[Any]:
+    kinds = (endpoint.types.get("body", NoneType), endpoint.response_type)
+    return [each for each in kinds if each not in (NoneType, Download)]
+
+
+def _operation(endpoint: Endpoint, schemas: Mapping[Any, Any]) -> dict[str, Any]:
+    summary, _, details = (inspect.getdoc(endpoint.function) or "").partition("\n\n")
+    operation = {
+        "operationId": endpoint.function.__name__,
+        "summary": summary,
+        "description": f"{details}\n\nScope: `{endpoint.scope}`.".lstrip(),
+        "tags": [endpoint.path.split("/")[1]],
+        "security": [{"token": [endpoint.scope]}],
+        "parameters": _parameters(endpoint),
+        "responses": _success(endpoint, schemas) | _errors(endpoint, schemas[Error]),
+    }
+    if "body" in endpoint.types:
+        content = _json_content(schemas[endpoint.types["body"]])
+        operation["requestBody"] = {"required": True, "content": content}
+    return operation
+
+
+def _parameters(endpoint: Endpoint) -> list[dict[str, Any]]:
+    types, schema = endpoint.types, msgspec.json.schema
+    query = schema(endpoint.query_type)["$defs"]["Query"]
+    found = []
+    for name in endpoint.variables:
+        own = schema(types[name])
+        is_text = own.get("type") == "string"
+        found.append((name, "path", True, _VARIABLE | own if is_text else own))
+    for name, own in query["properties"].items():
+        found.append((name, "query", name in query["required"], own))
+    if "idempotency_key" in types:
+        found.append(("Idempotency-Key", "header", False, schema(types["idempotency_key"])))
+    return [dict(zip(("name", "in", "required", "schema"), each, strict=True)) for each in found]
+
+
+def _success(endpoint: Endpoint, schemas: Mapping[Any, Any]) -> dict[str, Any]:
+    kind = endpoint.response_type
+    if kind is NoneType:
+        return {"204": {"description": "Done"}}
+    content = {"application/zip": {}} if kind is Download else _json_content(schemas[kind])
+    phrase = HTTPStatus(endpoint.status).phrase
+    return {str(endpoint.status): {"description": phrase, "content": content}}
+
+
+def _errors(endpoint: Endpoint, schema: Any) -> dict[str, Any]:
+    statuses = (*_COMMON, *(_WITH_BODY if "body" in endpoint.types else ()))
+    codes = {status: [CODES[status]] for status in statuses}
+    codes[403].append("insufficient_scope")
+    for refusal in endpoint.refusals:
+        codes.setdefault(refusal.status, []).append(refusal.code)
+    return {
+        str(status): {
+            "description": "Codes: " + ", ".join(f"`{code}`" for code in codes[status]),
+            "content": _json_content(schema),
+        }
+        for status in sorted(codes)
+    }
+
+
+def _json_content(schema: Any) -> dict[str, Any]:
+    return {"application/json": {"schema": schema}}

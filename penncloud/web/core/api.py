@@ -1,0 +1,237 @@
+"""Serves endpoints of the JSON API: authentication, validation and errors.
+
+    api = Endpoints("chat")  # the scope that a token needs
+
+    @api.route("GET", "/chat/channels/{name}", Refusal(404, "no_such_channel", NoSuchChannel))
+    async def get_channel(call: Call, name: str) -> Channel:
+        '''Return a channel.'''
+
+The `mount` of a web package calls `api.mount(app, context)`. Name and docstring of the function appear in the
+OpenAPI description. `endpoints` lists the possible parameters and results.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
+from typing import Any, Final, TypeVar
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.config import Cluster
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.api_tokens import ADMIN_SCOPE, Rights
+from penncloud.services.identity.sessions import Session
+from penncloud.services.identity.user_names import user_name
+from penncloud.web.core.application import FORM_BYTES, Application, json_response
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.endpoints import Download, Endpoint, Refusal
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+
+ROOT: Final = "/api/v1"
+# Codes of the errors that are not a `Refusal`.
+CODES: Final = {
+    400: "invalid_request",
+    401: "unauthorized",
+    403: "forbidden",
+    404: "not_found",
+    405: "method_not_allowed",
+    408: "too_slow",
+    413: "too_large",
+    415: "unsupported_media_type",
+    421: "wrong_host",
+    429: "too_many_attempts",
+    500: "internal_error",
+    503: "unavailable",
+    507: "storage_full",
+}
+_CHALLENGE: Final = {
+    "www-authenticate": 'Basic realm="PennCloud", charset="UTF-8", Bearer realm="PennCloud"'
+}
+_Function = TypeVar("_Function", bound=Callable[..., Awaitable[Any]])
+
+
+class Problem(msgspec.Struct):
+    """`code` is for programs and does not change. `message` is for people."""
+
+    code: str
+    message: str
+
+
+class Error(msgspec.Struct):
+    error: Problem
+
+
+class _Refused(WebError):
+    def __init__(self, status: int, code: str, message: str) -> None:
+        super().__init__(status, message)
+        self.code = code
+
+
+@frozen(kw_only=True)
+class _Login(Session):
+    rights: Rights
+
+
+@frozen
+class Call:
+    """A request of an authenticated client."""
+
+    context: WebContext
+    rights: Rights
+
+    @property
+    def cloud(self) -> Cloud:
+        return self.context.cloud
+
+    @property
+    def user(self) -> str:
+        return self.rights.account.name
+
+    def name(self, typed: str) -> str:
+        """Return the name of a user or group for a name or mail address, as the pages do."""
+        return user_name(typed, self.context.cluster.domains)
+
+
+class Endpoints:
+    """Endpoints that need the same scope, see `services.identity.api_tokens`."""
+
+    def __init__(self, scope: str) -> None:
+        self._scope = scope
+        self._endpoints: list[Endpoint] = []
+
+    def route(
+        self,
+        method: str,
+        path: str,
+        *refusals: Refusal,
+        status: int = 200,
+        items: str = "",
+        max_body_bytes: Callable[[Cluster], int] | None = None,
+    ) -> Callable[[_Function], _Function]:
+        """Declare the decorated function as the endpoint for a path below `ROOT`.
+
+        refusals: the errors that it raises. The first that matches is the response.
+        status: of a response with a body.
+        items: the key of a page's list, if that is not the last word of the path.
+        max_body_bytes: returns the limit, if that is not 1 MiB.
+        """
+        items = items or path.rpartition("/")[2]
+
+        def declare(function: _Function) -> _Function:
+            self._endpoints.append(
+                Endpoint(
+                    method, path, function, self._scope, refusals, status, items, max_body_bytes
+                )
+            )
+            return function
+
+        return declare
+
+    def mount(self, app: Application, context: WebContext) -> None:
+        for endpoint in self._endpoints:
+            context.endpoints.append(endpoint)
+            limit = endpoint.max_body_bytes
+            app.route(
+                ROOT + endpoint.path.replace("{", "<").replace("}", ">"),
+                methods=[endpoint.method],
+                access="program",
+                max_body_bytes=limit(context.cluster) if limit else FORM_BYTES,
+                log_in=partial(_log_in, app, context.cloud, endpoint.scope),
+            )(_responder(context, endpoint))
+
+
+def error_body(request: WebRequest, error: WebError) -> bytes:
+    code = error.code if isinstance(error, _Refused) else CODES.get(error.status, "failed")
+    return json_response(request, Error(Problem(code, error.message)))
+
+
+async def _log_in(app: Application, cloud: Cloud, scope: str, request: WebRequest) -> Session:
+    """Check the token (RFC 6750) or password of a request before its body is received. Raises WebError."""
+    scheme, _, token = (request.getHeader("authorization") or "").partition(" ")
+    if scheme.lower() == "bearer":
+        rights = await cloud.api_tokens.verify(token.strip())
+        if rights is None:
+            raise WebError(401, "This token is wrong, has expired or was revoked.", _CHALLENGE)
+    elif request.basic_credentials is None:
+        raise WebError(401, "Send a Bearer token, or a username with an app password.", _CHALLENGE)
+    else:
+        rights = Rights(
+            await app.verify_basic_credentials(request), cloud.api_tokens.password_scopes
+        )
+    account = rights.account
+    if scope == ADMIN_SCOPE and not account.is_admin:
+        raise _Refused(403, "insufficient_scope", "Only administrators can do this.")
+    if scope not in rights.scopes:
+        text = f"This needs a Bearer token with the scope “{scope}”. Create one at /account/tokens."
+        raise _Refused(403, "insufficient_scope", text)
+    return _Login(account.name, rights=rights)
+
+
+def _responder(context: WebContext, endpoint: Endpoint) -> Callable[..., Awaitable[bytes | None]]:
+    async def respond(request: WebRequest, **variables: str) -> bytes | None:
+        assert isinstance(request.session, _Login)
+        arguments = _arguments(endpoint, request, variables)
+        try:
+            result = await endpoint.function(Call(context, request.session.rights), **arguments)
+            if isinstance(result, Download):
+                await _send(request, result)
+                return None
+        except PennCloudError as error:
+            for refusal in endpoint.refusals:
+                if isinstance(error, refusal.errors):
+                    raise _Refused(refusal.status, refusal.code, sentence(error)) from error
+            raise
+        if result is None:
+            request.setResponseCode(204)
+            return b""
+        request.setResponseCode(endpoint.status)
+        return json_response(request, endpoint.response(result))
+
+    return respond
+
+
+def _arguments(
+    endpoint: Endpoint, request: WebRequest, variables: Mapping[str, str]
+) -> dict[str, Any]:
+    """Return the arguments of the function. Raises WebError."""
+    types, query = endpoint.types, request.query.fields
+    for name, values in query.items():
+        if len(values) > 1:
+            raise WebError(400, f"The parameter “{name[:100]}” is given more than once.")
+    try:
+        arguments = endpoint.query_arguments({name: values[0] for name, values in query.items()})
+    except msgspec.ValidationError as error:
+        raise WebError(400, f"Invalid query: {error}") from error
+    for name, value in variables.items():
+        arguments[name] = _convert(f"“{name}” in the path", value, types[name])
+    key = request.getHeader("idempotency-key")
+    if key is not None and "idempotency_key" in types:
+        arguments["idempotency_key"] = _convert("Idempotency-Key", key, types["idempotency_key"])
+    if "body" in types:
+        kind = (request.getHeader("content-type") or "").partition(";")[0].strip().lower()
+        if kind != "application/json":
+            raise WebError(415, "Send JSON with the header Content-Type: application/json.")
+        arguments["body"] = request.json(types["body"])
+    return arguments
+
+
+def _convert(subject: str, text: str, kind: Any) -> Any:
+    try:
+        return msgspec.convert(text, kind, strict=False)
+    except msgspec.ValidationError as error:
+        raise WebError(400, f"Invalid {subject}: {error}") from error
+
+
+async def _send(request: WebRequest, download: Download) -> None:
+    # Before the headers, so that an early error gets an ordinary response.
+    first = await anext(download.pieces, b"")
+    request.setHeader("content-type", "application/zip")
+    request.setHeader("content-disposition", f'attachment; filename="{download.name}"')
+    await request.send(first)
+    if request.method != b"HEAD":
+        async for piece in download.pieces:
+            await request.send(piece)

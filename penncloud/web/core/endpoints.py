@@ -1,0 +1,158 @@
+"""An endpoint of the JSON API: a typed function, from whose signature its requests and responses follow.
+
+Parameters
+    call              the first one, see `api.Call`
+    NAME              the variable `{NAME}` in the path
+    body              a `Body`, decoded from JSON
+    paging            `Paging`, from the query parameters `cursor` and `limit`
+    idempotency_key   the header Idempotency-Key
+    any other         a query parameter
+
+Results
+    a struct          JSON
+    Page[T]           {"ITEMS": [...], "next_cursor": ...}; ITEMS is the last word of the path
+    Download          a file
+    None              status 204
+
+Status 400 means that a request does not match the description. Whatever else prevents it is a `Refusal`
+with status 403, 404 or 409, so that programs that check the description agree with the server.
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from functools import cached_property
+from typing import Annotated, Any, Final, Generic, TypeVar, get_args, get_origin, get_type_hints
+
+import msgspec
+from attrs import frozen
+from msgspec import Meta
+
+from penncloud.platform.config import Cluster
+
+MAX_PAGE_ITEMS: Final = 500
+_DEFAULT_PAGE_ITEMS: Final = 100
+_T = TypeVar("_T")
+
+
+def matching(pattern: str, **constraints: Any) -> Meta:
+    """Return the constraint that a whole string matches `pattern`."""
+    # In Python, but not in JSON Schema, `$` also matches before a final line break.
+    return Meta(
+        pattern=rf"^{pattern}\Z", extra_json_schema={"pattern": f"^{pattern}$"}, **constraints
+    )
+
+
+# A name, an address or an id. Services decide whether it exists.
+Name = Annotated[str, Meta(min_length=1, max_length=320)]
+_Cursor = Annotated[
+    str,
+    matching("([0-9a-f]{2})*", max_length=1000, description="`next_cursor` of the previous page"),
+]
+_Limit = Annotated[int, Meta(ge=1, le=MAX_PAGE_ITEMS, description="most items on the page")]
+
+
+class Body(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Base class of the bodies of requests, in which a misspelt field is an error."""
+
+
+@frozen
+class Refusal:
+    """The response to some errors of services. Scripts rely on `code`."""
+
+    status: int
+    code: str
+    errors: type[Exception] | tuple[type[Exception], ...]
+
+
+@frozen
+class Page(Generic[_T]):
+    """A part of a list. `after` is the position of its last item if more follow, see `Paging`."""
+
+    items: Sequence[_T]
+    after: str = ""
+
+
+@frozen
+class Paging:
+    """The request for at most `limit` items behind the position `after`, which can be any text."""
+
+    after: str
+    limit: int
+
+    def cut(self, items: Iterable[_T], position: Callable[[_T], str]) -> Page[_T]:
+        """Return the requested page of items, in the order of their unique positions."""
+        following = sorted((each for each in items if position(each) > self.after), key=position)
+        shown = following[: self.limit]
+        return Page(shown, position(shown[-1]) if len(following) > len(shown) else "")
+
+
+@frozen
+class Download:
+    """A zip file, which is sent while it is written."""
+
+    name: str
+    pieces: AsyncIterator[bytes]
+
+
+@frozen(slots=False)
+class Endpoint:
+    """An endpoint. `items` is the key of a page's list, see `api.Endpoints.route` for the rest."""
+
+    method: str
+    path: str
+    function: Callable[..., Awaitable[Any]]
+    scope: str
+    refusals: Sequence[Refusal]
+    status: int
+    items: str
+    max_body_bytes: Callable[[Cluster], int] | None
+
+    @cached_property
+    def types(self) -> Mapping[str, Any]:
+        """The types of the parameters by name, and that of the result under "return"."""
+        return get_type_hints(self.function, include_extras=True)
+
+    @cached_property
+    def variables(self) -> Sequence[str]:
+        return re.findall(r"\{(\w+)\}", self.path)
+
+    @cached_property
+    def query_type(self) -> type[msgspec.Struct]:
+        """A struct with the query parameters."""
+        others = {"call", "body", "paging", "idempotency_key", *self.variables}
+        fields: list[Any] = [
+            (name, self.types[name], *(() if each.default is each.empty else (each.default,)))
+            for name, each in inspect.signature(self.function).parameters.items()
+            if name not in others
+        ]
+        if "paging" in self.types:
+            fields += [("cursor", _Cursor, ""), ("limit", _Limit, _DEFAULT_PAGE_ITEMS)]
+        return msgspec.defstruct("Query", fields, kw_only=True, forbid_unknown_fields=True)
+
+    @cached_property
+    def response_type(self) -> Any:
+        """The type of the response's body."""
+        result = self.types["return"]
+        if get_origin(result) is not Page:
+            return result
+        (item,) = get_args(result)
+        cursor = Annotated[str | None, Meta(description="null on the last page")]
+        fields: list[Any] = [(self.items, list[item]), ("next_cursor", cursor)]  # type: ignore[valid-type]
+        return msgspec.defstruct(f"{self.function.__name__.title().replace('_', '')}Page", fields)
+
+    def query_arguments(self, query: Mapping[str, str]) -> dict[str, Any]:
+        """Return the arguments in a query. Raises msgspec.ValidationError."""
+        arguments = msgspec.structs.asdict(msgspec.convert(query, self.query_type, strict=False))
+        if "paging" in self.types:
+            after = bytes.fromhex(arguments.pop("cursor")).decode("utf-8", "replace")
+            arguments["paging"] = Paging(after, arguments.pop("limit"))
+        return arguments
+
+    def response(self, result: object) -> object:
+        """Return the value of `response_type` for the function's result."""
+        if isinstance(result, Page):
+            return self.response_type(result.items, result.after.encode().hex() or None)
+        return result

@@ -1,0 +1,69 @@
+"""What all endpoints have in common: errors, validation and pages."""
+
+from penncloud.store.table import Unavailable
+from tests.web.api.case import ApiCase
+
+NEW = {"label": "x", "scopes": ["mail"]}
+
+
+class ErrorTests(ApiCase):
+    async def test_errors_without_an_endpoint(self):
+        for method, path, expected in (
+            ("GET", "", (404, "not_found")),
+            ("GET", "/", (404, "not_found")),
+            ("POST", "/nothing/here", (404, "not_found")),
+            ("PUT", "/tokens", (405, "method_not_allowed")),
+            ("DELETE", "/tokens/%00", (400, "invalid_request")),
+        ):
+            self.assertEqual(await self.admin.refusal(method, path), expected, path)
+        page = await self.admin.browser.get("/api/v10")
+        self.assertIn("text/html", page.header("content-type"))
+
+    async def test_challenge_offers_both_schemes(self):
+        answer = await self.client().send("GET", "/tokens")
+        self.assertEqual(answer.status, 401)
+        self.assertRegex(answer.header("www-authenticate"), "^Basic .*, Bearer ")
+
+    async def test_invalid_request_names_the_cause(self):
+        for method, path, body, cause in (
+            ("POST", "/tokens", b"{", "truncated"),
+            ("POST", "/tokens", {"label": "x"}, "scopes"),
+            ("POST", "/tokens", NEW | {"expires": 1}, "unknown field `expires`"),
+            ("POST", "/tokens", NEW | {"label": 1}, "$.label"),
+            ("GET", "/tokens?limit=0", None, "limit"),
+            ("GET", "/tokens?limit=1&limit=2", None, "more than once"),
+            ("GET", "/tokens?page=2", None, "unknown field `page`"),
+            ("GET", "/tokens?cursor=xyz", None, "cursor"),
+            ("GET", "/tokens?cursor=ab%0A", None, "cursor"),
+        ):
+            self.assertEqual(await self.admin.refusal(method, path, body), (400, "invalid_request"))
+            self.assertIn(cause, self.admin.message)
+
+    async def test_body_of_another_type_or_size(self):
+        refusal = await self.admin.refusal("POST", "/tokens", NEW, content_type="text/plain")
+        self.assertEqual(refusal, (415, "unsupported_media_type"))
+        await self.admin.call(
+            "POST", "/tokens", NEW, content_type="Application/JSON; charset=utf-8"
+        )
+        refusal = await self.admin.refusal("POST", "/tokens", b" " * (1024 * 1024 + 1))
+        self.assertEqual(refusal, (413, "too_large"))
+
+    async def test_unavailable_store(self):
+        async def fail(*_, **__):
+            raise Unavailable("no primary")
+
+        self.patch(type(self.frontend.table), "scan", fail)
+        self.assertEqual(await self.admin.refusal("GET", "/tokens"), (503, "unavailable"))
+
+
+class PagingTests(ApiCase):
+    async def test_each_item_once_although_the_list_changes(self):
+        ids = [(await self.admin.call("GET", "/tokens"))["tokens"][0]["id"]]
+        for _ in range(5):
+            self.now += 1
+            ids.append((await self.admin.call("POST", "/tokens", NEW))["id"])
+        first = await self.admin.call("GET", "/tokens?limit=3")
+        await self.admin.call("DELETE", f"/tokens/{ids[2]}")
+        second = await self.admin.call("GET", f"/tokens?limit=3&cursor={first['next_cursor']}")
+        self.assertEqual([each["id"] for each in first["tokens"] + second["tokens"]], ids)
+        self.assertIsNone(second["next_cursor"])
