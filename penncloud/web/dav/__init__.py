@@ -14,11 +14,10 @@ from typing import Final
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav._addresses import Root
-from penncloud.web.dav._call import Call, Target
-from penncloud.web.dav._checksums import Checksum
-from penncloud.web.dav._errors import error_body
-from penncloud.web.dav._properties import (
+from penncloud.web.dav.core.addresses import Root
+from penncloud.web.dav.core.call import Call, Target
+from penncloud.web.dav.core.errors import error_body
+from penncloud.web.dav.core.properties import (
     OWNER_ID,
     OWNER_NAME,
     PROPERTIES,
@@ -29,9 +28,8 @@ from penncloud.web.dav._properties import (
     Resource,
     Responses,
 )
-from penncloud.web.dav._server import WebDav, options
-from penncloud.web.dav._times import creation_time
-from penncloud.web.dav._xml import (
+from penncloud.web.dav.core.server import WebDav, options
+from penncloud.web.dav.core.xml import (
     CONTENT_TYPE,
     DECLARATIONS,
     HEADER,
@@ -42,6 +40,8 @@ from penncloud.web.dav._xml import (
     parse_propfind,
     property_names,
 )
+from penncloud.web.dav.files.checksums import Checksum
+from penncloud.web.dav.files.times import creation_time
 
 _URL: Final = "/dav"
 

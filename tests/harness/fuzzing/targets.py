@@ -35,7 +35,9 @@ from penncloud.services.mail.search import query, texts
 from penncloud.smtp import commands, conversion, data
 from penncloud.web.core import conditions, forms
 from penncloud.web.core.errors import WebError
-from penncloud.web.dav import _addresses, _conditions, _times, _xml
+from penncloud.web.dav.core import if_header, xml
+from penncloud.web.dav.core.addresses import Root
+from penncloud.web.dav.files import times
 from penncloud.web.files import _downloads
 from penncloud.web.nextcloud import _search
 from tests.harness.fuzzing import samples
@@ -212,28 +214,28 @@ def search_query(given):
 def dav_xml(given):
     request = SimpleNamespace(data=given)
     with suppress(WebError):
-        for name in _xml.parse_propfind(request).names:
-            _xml.stored_text(_xml.Tag.of(name).empty)
+        for name in xml.parse_propfind(request).names:
+            xml.stored_text(xml.Tag.of(name).empty)
     with suppress(WebError):
-        for name, _, stored in _xml.parse_proppatch(request):
-            _xml.stored_text(_xml.Tag.of(name).empty)
-            _times.parse_time(_xml.stored_text(stored))
+        for name, _, stored in xml.parse_proppatch(request):
+            xml.stored_text(xml.Tag.of(name).empty)
+            times.parse_time(xml.stored_text(stored))
     with suppress(WebError):
-        root = _xml.parse(request, "searchrequest")
+        root = xml.parse(request, "searchrequest")
         for element in () if root is None else root:
             _search._Compiler("ada", None).condition(element)
 
 
 def dav_header(given):
     with suppress(WebError):
-        _conditions.IfHeader.parse(_text(given))
+        if_header.IfHeader.parse(_text(given))
     with suppress(WebError):
         request = SimpleNamespace(getHeader=lambda _: b"cloud.test")
-        _addresses.Root("/dav").path_of_url(request, given)
+        Root("/dav").path_of_url(request, given)
     with suppress(_downloads.NotSatisfiable):
         _downloads.parse_range(_text(given), 1000)
     conditions.has_etag(_text(given), "1")
-    _times.parse_time(_text(given))
+    times.parse_time(_text(given))
 
 
 def form(given):

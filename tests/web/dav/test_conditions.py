@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.web.core.errors import WebError
-from penncloud.web.dav._conditions import Condition, ConditionList, IfHeader
+from penncloud.web.dav.core.if_header import Condition, ConditionList, IfHeader
 
 
 class IfHeaderTests(SynchronousTestCase):

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from penncloud.services.files import ROOT, Item
-from penncloud.web.dav import _depth
+from penncloud.web.dav.core import depth
 from tests.web.dav.client import DavCase
 
 
 class InfiniteDepthTests(DavCase):
     async def setUp(self):
         await super().setUp()
-        self.patch(_depth, "_PAGE_ENTRIES", 2)
+        self.patch(depth, "_PAGE_ENTRIES", 2)
         self.paths = ["a/", "a/b/", "a/b/x", "a/c/", "a/d/", "a/d/y", "a/z", "top"]
         for path in self.paths:
             await self.check(201, "MKCOL" if path.endswith("/") else "PUT", f"/dav/{path}")
@@ -35,7 +35,7 @@ class InfiniteDepthTests(DavCase):
     async def test_folder_that_is_deleted_meanwhile_does_not_end_the_listing(self):
         home = self.files.home("ann")
         paths = []
-        async for page in _depth.covered(home, (), await home.lookup(()), "infinity"):
+        async for page in depth.covered(home, (), await home.lookup(()), "infinity"):
             if not paths:
                 await self.bob.delete([Item(ROOT, "shared")])
             paths += ["/".join(path) for path, _ in page]

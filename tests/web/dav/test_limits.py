@@ -7,7 +7,8 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.web.core import forms
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav import _properties, _xml
+from penncloud.web.dav.core import xml
+from penncloud.web.dav.core.properties import MAX_LISTED_LOCKS
 from penncloud.web.files import _zip
 from tests.web.dav.client import DAV, LOCK, properties, proppatch, statuses
 from tests.web.nextcloud.client import ClientCase
@@ -77,7 +78,7 @@ class XmlTests(ClientCase):
     async def test_long_responses_are_sent_in_pieces(self):
         for number in range(10):
             await self.put(f"{number}", b"x")
-        self.patch(_xml, "_HELD_CHARS", 5000)
+        self.patch(xml, "_HELD_CHARS", 5000)
         sizes, send = [], WebRequest.send
         self.patch(
             WebRequest, "send", lambda self, data: sizes.append(len(data)) or send(self, data)
@@ -93,11 +94,11 @@ class XmlTests(ClientCase):
 
     async def test_only_some_of_many_shared_locks_are_listed(self):
         await self.put("a", b"x")
-        for _ in range(_properties.MAX_LISTED_LOCKS + 1):
+        for _ in range(MAX_LISTED_LOCKS + 1):
             last = await self.check(200, "LOCK", "/dav/", LOCK.format("shared").encode())
         answer = await self.check(207, "PROPFIND", "/dav/a")
         locks = list(ElementTree.fromstring(answer.body).iter(f"{DAV}activelock"))
-        self.assertEqual(len(locks), _properties.MAX_LISTED_LOCKS)
+        self.assertEqual(len(locks), MAX_LISTED_LOCKS)
         await self.check(204, "PUT", "/dav/a", b"y", IF=f"({last.header('lock-token')})")
 
 

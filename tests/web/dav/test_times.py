@@ -10,7 +10,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.base.http_dates import http_date
 from penncloud.services.files import ROOT, Item
 from penncloud.services.files.tree import put_entry
-from penncloud.web.dav._times import parse_time
+from penncloud.web.dav.files.times import parse_time
 from tests.web.dav.client import DAV, proppatch, statuses
 from tests.web.nextcloud.client import FILES, ClientCase
 

@@ -16,18 +16,18 @@ from penncloud.web.core.conditions import check_conditions
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav._addresses import Root
-from penncloud.web.dav._call import Call, Target
-from penncloud.web.dav._checksums import Checksum
-from penncloud.web.dav._conditions import IfHeader
-from penncloud.web.dav._errors import error_body, web_error
-from penncloud.web.dav._locking import Locking
-from penncloud.web.dav._moving import copy, delete, move
-from penncloud.web.dav._properties import PROPERTIES, Context, Property
-from penncloud.web.dav._propfind import Describer, propfind
-from penncloud.web.dav._proppatch import proppatch
-from penncloud.web.dav._times import Times
-from penncloud.web.dav._xml import PropertyQuery, parse_propfind
+from penncloud.web.dav.core.addresses import Root
+from penncloud.web.dav.core.call import Call, Target
+from penncloud.web.dav.core.changes import copy, delete, move
+from penncloud.web.dav.core.errors import error_body, web_error
+from penncloud.web.dav.core.if_header import IfHeader
+from penncloud.web.dav.core.locking import Locking
+from penncloud.web.dav.core.properties import PROPERTIES, Context, Property
+from penncloud.web.dav.core.propfind import Describer, propfind
+from penncloud.web.dav.core.proppatch import proppatch
+from penncloud.web.dav.core.xml import PropertyQuery, parse_propfind
+from penncloud.web.dav.files.checksums import Checksum
+from penncloud.web.dav.files.times import Times
 from penncloud.web.files import in_background, send_content
 
 # Maximum body of all requests except PUT.

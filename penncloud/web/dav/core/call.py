@@ -11,8 +11,8 @@ from penncloud.services.files import Entry, Folder, Home, Item, NoSuchEntry, Rea
 from penncloud.services.files.locks import Lock, Locks, Path, check_locks, is_below
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav._addresses import Root
-from penncloud.web.dav._conditions import ConditionList, IfHeader
+from penncloud.web.dav.core.addresses import Root
+from penncloud.web.dav.core.if_header import ConditionList, IfHeader
 
 
 @frozen

@@ -11,7 +11,7 @@ from attrs import frozen
 from penncloud.services.base.http_dates import parse_http_date
 from penncloud.services.files import Entry
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav._xml import stored_text
+from penncloud.web.dav.core.xml import stored_text
 
 # The properties of WebDAV, Nextcloud and Windows, in this order.
 MODIFIED: Final = (

@@ -20,9 +20,9 @@ from penncloud.services.files import Entry
 from penncloud.services.files.favourites import FAVOURITE, Favourites
 from penncloud.services.files.locks import Lock, Path
 from penncloud.services.identity.quotas import Usage
-from penncloud.web.dav._addresses import Root
-from penncloud.web.dav._times import CREATED, MODIFIED, creation_time
-from penncloud.web.dav._xml import PropertyQuery, Tag, escape
+from penncloud.web.dav.core.addresses import Root
+from penncloud.web.dav.core.xml import PropertyQuery, Tag, escape
+from penncloud.web.dav.files.times import CREATED, MODIFIED, creation_time
 
 LOCKDISCOVERY: Final = "{DAV:}lockdiscovery"
 QUOTA_AVAILABLE: Final = "{DAV:}quota-available-bytes"

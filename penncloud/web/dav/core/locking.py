@@ -15,10 +15,10 @@ from penncloud.services.files.locks import MAX_TIMEOUT_S, Lock, Locked, NoSuchLo
 from penncloud.web.core.conditions import check_conditions
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav._call import Call
-from penncloud.web.dav._errors import DavError, locked_error
-from penncloud.web.dav._properties import Context, Resource, active_lock
-from penncloud.web.dav._xml import CONTENT_TYPE, DECLARATIONS, HEADER, parse, serialize
+from penncloud.web.dav.core.call import Call
+from penncloud.web.dav.core.errors import DavError, locked_error
+from penncloud.web.dav.core.properties import Context, Resource, active_lock
+from penncloud.web.dav.core.xml import CONTENT_TYPE, DECLARATIONS, HEADER, parse, serialize
 
 _MAX_OWNER_BYTES: Final = 2048
 _SECONDS: Final = re.compile(r"(?i)second-([0-9]{1,10})")

@@ -11,9 +11,9 @@ from penncloud.services.files import ROOT, Entry, NoSuchEntry
 from penncloud.services.files.favourites import FAVOURITE, is_shared
 from penncloud.services.files.locks import Path
 from penncloud.web.core.conditions import check_conditions
-from penncloud.web.dav._call import Call
-from penncloud.web.dav._depth import covered
-from penncloud.web.dav._properties import (
+from penncloud.web.dav.core.call import Call
+from penncloud.web.dav.core.depth import covered
+from penncloud.web.dav.core.properties import (
     LOCKDISCOVERY,
     OWNER_ID,
     OWNER_NAME,
@@ -24,7 +24,7 @@ from penncloud.web.dav._properties import (
     Responses,
     requested_names,
 )
-from penncloud.web.dav._xml import MultistatusStream, PropertyQuery
+from penncloud.web.dav.core.xml import MultistatusStream, PropertyQuery
 
 
 class Describer:

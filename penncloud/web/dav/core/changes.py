@@ -8,8 +8,8 @@ from penncloud.services.files import Entry, Item
 from penncloud.services.files.locks import is_below
 from penncloud.web.core.conditions import check_conditions
 from penncloud.web.core.errors import WebError
-from penncloud.web.dav._call import Call, Target
-from penncloud.web.dav._times import Times
+from penncloud.web.dav.core.call import Call, Target
+from penncloud.web.dav.files.times import Times
 
 
 async def delete(call: Call) -> bytes:

@@ -12,10 +12,10 @@ from attrs import define, field
 from penncloud.services.files import Entry
 from penncloud.services.files.favourites import FAVOURITE, Favourites
 from penncloud.web.core.conditions import check_conditions
-from penncloud.web.dav._call import Call
-from penncloud.web.dav._properties import CHECKSUMS, propstat
-from penncloud.web.dav._times import CREATED, MODIFIED, parse_time
-from penncloud.web.dav._xml import Tag, multistatus, parse_proppatch
+from penncloud.web.dav.core.call import Call
+from penncloud.web.dav.core.properties import CHECKSUMS, propstat
+from penncloud.web.dav.core.xml import Tag, multistatus, parse_proppatch
+from penncloud.web.dav.files.times import CREATED, MODIFIED, parse_time
 
 # Statuses of properties (RFC 4918, 9.2.1).
 _OK: Final = "200 OK"

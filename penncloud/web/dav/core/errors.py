@@ -16,8 +16,8 @@ from penncloud.services.files import (
 from penncloud.services.files.locks import Locked, TooManyLocks
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav._addresses import Root
-from penncloud.web.dav._xml import CONTENT_TYPE, DECLARATIONS, HEADER, escape
+from penncloud.web.dav.core.addresses import Root
+from penncloud.web.dav.core.xml import CONTENT_TYPE, DECLARATIONS, HEADER, escape
 
 
 class DavError(WebError):
