@@ -4,9 +4,14 @@
 const SILENCE_MS = 40_000;
 const MIN_RETRY_MS = 500;
 const MAX_RETRY_MS = 8_000;
+// The server refuses a stream with more.
+const MAX_TOPICS = 32;
 
 export class EventStream {
-  /** `receive` is called with {kind: "event", topic, data}, {kind: "connection", connected} and {kind: "logout"}. */
+  /**
+   * `receive` is called with {kind: "event", topic, data}, {kind: "denied", topic}, {kind: "connection", connected} and
+   * {kind: "logout"}.
+   */
   constructor(receive) {
     this.receive = receive;
     this.cursors = new Map(); // topic -> cursor of the last event
@@ -28,6 +33,14 @@ export class EventStream {
     return "";
   }
 
+  /** Remove a topic. The server learns of it with the next connection. */
+  unsubscribe(topic) {
+    this.cursors.delete(topic);
+    if (this.cursors.size === 0) {
+      this.disconnect();
+    }
+  }
+
   close() {
     this.disconnect();
     this.cursors.clear();
@@ -46,9 +59,12 @@ export class EventStream {
   }
 
   connect() {
-    const topics = [...this.cursors.keys()].join(",");
-    const since = [...this.cursors].map(([topic, cursor]) => `${topic}=${cursor}`).join(",");
-    const source = new EventSource(`/events?${new URLSearchParams({ topics, since })}`);
+    const all = [...this.cursors.keys()];
+    const plain = all.filter((topic) => !topic.includes(":"));
+    // Topics with a parameter can be many. Those of the pages that were opened last are preferred.
+    const topics = [...all.filter((topic) => topic.includes(":")), ...plain].slice(-MAX_TOPICS);
+    const since = topics.map((topic) => `${topic}=${this.cursors.get(topic)}`);
+    const source = new EventSource(`/events?${new URLSearchParams({ topics: topics.join(","), since: since.join(",") })}`);
     this.source = source;
     source.onopen = () => {
       this.retryMs = MIN_RETRY_MS;
@@ -61,7 +77,12 @@ export class EventStream {
       this.close();
       this.receive({ kind: "logout" });
     });
-    for (const topic of this.cursors.keys()) {
+    source.addEventListener("denied", (event) => {
+      const { topic } = JSON.parse(event.data);
+      this.unsubscribe(topic);
+      this.receive({ kind: "denied", topic });
+    });
+    for (const topic of topics) {
       source.addEventListener(topic, (event) => {
         this.restartSilenceTimer();
         this.updateCursors(event.lastEventId);

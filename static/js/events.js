@@ -1,4 +1,4 @@
-// Live updates: `subscribe("chat", { onEvent })`.
+// Live updates: `subscribe("chat", { onEvent })`, or with a parameter `subscribe("share:ID", { onEvent })`.
 //
 // A browser opens at most six connections to a host, so all its tabs share one stream of server-sent events, which a
 // SharedWorker holds (events-worker.js). Where there is no SharedWorker, each tab has its own stream.
@@ -6,7 +6,7 @@
 import { EventStream } from "./event-stream.js";
 import { eventsWorkerUrl, sessionName } from "./http.js";
 
-const subscribers = new Map(); // topic -> [{ onEvent, onPosition, cursor }]
+const subscribers = new Map(); // topic -> [{ onEvent, onPosition, onDenied, cursor }]
 const connectionListeners = new Set();
 let send = null; // sends a message to the stream
 let connected = true;
@@ -16,16 +16,25 @@ let connected = true;
  *
  * If another tab has already subscribed to the topic, `onPosition(cursor)` tells how far its stream is. A page whose own
  * cursor is lower has to fetch the events in between.
+ *
+ * `onDenied()` is called if the user may not see the topic, or no longer. Return a function that ends the subscription.
  */
-export function subscribe(topic, { cursor = "", onEvent, onPosition = () => {} }) {
+export function subscribe(topic, { cursor = "", onEvent, onPosition = () => {}, onDenied = () => {} }) {
   if (!sessionName) {
-    return;
+    return () => {};
   }
-  const known = subscribers.get(topic) ?? [];
-  known.push({ onEvent, onPosition, cursor });
-  subscribers.set(topic, known);
+  const subscriber = { onEvent, onPosition, onDenied, cursor };
+  subscribers.set(topic, [...(subscribers.get(topic) ?? []), subscriber]);
   start();
   send({ kind: "subscribe", topic, cursor });
+  return () => {
+    const others = (subscribers.get(topic) ?? []).filter((each) => each !== subscriber);
+    if (others.length > 0) {
+      subscribers.set(topic, others);
+    } else if (subscribers.delete(topic)) {
+      send({ kind: "unsubscribe", topic });
+    }
+  };
 }
 
 /** Call `callback(connected)` whenever the connection to the server is lost or restored. */
@@ -57,9 +66,9 @@ function start() {
 
 function startInPage() {
   const stream = new EventStream(receive);
-  send = ({ topic, cursor }) => stream.subscribe(topic, cursor);
+  send = ({ kind, topic, cursor }) => (kind === "subscribe" ? stream.subscribe(topic, cursor) : stream.unsubscribe(topic));
   for (const [topic, [{ cursor }]] of subscribers) {
-    send({ topic, cursor });
+    stream.subscribe(topic, cursor);
   }
 }
 
@@ -71,6 +80,13 @@ function receive(message) {
   } else if (message.kind === "position") {
     for (const { onPosition } of subscribers.get(message.topic) ?? []) {
       onPosition(message.cursor);
+    }
+  } else if (message.kind === "denied") {
+    const denied = subscribers.get(message.topic) ?? [];
+    subscribers.delete(message.topic);
+    send({ kind: "unsubscribe", topic: message.topic });
+    for (const { onDenied } of denied) {
+      onDenied();
     }
   } else if (message.kind === "connection") {
     setConnected(message.connected);

@@ -250,7 +250,7 @@ class EventStreamTests(FrontendTests):
         self.assertEqual(parse_id("chat=0a,mail=7"), {"chat": "0a", "mail": "7"})
         self.assertEqual(parse_id("chat"), {})
         self.assertEqual(parse_id("chat=<>"), {})
-        self.assertEqual(parse_id("x" * 5000), {})
+        self.assertEqual(parse_id("chat=0a," * 2000), {})
 
 
 async def _turn() -> None:

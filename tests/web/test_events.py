@@ -14,10 +14,11 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.sessions import Session, Sessions
 from penncloud.store.table import Unavailable
-from penncloud.web.core.errors import ClientGone
-from penncloud.web.core.events import HEARTBEAT_S, Batch, Event, Events, RowHint
+from penncloud.web.core.errors import ClientGone, WebError
+from penncloud.web.core.events import HEARTBEAT_S, MAX_TOPICS, Events
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.topics import Batch, Event, RowHint
 from tests.harness.memory_table import MemoryTable
 from tests.web.frontend import QUICK, environment_for
 
@@ -65,19 +66,35 @@ class StreamRequest:
         return [line.removeprefix("event: ") for line in lines if line.startswith("event: ")]
 
 
-@define
+@define(eq=False)
 class Flaky:
     """A topic whose store can be unavailable."""
 
     away: bool = False
+    rows = (b"row",)
 
-    def row(self, session: Session) -> bytes:
-        return b"row"
+    async def feed(self, session, parameter):
+        return self
 
-    async def read(self, session: Session, cursor: str, version: int) -> Batch:
+    async def read(self, cursor: str, version: int) -> Batch:
         if self.away:
             raise Unavailable("away")
         return Batch([Event(str(version), {})])
+
+
+@define(eq=False)
+class Slow:
+    """A topic whose reads wait for the test."""
+
+    reads: list[Deferred[Batch]] = field(factory=list)
+    rows = (b"row",)
+
+    async def feed(self, session, parameter):
+        return self
+
+    async def read(self, cursor, version):
+        self.reads.append(Deferred())
+        return await self.reads[-1]
 
 
 class StreamTests(SynchronousTestCase):
@@ -165,3 +182,35 @@ class StreamTests(SynchronousTestCase):
         self.assertEqual(self.clock.getDelayedCalls(), [])
         self.assertEqual(self.table.watched_rows(), [])
         self.assertEqual(self.registry.get_sample_value("penncloud_http_event_streams"), 0)
+
+    def test_listeners_share_a_read_but_none_from_before_a_change(self):
+        slow = Slow()
+        self.events.add("slow", slow)
+        first, second = self.open("slow"), self.open("slow")
+        self.wait(self.table.put(b"row", b"a", b""))
+        self.assertEqual(len(slow.reads), 1)
+        slow.reads[0].callback(Batch([]))
+        self.assertEqual(len(slow.reads), 2)
+        slow.reads[1].callback(Batch([Event("1", {})]))
+        self.assertEqual((first.events(), second.events()), (["slow"], ["slow"]))
+
+    def test_failed_read_is_repeated_once_for_all_listeners(self):
+        slow = Slow()
+        self.events.add("slow", slow)
+        first, second = self.open("slow"), self.open("slow")
+        slow.reads[0].errback(Unavailable("away"))
+        first.leave()
+        self.clock.advance(1.0)
+        slow.reads[1].callback(Batch([Event("1", {})]))
+        self.assertEqual((len(slow.reads), second.events()), (2, ["slow"]))
+
+    def test_denied_topic_does_not_end_the_others(self):
+        request = self.open("hint:berta,hint")
+        self.assertEqual(request.events(), ["denied", "hint"])
+        self.assertFalse(request.finished)
+
+    def test_invalid_topics_are_refused(self):
+        many = ",".join(f"hint:{number}" for number in range(MAX_TOPICS + 1))
+        for topics in ("hint:", "hint:a\nevent: chat", "hint:a=b", "hint:" + "a" * 101, many):
+            self.assertEqual(self.open(topics).sent, [])
+            self.assertEqual(self.failureResultOf(self.serving, WebError).value.status, 400)

@@ -11,9 +11,9 @@ from penncloud.services.identity.sessions import Session
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
-from penncloud.web.core.events import Batch, Event
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.topics import Batch, Event, Feed
 
 
 class _NewMessage(msgspec.Struct, forbid_unknown_fields=True):
@@ -29,11 +29,12 @@ class _Topic:
 
     def __init__(self, chat: Chat) -> None:
         self._chat = chat
+        self.rows = (chat.row,)
 
-    def row(self, session: Session) -> bytes:
-        return self._chat.row
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        return None if parameter else self
 
-    async def read(self, session: Session, cursor: str, version: int) -> Batch:
+    async def read(self, cursor: str, version: int) -> Batch:
         if is_cursor(cursor):
             found = await self._chat.following(cursor)
         else:

@@ -1,10 +1,13 @@
 """Server-sent events: streams that tell browsers about changes.
 
-`/events?topics=chat,mail` is an endless `text/event-stream`. Each topic watches a row of the store. After
-a commit to the row, on any frontend, the topic reads the new events after its *cursor* from the store.
-Nothing is queued for slow clients: their events are read later. The id of each event contains the cursors
-of all topics, so a browser that reconnects with `Last-Event-ID`, to any frontend, gets every event
+`/events?topics=chat,mail,share:ID` is an endless `text/event-stream`. Events are named like their topic, with
+its parameter. After a commit on any frontend, the stream reads the new events after its *cursor*, see
+`topics`. Nothing is queued for slow clients: their events are read later. The id of each event contains the
+cursors of all topics, so a browser that reconnects with `Last-Event-ID`, to any frontend, gets every event
 exactly once.
+
+If the user may not see a topic, or no longer, the event `denied` names it. The other topics continue, because
+all tabs of a browser share one stream. It ends with its last topic.
 
 The events of some topics (`RowHint`) have no content and only tell the page to reload its data. Each
 stream begins with one, which covers earlier changes.
@@ -13,20 +16,23 @@ stream begins with one, which covers earlier changes.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, Protocol
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final
 
 import msgspec
-from attrs import frozen
+from attrs import define
 from prometheus_client import CollectorRegistry, Gauge
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.services.identity.sessions import Session, Sessions
-from penncloud.store.table import Subscription, Table, Unavailable
+from penncloud.store.table import Table, Unavailable
 from penncloud.web.core.errors import ClientGone, WebError
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.topics import Feed, Feeds, Topic
 
 # Shorter than the idle timeouts of common proxies.
 HEARTBEAT_S: Final = 15.0
@@ -35,58 +41,25 @@ MAX_PER_SESSION: Final = 6
 # Ten devices. Otherwise one account could use all streams.
 MAX_PER_ACCOUNT: Final = 60
 MAX_STREAMS: Final = 3000
+# Also in static/js/event-stream.js.
+MAX_TOPICS: Final = 32
 # Pause before another attempt to read from the store.
 _RETRY_S: Final = 1.0
-_MAX_ID: Final = 1000
+_MAX_ID: Final = 8000
+_TOPIC: Final = re.compile(r"([a-z]+)(?::([A-Za-z0-9._-]{1,100}))?")
 _CURSOR: Final = re.compile(r"[A-Za-z0-9/._-]{0,200}")
 
 
-@frozen
-class Event:
-    """An event of a topic.
+@define
+class _Listener:
+    """A topic of a stream. `feed` is None until access is checked, and `stamp` is that of the last check."""
 
-    `data` is sent as JSON. `cursor` is the position after this event and consists of letters, digits and
-    `/._-`.
-    """
-
+    topic: Topic
+    parameter: str
     cursor: str
-    data: Any
-
-
-@frozen
-class Batch:
-    """Events in order. `more` tells whether the store has further ones."""
-
-    events: Sequence[Event]
-    more: bool = False
-
-
-class Topic(Protocol):
-    """Kind of events that a page can subscribe to."""
-
-    def row(self, session: Session) -> bytes:
-        """Return the row to watch."""
-        ...
-
-    async def read(self, session: Session, cursor: str, version: int) -> Batch:
-        """Return a limited number of events after `cursor`, which is "" at first.
-
-        `version` is that of the last commit.
-        """
-        ...
-
-
-@frozen
-class RowHint:
-    """Topic whose events only tell that a row has changed. Their data is {"version": N}."""
-
-    row_of: Callable[[Session], bytes]
-
-    def row(self, session: Session) -> bytes:
-        return self.row_of(session)
-
-    async def read(self, session: Session, cursor: str, version: int) -> Batch:
-        return Batch([Event(str(version), {"version": version})])
+    changed: Callable[[], None]
+    feed: Feed | None = None
+    stamp: str = ""
 
 
 class Events:
@@ -99,7 +72,7 @@ class Events:
         sessions: Sessions,
         registry: CollectorRegistry,
     ) -> None:
-        self._table = table
+        self._feeds = Feeds(table)
         self._environment = environment
         self._sessions = sessions
         self._topics: dict[str, Topic] = {}
@@ -120,10 +93,7 @@ class Events:
     async def serve(self, request: WebRequest) -> None:
         """Route `/events`."""
         session = request.login
-        names = [name for name in request.query.text("topics", "").split(",") if name]
-        unknown = [name for name in names if name not in self._topics]
-        if unknown or not names:
-            raise WebError(400, "Unknown event topic.")
+        topics = self._parse_topics(request.query.text("topics", ""))
         own = [each.session for each in self._streams if each.session.name == session.name]
         of_session = sum(each.id == session.id for each in own)
         if (
@@ -136,16 +106,31 @@ class Events:
         stream = _Stream(
             request,
             session=session,
-            topics={name: self._topics[name] for name in names},
+            topics=topics,
             cursors=parse_id(last_id),
             reactor=self._environment.reactor,
             sessions=self._sessions,
+            feeds=self._feeds,
         )
         self._streams.add(stream)
         try:
-            await stream.run(self._table)
+            await stream.run()
         finally:
             self._streams.discard(stream)
+
+    def _parse_topics(self, text: str) -> dict[str, tuple[Topic, str]]:
+        """Return the topics with their parameters, by their names in the request."""
+        topics = {}
+        for name in filter(None, text.split(",")):
+            match = _TOPIC.fullmatch(name)
+            if match is None or match[1] not in self._topics:
+                raise WebError(400, "Unknown event topic.")
+            topics[name] = self._topics[match[1]], match[2] or ""
+        if not topics:
+            raise WebError(400, "Unknown event topic.")
+        if len(topics) > MAX_TOPICS:
+            raise WebError(400, f"A stream of events can have at most {MAX_TOPICS} topics.")
+        return topics
 
 
 def parse_id(text: str) -> dict[str, str]:
@@ -169,34 +154,35 @@ class _Stream:
         request: WebRequest,
         *,
         session: Session,
-        topics: Mapping[str, Topic],
+        topics: Mapping[str, tuple[Topic, str]],
         cursors: Mapping[str, str],
         reactor: Any,
         sessions: Sessions,
+        feeds: Feeds,
     ) -> None:
         self.session = session
         self._request = request
-        self._topics = topics
-        self._cursors = {name: cursors.get(name, "") for name in topics}
+        self._listeners = {
+            name: _Listener(topic, parameter, cursors.get(name, ""), partial(self._notice, name))
+            for name, (topic, parameter) in topics.items()
+        }
         self._reactor = reactor
         self._sessions = sessions
-        # Versions of the last commits, for topics with events that were not read yet.
-        self._changed: dict[str, int] = {}
+        self._feeds = feeds
+        # The topics that may have new events, in the order of their changes.
+        self._changed = dict.fromkeys(topics)
         self._ended = False
         self._beat_due_s = reactor.seconds() + HEARTBEAT_S
         self._wakeup: Deferred[None] | None = None
 
-    async def run(self, table: Table) -> None:
+    async def run(self) -> None:
         """Send events until the client disconnects, the session ends or `end` is called."""
         self._request.setHeader(b"content-type", b"text/event-stream; charset=utf-8")
         self._request.notifyFinish().addErrback(lambda _: self.end())
-        watches: list[Subscription] = []
         try:
             # Time in milliseconds before the browser reconnects.
             await self._request.send(b"retry: 1000\n\n")
-            for name, topic in self._topics.items():
-                watches.append(table.watch(topic.row(self.session), self._waker(name)))
-            while not self._ended:
+            while self._listeners and not self._ended:
                 if self._reactor.seconds() >= self._beat_due_s:
                     await self._beat()
                 elif self._changed:
@@ -206,8 +192,8 @@ class _Stream:
         except ClientGone:
             return
         finally:
-            for watch in watches:
-                watch.stop()
+            for listener in self._listeners.values():
+                self._set_feed(listener, None)
         if not self._request.is_gone:
             self._request.finish()
 
@@ -217,19 +203,48 @@ class _Stream:
 
     async def _send_change(self) -> None:
         """Send new events of the topic that has waited longest."""
-        name, version = next(iter(self._changed.items()))
+        name = next(iter(self._changed))
         del self._changed[name]
         try:
-            batch = await self._topics[name].read(self.session, self._cursors[name], version)
+            await self._send_events(name)
         except Unavailable as error:
             self.log.warn("cannot read events of {name}: {error}", name=name, error=str(error))
-            self._reactor.callLater(_RETRY_S, self._waker(name), version)
+            self._reactor.callLater(_RETRY_S, self._notice, name)
+
+    async def _send_events(self, name: str) -> None:
+        listener = self._listeners[name]
+        if listener.feed is None:
+            await self._check_access(name)
             return
+        batch = await self._feeds.read(listener.feed, listener.cursor)
+        if batch.stamp != listener.stamp and not await self._check_access(name):
+            return
+        listener.stamp = batch.stamp
         if batch.more:
-            self._changed.setdefault(name, version)
+            self._changed[name] = None
         for event in batch.events:
-            self._cursors[name] = event.cursor
-            await self._send(name, event.data)
+            listener.cursor = event.cursor
+            await self._send(name, event.json)
+
+    async def _check_access(self, name: str) -> bool:
+        """Listen to the feed that the topic has for the user now. Return whether it is the same as before."""
+        listener = self._listeners[name]
+        feed = await listener.topic.feed(self.session, listener.parameter)
+        if feed is not None and feed == listener.feed:
+            return True
+        self._set_feed(listener, feed)
+        if feed is None:
+            del self._listeners[name]
+            self._changed.pop(name, None)
+            await self._send("denied", msgspec.json.encode({"topic": name}))
+        return False
+
+    def _set_feed(self, listener: _Listener, feed: Feed | None) -> None:
+        if listener.feed is not None:
+            self._feeds.leave(listener.feed, listener.changed)
+        listener.feed, listener.stamp = feed, ""
+        if feed is not None:
+            self._feeds.listen(feed, listener.changed)
 
     async def _sleep(self) -> None:
         """Wait for a change, for the end of the stream or for the next heartbeat."""
@@ -248,25 +263,26 @@ class _Stream:
         except Unavailable:
             alive = self.session
         if alive is None:
-            await self._send("logout", {})
+            await self._send("logout")
             self._ended = True
         elif not self._ended:
             # Not a comment, because scripts cannot see comments.
-            await self._send("beat", {})
+            await self._send("beat")
+            # Access can also end without a change of a watched row, as when an owner is disabled.
+            with suppress(Unavailable):
+                for name in list(self._listeners):
+                    await self._check_access(name)
 
-    async def _send(self, name: str, data: Any) -> None:
-        cursors = ",".join(f"{topic}={cursor}" for topic, cursor in self._cursors.items())
+    async def _send(self, name: str, json: bytes = b"{}") -> None:
+        cursors = ",".join(f"{topic}={each.cursor}" for topic, each in self._listeners.items())
         await self._request.send(
-            b"id: %s\nevent: %s\ndata: %s\n\n"
-            % (cursors.encode(), name.encode(), msgspec.json.encode(data))
+            b"id: %s\nevent: %s\ndata: %s\n\n" % (cursors.encode(), name.encode(), json)
         )
 
-    def _waker(self, name: str) -> Callable[[int], None]:
-        def changed(version: int) -> None:
-            self._changed[name] = version
+    def _notice(self, name: str) -> None:
+        if name in self._listeners:
+            self._changed[name] = None
             self._wake()
-
-        return changed
 
     def _wake(self) -> None:
         wakeup, self._wakeup = self._wakeup, None

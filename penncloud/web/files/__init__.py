@@ -18,7 +18,7 @@ from typing import Any
 from penncloud.services.files import files_row
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.events import RowHint
+from penncloud.web.core.topics import RowHint
 from penncloud.web.files._actions import Actions
 from penncloud.web.files._details import Details
 from penncloud.web.files._downloads import send_content

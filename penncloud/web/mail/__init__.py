@@ -5,7 +5,7 @@ from __future__ import annotations
 from penncloud.services.mail.mailbox_reader import mailbox_row
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.events import RowHint
+from penncloud.web.core.topics import RowHint
 from penncloud.web.mail import _apps
 from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
