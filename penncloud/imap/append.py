@@ -12,8 +12,9 @@ from penncloud.imap.binary import encode_binary_parts
 from penncloud.imap.command import Command
 from penncloud.imap.connection import Connection, Literal
 from penncloud.imap.context import ImapContext, find_folder_by_name
-from penncloud.imap.keywords import check_keywords
+from penncloud.imap.keywords import check_added_messages, check_keywords
 from penncloud.imap.syntax import Arguments, BadCommand, Refused
+from penncloud.services.mail.line_ends import LineEnds
 from penncloud.services.mail.mailbox import Mailbox, NewEntry, mailbox_reference
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 
@@ -37,6 +38,7 @@ class AppendCommand:
             raise BadCommand("missing message")
         check_keywords(frozenset(), flags)
         status = await find_folder_by_name(self._mailbox, name, "TRYCREATE")
+        await check_added_messages(self._mailbox, status.folder.id, flags)
         if literal.remaining > self._context.max_message_bytes:
             limit = self._context.max_message_bytes
             raise Refused(f"[TOOBIG] The message is larger than {limit} bytes")
@@ -57,8 +59,9 @@ class AppendCommand:
             return
         if self._connection.is_utf8:
             pieces = _without_wrapper(pieces)
-        async for piece in pieces if literal.is_binary else _with_crlf(pieces):
-            yield piece
+        line_ends = LineEnds(keeps_bare_cr=True)  # Scripts upload files with LF.
+        async for piece in pieces:
+            yield piece if literal.is_binary else line_ends.convert(piece)
 
     async def _store(
         self,
@@ -117,13 +120,3 @@ async def _without_wrapper(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]
         yield held
         held = piece
     yield held.removesuffix(b")") if is_wrapped else held
-
-
-async def _with_crlf(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """End all lines with CRLF. Scripts upload files with LF."""
-    held = b""
-    async for piece in pieces:
-        data = held + piece
-        held = b"\r" if data.endswith(b"\r") else b""
-        yield data.removesuffix(held).replace(b"\r\n", b"\n").replace(b"\n", b"\r\n")
-    yield held

@@ -1,7 +1,7 @@
-"""Limits for keywords, the flags that clients invent (RFC 9051, 2.3.2). No I/O.
+"""Limits for keywords, the flags that clients invent (RFC 9051, 2.3.2).
 
-Only keywords that are added are checked. So a message that has more, from an import or an earlier version,
-can still be read, flagged, copied and moved, and its keywords can be removed.
+Only keywords that are added to a message or folder are checked. So a message that has more, from an import
+or an earlier version, can still be read and flagged, and its keywords can be removed.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Set
 from typing import Final
 
 from penncloud.imap.syntax import SYSTEM_FLAGS, Refused
+from penncloud.services.mail.mailbox_reader import MailboxReader
 
 MAX_KEYWORD_CHARS: Final = 255
 MAX_PER_MESSAGE: Final = 128
@@ -36,6 +37,23 @@ def check_folder_keywords(in_use: Set[str], flags: Set[str]) -> None:
     """Raise Refused unless `flags` can be stored in a folder whose messages have the flags `in_use`."""
     if len(_added(in_use, flags)) > room_in_folder(in_use):
         raise Refused(f"[LIMIT] A mailbox can have at most {MAX_PER_FOLDER} different keywords")
+
+
+async def check_added_messages(mailbox: MailboxReader, folder_id: str, flags: Set[str]) -> None:
+    """Raise Refused unless a folder can take messages that have these flags together.
+
+    The folder is read only until it has shown all their keywords, the newest messages first.
+    """
+    in_use, missing = set(SYSTEM_FLAGS), _added(SYSTEM_FLAGS, flags)
+    if not missing:
+        return
+    async for each in mailbox.newest_flags(folder_id):
+        if not each <= in_use:
+            in_use |= each
+            missing.difference_update(map(str.lower, each))
+            if not missing:
+                return
+    check_folder_keywords(in_use, flags)
 
 
 def room_in_folder(in_use: Set[str]) -> int:

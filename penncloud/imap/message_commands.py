@@ -12,7 +12,12 @@ from penncloud.imap.command import Command, Methods
 from penncloud.imap.connection import Connection, ConnectionLost
 from penncloud.imap.context import ImapContext, find_folder_by_name
 from penncloud.imap.fetch import FetchedMessage, Item, message_size, parse_items
-from penncloud.imap.keywords import check_folder_keywords, check_keywords, room_in_folder
+from penncloud.imap.keywords import (
+    check_added_messages,
+    check_folder_keywords,
+    check_keywords,
+    room_in_folder,
+)
 from penncloud.imap.selected import ClientState, SelectedFolder
 from penncloud.imap.syntax import (
     SYSTEM_FLAGS,
@@ -251,12 +256,20 @@ class MessageCommands:
         return await self._report_removal()
 
     async def _parse_transfer(self, command: Command) -> tuple[list[int], Folder]:
-        """Read the arguments of COPY or MOVE. Return the UIDs of the messages, and the target."""
+        """Read the arguments of COPY or MOVE. Return the UIDs of the messages, and the target.
+
+        Raises Refused if the target cannot take their keywords.
+        """
         uids = self._parse_uids(command)
         command.arguments.space()
         name = command.arguments.mailbox()
         command.arguments.end()
         status = await find_folder_by_name(self.selected.mailbox, name, "TRYCREATE")
+        selected = self.selected
+        if status.folder.id != selected.id:
+            found = await selected.mailbox.flags_of(selected.id, uids)
+            flags = {flag for each in found for flag in each.flags}
+            await check_added_messages(selected.mailbox, status.folder.id, flags)
         return uids, status.folder
 
     # -- fetch --------------------------------------------------------------------------------------

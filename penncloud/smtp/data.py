@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import re
 
+from penncloud.services.mail.line_ends import LineEnds, has_bare_newline, with_crlf
+
 _LONE_DOT = re.compile(rb"[\r\n]\.[\r\n]")
 # After a bare LF, some clients double a dot and others do not.
 _ADDED_DOT = re.compile(rb"(\r\n|\n(?=\.\.))\.")
@@ -39,7 +41,7 @@ class DataDecoder:
             undecided = _UNDECIDED.search(data, max(0, len(data) - _MAX_UNDECIDED_BYTES))
             size = undecided.start() if undecided else len(data)
         content, self._undecided = data[:size], data[size:]
-        if _has_bare_newline(data.removesuffix(b"\r")):
+        if has_bare_newline(data.removesuffix(b"\r")):
             self.has_false_end |= _LONE_DOT.search(data.removesuffix(b"\r")) is not None
             # CR CR LF is a line end that was converted for Windows twice.
             content = with_crlf(_ADDED_DOT.sub(rb"\1", content.replace(b"\r\r\n", b"\r\n")))
@@ -51,37 +53,15 @@ class DataDecoder:
         return content, rest
 
 
-class NewlineEncoder:
-    """Replaces a bare CR or LF by CRLF, incrementally."""
-
-    def __init__(self) -> None:
-        self._pending_cr = b""  # the next chunk may begin with its LF
-
-    def feed(self, chunk: bytes) -> bytes:
-        chunk = self._pending_cr + chunk
-        self._pending_cr = b"\r" if chunk.endswith(b"\r") else b""
-        return with_crlf(chunk.removesuffix(b"\r"))
-
-    def finish(self) -> bytes:
-        return b"\r\n" if self._pending_cr else b""
-
-
 class DataEncoder:
     """Encodes a message incrementally. A bare CR or LF becomes CRLF."""
 
     def __init__(self) -> None:
         self._at_line_start = True
-        self._newlines = NewlineEncoder()
+        self._line_ends = LineEnds()
 
     def feed(self, chunk: bytes) -> bytes:
-        return self._encode(self._newlines.feed(chunk))
-
-    def finish(self) -> bytes:
-        """Return the remaining bytes and the final dot."""
-        rest = self._encode(self._newlines.finish())
-        return rest + (b".\r\n" if self._at_line_start else b"\r\n.\r\n")
-
-    def _encode(self, data: bytes) -> bytes:
+        data = self._line_ends.convert(chunk)
         if not data:
             return b""
         has_leading_dot = self._at_line_start and data.startswith(b".")
@@ -89,14 +69,6 @@ class DataEncoder:
         data = data.replace(b"\r\n.", b"\r\n..")
         return b"." + data if has_leading_dot else data
 
-
-def with_crlf(data: bytes) -> bytes:
-    """Return the data with CRLF in place of each bare CR or LF."""
-    if not _has_bare_newline(data):
-        return data
-    return data.replace(b"\r\n", b"\n").replace(b"\r", b"\n").replace(b"\n", b"\r\n")
-
-
-def _has_bare_newline(data: bytes) -> bool:
-    # Counting is several times faster than a regular expression.
-    return not data.count(b"\r\n") == data.count(b"\r") == data.count(b"\n")
+    def finish(self) -> bytes:
+        """Return the final dot."""
+        return b".\r\n" if self._at_line_start else b"\r\n.\r\n"

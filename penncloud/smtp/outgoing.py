@@ -12,10 +12,10 @@ from attrs import define, field, frozen
 from penncloud.platform.environment import Environment
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.dkim import BodyHash, split_fields
+from penncloud.services.mail.line_ends import LineEnds, with_crlf
 from penncloud.smtp.client import Content
 from penncloud.smtp.commands import Refusal
 from penncloud.smtp.conversion import MAX_LINE_BYTES, convert, has_long_line
-from penncloud.smtp.data import NewlineEncoder, with_crlf
 from penncloud.smtp.signer import Signer
 
 _PIECE_BYTES: Final = 256 * 1024
@@ -65,11 +65,10 @@ class OutgoingContent:
         )
 
     async def _survey(self, read: _Read) -> _Survey:
-        survey, newlines = _Survey(), NewlineEncoder()
+        survey, line_ends = _Survey(), LineEnds()
         async with aclosing(read()) as pieces:
             async for piece in pieces:
-                await self._environment.run_in_thread(survey.feed, newlines.feed(piece))
-        survey.feed(newlines.finish())
+                await self._environment.run_in_thread(survey.feed, line_ends.convert(piece))
         return survey
 
 

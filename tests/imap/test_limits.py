@@ -170,6 +170,20 @@ class KeywordTests(CommandCase):
         self.assertIn("\\*", "".join(await self.check("SELECT INBOX")))
         await self.check("STORE 11 +FLAGS (new)")
 
+    async def test_full_folder_takes_no_messages_with_new_keywords(self):
+        await self.select(*[HELLO] * 40)
+        for number in range(1, 11):
+            await self.check(f"STORE {number} FLAGS.SILENT ({words(100, f'm{number}-')})")
+        await self.refused("APPEND INBOX (new) {1+}\r\nx", keywords.MAX_PER_FOLDER)
+        await self.check("APPEND INBOX (M1-0 \\Seen) {1+}\r\nx")
+        await self.check("APPEND Archive (m2-0) {1+}\r\nx")
+        await self.check("APPEND Archive (new) {1+}\r\nx")
+        await self.check("SELECT Archive")
+        await self.refused("COPY 1:2 INBOX", keywords.MAX_PER_FOLDER)
+        await self.refused("UID MOVE 1:2 INBOX", keywords.MAX_PER_FOLDER)
+        await self.check("MOVE 1 INBOX")
+        self.assertEqual((await self.stored())[40:], [2, 1])
+
     async def test_message_stored_with_more_keywords_stays_usable(self):
         await self.world.deliver(HELLO)
         many = frozenset([*words(20_000).split(), "x" * 300])

@@ -6,13 +6,10 @@ import re
 import unicodedata
 from typing import Final
 
+from penncloud.services.base.folding import fold
+
 _NUMBER: Final = re.compile(r"\d+")
-_ACCENTS: Final = re.compile(r"[\u0300-\u036f]")
 _SIGN: Final = re.compile(r"[^\w.]|_")
-# Letters that Unicode does not divide into a plain letter and an accent.
-_PLAIN_LETTERS: Final = str.maketrans(
-    {"æ": "ae", "œ": "oe", "ø": "o", "ł": "l", "đ": "d", "ð": "d", "ħ": "h", "\u0131": "i"}
-)
 
 
 def natural_key(name: str) -> bytes:
@@ -20,12 +17,7 @@ def natural_key(name: str) -> bytes:
 
     Points come first, so that `a.txt` is before `a 2.txt`. Other signs, numbers and letters follow.
     """
-    folded = name.casefold()
-    if not folded.isascii():
-        # The Cyrillic short i is a letter of its own.
-        divided = unicodedata.normalize("NFKD", folded).replace("\u0438\u0306", "\u0439")
-        folded = _ACCENTS.sub("", divided).casefold().translate(_PLAIN_LETTERS)
-    marked = _NUMBER.sub(_number_key, _SIGN.sub(_sign_key, folded).replace(".", "\1"))
+    marked = _NUMBER.sub(_number_key, _SIGN.sub(_sign_key, fold(name)).replace(".", "\1"))
     return f"{marked}\0{name.casefold()}\0{name}\0".encode()
 
 
@@ -36,8 +28,5 @@ def _sign_key(sign: re.Match[str]) -> str:
 
 def _number_key(number: re.Match[str]) -> str:
     """Return a number with its length before it, because longer numbers are larger."""
-    digits = number[0]
-    if not digits.isascii():
-        digits = "".join(str(int(digit)) for digit in digits)
-    digits = digits.lstrip("0")
+    digits = number[0].lstrip("0")
     return f"\3{chr(len(digits) + 1)}{digits}"

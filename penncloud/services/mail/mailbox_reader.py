@@ -31,6 +31,7 @@ from penncloud.services.mail.mailbox_cells import (
     decode_message,
     flags_of,
     message_column,
+    message_prefix,
     mid_column,
     thread_prefix,
     uid_of,
@@ -50,6 +51,7 @@ _COUNTERS: Final = ("last-uid", "messages", "unread")
 _MESSAGES_PER_READ: Final = 200
 # Part of a message's cell that contains the flags, unless there are very many.
 _FLAGS_BYTES: Final = 100
+_FIRST_FLAGS_PAGE: Final = 20
 # Unread messages are searched among the newest ones.
 _PAGES_SEARCHED_FOR_UNREAD: Final = 10
 # If a smaller share of a range of UIDs is needed, cells are read one by one.
@@ -312,6 +314,20 @@ class MailboxReader:
         """Yield the flags of the messages from `first` to `last`, in the order of their UIDs."""
         async for cell in self._cells(folder_id, first, last, _FLAGS_BYTES):
             yield await self._flags(cell)
+
+    async def newest_flags(self, folder_id: str) -> AsyncIterator[frozenset[str]]:
+        """Yield the flags of all messages, the last one first. Stopping early reads little."""
+        start = message_prefix(folder_id)
+        stop, limit = prefix_stop(start), _FIRST_FLAGS_PAGE
+        while True:
+            page = await self._table.scan(
+                self._row, start, stop, limit=limit, reverse=True, max_value=_FLAGS_BYTES
+            )
+            for cell in page.cells:
+                yield (await self._flags(cell)).flags
+            if not page.more:
+                return
+            stop, limit = page.cells[-1].col, MAX_SCAN_CELLS
 
     async def flags_of(self, folder_id: str, uids: Iterable[int]) -> list[MessageFlags]:
         """Return the flags of those of the messages that exist, in the order of their UIDs."""

@@ -22,6 +22,7 @@ from urllib.parse import unquote
 from attrs import define, field, frozen
 
 from penncloud.services.base.addresses import NamedAddress, comparable
+from penncloud.services.base.folding import fold
 from penncloud.services.mail.headers import decode_text
 
 # Text in one field, as UTF-8. Encoded, it has to fit into a header field of a draft.
@@ -232,8 +233,8 @@ def _is_lower(tokens: _Tokens) -> bool:
 
 def _resembles(tokens: _Tokens, address: str) -> bool:
     """Return whether a word is part of the address, as in "Kim Lee" and klee@example.org."""
-    local = address.rpartition("@")[0].lower()
-    name = re.sub("[\u0300-\u036f]", "", unicodedata.normalize("NFD", _name(tokens).lower()))
+    local = fold(address.rpartition("@")[0])
+    name = fold(_name(tokens))
     return any(word in local for word in re.findall(r"\w{3,}", name))
 
 

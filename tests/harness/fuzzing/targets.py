@@ -31,6 +31,7 @@ from penncloud.services.mail import (
 from penncloud.services.mail.folders import default_folders
 from penncloud.services.mail.imports.mbox import read_mbox
 from penncloud.services.mail.imports.source import Unreadable
+from penncloud.services.mail.line_ends import with_crlf
 from penncloud.services.mail.search import query, texts
 from penncloud.smtp import commands, conversion, data
 from penncloud.web.core import conditions, forms
@@ -135,7 +136,7 @@ def _decoded(pieces):
 def smtp_data(given):
     sent = given + b"\r\n.\r\n"
     content = _decoded([sent])
-    assert content == data.with_crlf(content)
+    assert content == with_crlf(content)
     if len(given) < 2000:
         assert _decoded(_pieces(sent, 1 + len(given) % 5)) == content
     encoder = data.DataEncoder()
@@ -144,9 +145,9 @@ def smtp_data(given):
 
 
 def smtp_conversion(given):
-    message = data.with_crlf(given + b"\r\n")
+    message = with_crlf(given + b"\r\n")
     converted = conversion.convert(message, allows_8bit=len(given) % 2 == 0, allows_utf8=False)
-    assert converted == data.with_crlf(converted)
+    assert converted == with_crlf(converted)
     for field in dkim.split_fields(message):
         if field.lower().startswith(b"dkim-signature:"):
             with suppress(dkim.SignatureError):

@@ -18,6 +18,7 @@ from typing import Any, Final
 import zstandard
 
 from penncloud.services.mail.imports.source import PIECE_BYTES, Unreadable
+from penncloud.services.mail.line_ends import LineEnds
 
 # Web servers compress the compressed archives of Mailman once more.
 _MAX_LAYERS: Final = 3
@@ -69,17 +70,8 @@ def text_pieces(pieces: Iterator[bytes]) -> Iterator[bytes]:
         pieces = (text.encode() for text in codecs.iterdecode(pieces, "utf-16", "replace"))
     start, pieces = peek(pieces, 4096)
     if _FIRST_LINE_ENDS_WITH_CR.match(start):
-        pieces = _without_cr(pieces)
+        pieces = map(LineEnds(b"\n").convert, pieces)
     yield from pieces
-
-
-def _without_cr(pieces: Iterator[bytes]) -> Iterator[bytes]:
-    held = b""
-    for piece in pieces:
-        text = held + piece
-        held = b"\r" if text.endswith(b"\r") else b""
-        yield text.removesuffix(held).replace(b"\r\n", b"\n").replace(b"\r", b"\n")
-    yield b"\n" if held else b""
 
 
 def _streams(pieces: Iterator[bytes], create: Callable[[], Any]) -> Iterator[bytes]:

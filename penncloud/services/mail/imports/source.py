@@ -12,6 +12,7 @@ from attrs import frozen
 from imapclient import imap_utf7
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.mail.line_ends import LineEnds
 from penncloud.services.mail.summary import HEAD_BYTES
 
 # Bytes that are read or written at once.
@@ -20,7 +21,6 @@ PIECE_BYTES: Final = 256 * 1024
 # A keyword is an atom (RFC 9051, 9).
 _NOT_IN_KEYWORD: Final = re.compile(r"[^!#$&\'+-\[^-z|}~]")
 _MAX_KEYWORD_CHARS: Final = 100
-_BARE_LF: Final = re.compile(rb"(?<!\r)\n")
 EMPTY_LINE: Final = re.compile(rb"^\r*\n", re.MULTILINE)
 FIELD_NAME: Final = re.compile(rb"(?!--)[!-9;-~]+[ \t]*:")
 _USUAL_FIELD: Final = re.compile(
@@ -71,7 +71,7 @@ class Content:
         self._max_bytes = max_bytes
         self._digest = hashlib.sha256()
         self._file = SpooledTemporaryFile(max_size=PIECE_BYTES)  # noqa: SIM115 - see `close`
-        self._ends_with_cr = False
+        self._line_ends = LineEnds(keeps_bare_cr=True)
 
     def write(self, data: bytes) -> None:
         self.size += len(data)
@@ -81,13 +81,7 @@ class Content:
 
     def write_text(self, data: bytes) -> None:
         """Write data from a text file. Line ends become CRLF, as in mail."""
-        if not data:
-            return
-        if self._ends_with_cr and data.startswith(b"\n"):
-            self.write(b"\n")
-            data = data[1:]
-        self._ends_with_cr = data.endswith(b"\r")
-        self.write(_BARE_LF.sub(b"\r\n", data))
+        self.write(self._line_ends.convert(data))
 
     @property
     def digest(self) -> str:
