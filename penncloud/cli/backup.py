@@ -32,6 +32,7 @@ from penncloud.services.backups import (
     restore_backup,
     verify_backup,
 )
+from penncloud.services.cloud import Cloud
 from penncloud.store.client.connect import (
     StoreTable,
     connect_directory,
@@ -225,6 +226,7 @@ def run_restore(arguments: argparse.Namespace) -> int:
             _print,
             table.advance_version,
             environment.now,
+            Cloud(table, environment, cluster).features,
         )
         try:
             writers = await _running_writers(directory, control)

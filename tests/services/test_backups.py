@@ -12,6 +12,7 @@ from twisted.internet.defer import Deferred, succeed
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked
 from penncloud.services.backups import (
@@ -28,6 +29,7 @@ from penncloud.services.backups import (
 )
 from penncloud.services.backups.repository import MIN_PACKED_BYTES
 from penncloud.services.backups.restore import minimum_version, unused_row
+from penncloud.services.cloud import Cloud
 from penncloud.services.mail.folders import Folder
 from penncloud.store.client.snapshot import SnapshotLost, TabletSnapshot
 from penncloud.store.client.table_directory import ROW as SERVERS
@@ -35,6 +37,7 @@ from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap, eve
 from penncloud.store.server.backup_messages import SnapshotCell
 from penncloud.store.table import BACKUP_ROW
 from tests.harness.memory_table import MemoryTable
+from tests.web.frontend import environment_for
 
 VALUES = [b"", b"small", b"x" * (MIN_PACKED_BYTES - 1), b"y" * MIN_PACKED_BYTES, b"z" * 100_000]
 
@@ -142,6 +145,7 @@ class BackupTestCase(SynchronousTestCase):
             self.messages.append,
             advance_version,
             lambda: self.now,
+            Cloud(table, environment_for(Clock(), lambda: self.now), Cluster()).features,
         )
 
     def contents(self, table: MemoryTable) -> dict[tuple[bytes, bytes], bytes]:

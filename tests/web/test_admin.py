@@ -200,6 +200,12 @@ class AdminPagesTests(TestCase):
         self.assertEqual(answer.status, 502)
         self.assertIn("no agent answers", answer.text)
 
+    async def test_cells_say_what_their_row_is(self) -> None:
+        await self.frontend.table.put(b"user-of-a-program", b"c", b"v")
+        page = (await (await self.admin()).get("/admin/cells?prefix=user")).text
+        self.assertEqual(page.count("An account, with everything that it needs to log in."), 1)
+        self.assertEqual(page.count("Written by another program."), 1)
+
     async def test_cells_are_escaped_paged_and_downloadable(self) -> None:
         """Markup in a value is text on the page, and a download is a file, never a page."""
         table = self.frontend.table

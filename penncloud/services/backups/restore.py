@@ -12,7 +12,7 @@ same rows.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from itertools import count
 from typing import Final
 
@@ -22,8 +22,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.backups.create import is_saved
 from penncloud.services.backups.repository import Digest, Manifest, Repository
 from penncloud.services.base.concurrency import TaskPool, gather
-from penncloud.services.mail.mailbox import invalidate_uids
-from penncloud.services.mail.mailbox_cells import MAILBOX_ROWS
+from penncloud.services.base.declarations import Feature
 from penncloud.store.client.snapshot import Snapshot
 from penncloud.store.placement.tablets import Tablet, TabletMap, row_hash
 from penncloud.store.table import BACKUP_ROW, DeleteCell, PutCell, SubOperation, Table
@@ -54,7 +53,7 @@ class Target:
     """The cluster to restore. `take_snapshot` returns a snapshot of its current contents.
 
     `advance_version(tablet, minimum)` increases the version of a tablet. It returns False if only mutations
-    can do that. `now` returns Unix seconds.
+    can do that. `now` returns Unix seconds. `features` repair their rows afterwards.
     """
 
     table: Table
@@ -63,6 +62,7 @@ class Target:
     report: Callable[[str], None]
     advance_version: Callable[[int, int], Awaitable[bool]]
     now: Callable[[], float]
+    features: Sequence[Feature]
 
 
 async def restore_backup(
@@ -80,8 +80,15 @@ async def restore_backup(
     await target.table.put(*_RESTORED, b"%f" % target.now(), deadline_s=_DEADLINE_S)
     await _delete_contents(target)
     writer = _BatchWriter(target)
+    owned: dict[bytes, Feature] = {}
+    row = b""
     for saved in manifest.tablets:
         for cell in repository.cells(manifest.name, saved.id):
+            if cell.row != row:
+                row = cell.row
+                for feature in target.features:
+                    if feature.has_owned_row(row):
+                        owned[row] = feature
             value = repository.value(cell)
             await writer.add(cell.row, PutCell(cell.col, value), len(value))
     await writer.finish()
@@ -93,8 +100,8 @@ async def restore_backup(
             for tablet in tablets[start : start + _CONCURRENT_TABLETS]
         )
     await _verify(manifest, target)
-    for row in writer.mailboxes:
-        await invalidate_uids(target.table, row, target.now())
+    for row, feature in owned.items():
+        await feature.repair_restored(row)
 
 
 async def get_restore_id(table: Table) -> str:
@@ -137,7 +144,6 @@ class _BatchWriter:
 
     _target: Target
     cells: int = 0
-    mailboxes: list[bytes] = field(factory=list)  # their rows
     _row: bytes = b""
     _batch: list[SubOperation] = field(factory=list)
     _batch_bytes: int = 0
@@ -148,8 +154,6 @@ class _BatchWriter:
         is_full = len(self._batch) >= MAX_MUTATIONS or self._batch_bytes + size > _MUTATION_BYTES
         if row != self._row or is_full:
             await self._flush()
-        if row != self._row and row.startswith(MAILBOX_ROWS):
-            self.mailboxes.append(row)
         self._row = row
         self._batch.append(operation)
         self._batch_bytes += size

@@ -16,6 +16,7 @@ import msgspec
 from attrs import field, frozen
 
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.references import ReferenceFinder
 from penncloud.store.table import Table, delete_all, scan_all
 
 # The counter of the bytes in a row that count towards its owner's quota.
@@ -78,6 +79,7 @@ class Feature:
     name: ClassVar[str]  # of its packages in `services` and `web`, and of its folder in exports
     rows: ClassVar[Sequence[RowKind]] = ()
     usage_label: ClassVar[str] = ""  # what users call its data in counted rows; by default, `name`
+    references: ClassVar[type[ReferenceFinder] | None] = None  # if its cells refer to blobs
     has_pages: ClassVar[bool] = False  # its package in `web` has a function `mount(app, context)`
 
     def __init__(self, table: Table) -> None:
@@ -108,6 +110,9 @@ class Feature:
         for kind in self.rows:
             if kind.is_owned:
                 await delete_all(self._table, kind.row(owner), b"", b"")
+
+    def has_owned_row(self, row: bytes) -> bool:
+        return any(kind.matches(row) and kind.is_owned for kind in self.rows)
 
     async def repair_restored(self, row: bytes) -> None:
         """Repair what a restore has made untrue. Called for each owned row of this feature in the backup."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.common import Common
 from penncloud.services.files.home import Files
+from penncloud.services.files.references import FileReferences
 
 
 class FilesFeature(Feature):
@@ -14,6 +15,7 @@ class FilesFeature(Feature):
     rows = (RowKind("files/{owner}", "The files of an owner.", is_counted=True),)
     usage_label = "files with versions and trash"
     has_pages = True
+    references = FileReferences
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)

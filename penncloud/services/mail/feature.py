@@ -19,6 +19,7 @@ from penncloud.services.mail.notices import Notices
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Queue
 from penncloud.services.mail.recipients import RecipientSuggestions
+from penncloud.services.mail.references import MailReferences
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
 
@@ -131,6 +132,7 @@ class MailFeature(Feature):
     name = "mail"
     rows = _ROWS
     has_pages = True
+    references = MailReferences
 
     def __init__(self, common: Common) -> None:
         table, environment, cluster = common.table, common.environment, common.cluster
