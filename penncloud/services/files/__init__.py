@@ -1,21 +1,24 @@
-"""The files of each user, in a tree of folders.
+"""The files of each owner, in a tree of folders. Each module imports only those before it.
 
-- `entries`: files and folders, valid names, errors
-- `tree`: how a tree is stored, and reading it
-- `folder_sizes`: total sizes and ETags of folders
-- `trash`, `versions`: deleted files and folders, and earlier contents of files
-- `restored_folders`: joining a restored folder with the entries that were restored before it
-- `uploads`: creating files and replacing their contents
+One owner's tree
+- `entries`, `temporary_names`: files and folders, their names, errors
+- `folder_sizes`, `tree`: how a tree is stored, and reading it
+- `versions`, `trash`: earlier contents of files, and deleted files and folders
 - `space`: whether a file fits into the quota, and making room for it
-- `partial_uploads`: uploads in several requests
-- `temporary_names`, `aside`, `saving`: how a file keeps its identity when a program saves it in several steps
-- `file_tree`: all other changes of the files that belong to a user
-- `copying`: copies of files and folders
-- `shares`: sharing with other users and by links
-- `locks`: locks of WebDAV clients
-- `favourites`: the files and folders that a user has marked
+- `aside`, `uploads`, `saving`: storing files, also when a program saves one in several steps
+- `file_tree`: all other changes
+- `copying`, `favourites`, `locks`, `name_search`, `shares`
+- `restored_folders`: joining a restored folder with the entries that were restored before it
+- `trees`: all of this for any owner
+
+What a user sees of several trees
 - `places`, `transfers`: finding the owner of what a user sees; moving and copying between owners
-- `home`: the files that a user sees, including those that others share
+- `home`, `sorting`: the user's own files and those that others share
+- `partial_uploads`: uploads in several requests
+
+The whole
+- `service`: the object that leads to everything above
+- `feature`: the declaration of rows and jobs
 """
 
 from penncloud.services.files.entries import (
@@ -23,6 +26,7 @@ from penncloud.services.files.entries import (
     AlreadyStored,
     BadName,
     Changed,
+    Destination,
     Entry,
     FilesError,
     Folder,
@@ -36,10 +40,9 @@ from penncloud.services.files.entries import (
     clean_name,
 )
 from penncloud.services.files.file_tree import BatchResult, FileTree, Item
-from penncloud.services.files.home import Files, Home
+from penncloud.services.files.home import Home, list_all
 from penncloud.services.files.partial_uploads import (
     ContinuedElsewhere,
-    Destination,
     NoSuchUpload,
     Part,
     PartialUpload,
@@ -48,9 +51,10 @@ from penncloud.services.files.partial_uploads import (
     UploadExists,
     WrongSize,
 )
+from penncloud.services.files.service import Files
 from penncloud.services.files.shares import CannotShare, Grant, Link, NoSuchLink, OpenLink, Shares
 from penncloud.services.files.trash import TrashedEntry
-from penncloud.services.files.tree import files_row, list_all
+from penncloud.services.files.tree import files_row
 from penncloud.services.files.uploads import VISITOR, NewFile, Upload, UploadedContent
 from penncloud.services.files.versions import FileVersion
 

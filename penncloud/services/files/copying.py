@@ -9,7 +9,6 @@ from attrs import define, field
 
 from penncloud.services.files.entries import Entry, FilesError, IntoItself, NameTaken, clean_name
 from penncloud.services.files.file_tree import FileTree, Item
-from penncloud.services.files.tree import list_all
 from penncloud.services.identity.quotas import QuotaExceeded
 
 
@@ -90,7 +89,7 @@ class Copier:
                 self._with_versions.append((original, None if copy.has_versions else copy))
             return copy
         copy = await self.target.create_folder(target_id, name, created=created)
-        async for entry in list_all(self.source, original.id):
+        async for entry in self.source.children(original.id):
             await self._copy_entry(entry, copy.id, entry.name)
         return await self.target.change(
             Item(target_id, name), modified=original.modified, properties=original.properties

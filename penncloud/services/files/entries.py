@@ -82,6 +82,13 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
         return f"{self.id}-{self.tree_version}" if self.is_folder else self.blob.id
 
 
+class Destination(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The future owner of a file ("" if unknown), and the size of the content that it will replace."""
+
+    owner: str = ""
+    replaced_bytes: int = 0
+
+
 @frozen
 class Folder:
     """An existing folder. `path` has the id and name of each folder from the root (exclusive) to this one."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.common import Common
-from penncloud.services.files.home import Files
 from penncloud.services.files.references import FileReferences
+from penncloud.services.files.service import Files
 
 
 class FilesFeature(Feature):

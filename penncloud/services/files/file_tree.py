@@ -36,11 +36,9 @@ from penncloud.services.files.entries import (
 )
 from penncloud.services.files.folder_sizes import (
     add_to_sizes,
-    count_folder_sizes,
     delete_counter,
     size_column,
 )
-from penncloud.services.files.partial_uploads import part_sizes
 from penncloud.services.files.saving import SavingTree
 from penncloud.services.files.temporary_names import is_temporary
 from penncloud.services.files.trash import move_to_trash
@@ -63,7 +61,7 @@ from penncloud.services.files.versions import (
     take_version,
     version_sizes,
 )
-from penncloud.services.identity.quotas import add_to_used, compute_used
+from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import (
     IfVersion,
     PutCell,
@@ -329,18 +327,14 @@ class FileTree(SavingTree):
         await self._delete_old_recent()
         await delete_old_marks(self, self.now())
         await self._blobs.collect(self.row)
-        await compute_used(self.table, self.row, self.sizes)
-        await count_folder_sizes(self.table, self.row)
 
     async def sizes(self) -> AsyncGenerator[int, None]:
-        """Yield the sizes of everything that counts in the quota."""
+        """Yield the sizes of all files and versions, also of deleted ones."""
         async for size in self.file_sizes():
             yield size
         async for size in self.trash.file_sizes():
             yield size
         async for size in version_sizes(self.table, self.row):
-            yield size
-        async for size in part_sizes(self.table, self.row):
             yield size
 
     @retry_on_conflict

@@ -125,6 +125,12 @@ async def with_sizes(
     return (*sized, *entries[len(folders) :])
 
 
+async def counter_versions(table: Table, row: bytes, folder_id: str) -> dict[bytes, int]:
+    """Return the versions of the counters of the subfolders of a folder, or with "" of all folders."""
+    prefix = f"size/{folder_id}/".encode() if folder_id else b"size/"
+    return {cell.col: cell.version async for cell in scan_all(table, row, prefix)}
+
+
 async def count_folder_sizes(table: Table, row: bytes) -> None:
     """Write the counters of all folders, unless that was done before.
 

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import hashlib
 from collections import defaultdict
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 from attrs import define, evolve
 
-from penncloud.platform.environment import Environment
-from penncloud.services.base.blobs import INLINE_BYTES, BlobRef, Blobs
+from penncloud.services.base.blobs import INLINE_BYTES, BlobRef
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.files.aside import find_aside
 from penncloud.services.files.entries import (
     ROOT,
     AlreadyStored,
     BadName,
+    Destination,
     Entry,
     Folder,
     NameTaken,
@@ -27,63 +27,21 @@ from penncloud.services.files.entries import (
     ReadOnly,
     clean_name,
 )
-from penncloud.services.files.file_tree import BatchResult, FileTree, Item
-from penncloud.services.files.locks import Locks, Path
-from penncloud.services.files.name_search import NameSearch
-from penncloud.services.files.partial_uploads import Destination, PartialUploads
+from penncloud.services.files.file_tree import BatchResult, Item
+from penncloud.services.files.locks import Locks
 from penncloud.services.files.places import SEPARATOR, Place, Places
 from penncloud.services.files.restored_folders import reunite
-from penncloud.services.files.shares import OpenLink, Shares, open_link, valid_grant
+from penncloud.services.files.shares import valid_grant
 from penncloud.services.files.transfers import Transfers
 from penncloud.services.files.trash import Trash, TrashPage
-from penncloud.services.files.tree import MOUNTS, Listing
+from penncloud.services.files.tree import MOUNTS, Listing, Tree
+from penncloud.services.files.trees import Trees
 from penncloud.services.files.uploads import RecentUpload, Upload, UploadedContent
 from penncloud.services.files.versions import FileVersion
-from penncloud.services.identity.quotas import Quotas, Usage
-from penncloud.store.table import Table, scan_all
+from penncloud.services.identity.quotas import Usage
+from penncloud.store.table import scan_all
 
-
-class Files:
-    """The files of all owners."""
-
-    def __init__(self, table: Table, environment: Environment, quotas: Quotas) -> None:
-        self._table = table
-        self._quotas = quotas
-        self._environment = environment
-        self._blobs = Blobs(table, environment)
-        self.names = NameSearch(environment.run_in_thread)
-
-    def home(self, user: str) -> Home:
-        """Return the files that a user sees."""
-        return Home(self, user)
-
-    def tree(self, user: str, actor: str = "") -> FileTree:
-        """Return the files that belong to a user. `actor` is who changes them, if that is somebody else."""
-        return FileTree(
-            self._table, self._environment, self._blobs, self._quotas, user, actor=actor
-        )
-
-    def partial_uploads(self, user: str) -> PartialUploads:
-        return PartialUploads(self, self._environment, self._blobs, user)
-
-    def shares(self, user: str) -> Shares:
-        return Shares(self._table, self._environment, user)
-
-    def locks(
-        self, owner: str, root: Path = (), seen_root: Path = (), *, can_edit: bool = True
-    ) -> Locks:
-        """Return the locks on the files that belong to a user. See `Locks` for the other arguments."""
-        now = self._environment.now
-        return Locks(self._table, owner, now, root, seen_root, can_edit=can_edit)
-
-    async def open_link(self, token: str) -> OpenLink:
-        """Return what a link leads to. Raises NoSuchLink."""
-        return await open_link(self._table, token, self._environment.now())
-
-    async def clean_up(self, user: str) -> None:
-        """Delete data of a user that is no longer used. See `PeriodicCleanup`."""
-        await self.partial_uploads(user).clean_up()
-        await self.tree(user).clean_up()
+_LISTED_AT_ONCE: Final = 1000
 
 
 @define(eq=False, kw_only=True)
@@ -125,12 +83,12 @@ class Home:
     change it.
     """
 
-    def __init__(self, files: Files, user: str) -> None:
-        self._files = files
+    def __init__(self, trees: Trees, user: str) -> None:
+        self._trees = trees
         self._user = user
-        self._own = files.tree(user)
-        self._places = Places(self._own, files.tree)
-        self._transfers = Transfers(self._places, files.shares)
+        self._own = trees.tree(user)
+        self._places = Places(self._own, trees.tree)
+        self._transfers = Transfers(self._places, trees.shares)
 
     @property
     def trash(self) -> Trash:
@@ -244,11 +202,11 @@ class Home:
             if aside is not None and await self._places.find_shared(aside.entry.id):
                 entry = aside.entry
         if entry is None or not entry.owner:
-            return self._files.locks(self._user)
+            return self._trees.locks(self._user)
         place = await self._places.shared(entry.id)
         folder, original = await place.tree.find_id(entry.id)
         root = (*folder.names, original.name)
-        return self._files.locks(place.tree.user, root, (names[0],), can_edit=place.can_edit)
+        return self._trees.locks(place.tree.user, root, (names[0],), can_edit=place.can_edit)
 
     def read(
         self, entry: Entry, offset: int = 0, length: int | None = None
@@ -286,7 +244,7 @@ class Home:
         for place in filter(None, await gather(map(self._places.find_shared, shared_ids))):
             by_owner[place.tree.user][place.shared] = place
         shared = await gather(
-            self._files.tree(owner).recent_uploads(limit, places)
+            self._trees.tree(owner).recent_uploads(limit, places)
             for owner, places in by_owner.items()
         )
         for places, uploads in zip(by_owner.values(), shared, strict=True):
@@ -319,7 +277,7 @@ class Home:
                 places.append(await self._places.place(entry.id))
         found: list[tuple[Folder, Entry]] = []
         for place in places:
-            names = self._files.names
+            names = self._trees.names
             entries = await names.search(place.tree, place.folder_id, query, limit - len(found))
             folders: dict[str, Folder] = {}
             for entry in entries:
@@ -480,7 +438,7 @@ class Home:
         if not shared:
             old_name = (await self._own.trash.find(trash_id)).entry.name
             restored = await self._own.trash.restore(trash_id)
-            return await reunite(self._own, self._files.shares(self._user), restored, old_name)
+            return await reunite(self._own, self._trees.shares(self._user), restored, old_name)
         place = await self._places.shared(shared)
         place.check_edit()
         trashed = await place.tree.trash.find(own_id)
@@ -566,3 +524,15 @@ class Home:
             ]
         )
         return [entry for entry in entries if entry is not None]
+
+
+async def list_all(files: Tree | Home, folder_id: str) -> AsyncIterator[Entry]:
+    """Yield all entries of a folder, in the order of `list`."""
+    cursor: str | None = None
+    while True:
+        listing = await files.list(folder_id, cursor, _LISTED_AT_ONCE)
+        for entry in listing.entries:
+            yield entry
+        cursor = listing.cursor
+        if cursor is None:
+            return

@@ -30,7 +30,7 @@ from twisted.logger import Logger
 from penncloud.platform.environment import RunInThread
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.folding import fold
-from penncloud.services.files.entries import ROOT, Entry
+from penncloud.services.files.entries import ROOT, Entry, Kind
 from penncloud.services.files.tree import Tree
 from penncloud.store.table import delete_all, scan_all
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
@@ -48,8 +48,6 @@ _FOLDER_BYTES: Final = 400
 _MAX_QUERY_CHARS: Final = 1000
 # Names that contain one word, and are searched for the others. This takes about a second.
 _MAX_COMPARED: Final = 200_000
-# Enough of an entry's value to contain its id, which is the first field.
-_ID_BYTES: Final = 80
 _log = Logger()
 _WORD: Final = re.compile(r'"([^"]*)"?|(\S+)')
 
@@ -57,9 +55,9 @@ _WORD: Final = re.compile(r'"([^"]*)"?|(\S+)')
 class _Names(msgspec.Struct, array_like=True):
     """Names of the entries of a folder.
 
-    `lines` has a line `KIND/WORDS` for each entry, after a line break. KIND is F or D, as in the entry's
-    column but in upper case, and WORDS is the folded name. If the column is not ASCII, its
-    KEY follows after a tab. Names cannot contain slashes and control characters.
+    `lines` has a line `KIND/WORDS` for each entry, after a line break. KIND is F for a file or D for a
+    folder, and WORDS is the folded name. If `StoredName.key` is not ASCII, it follows after a tab. Names
+    cannot contain slashes and control characters.
     """
 
     version: int = 0  # of the folder and everything below it
@@ -80,7 +78,7 @@ class _UserNames:
 @frozen
 class _Match:
     folder_id: str
-    kind: bytes
+    kind: Kind
     key: bytes
 
 
@@ -180,21 +178,13 @@ class NameSearch:
 
 async def _read_names(tree: Tree, folder_id: str) -> dict[str, _Names]:
     """Return the names in a folder, or in all folders if the id is "", also in deleted ones."""
-    prefix = f"{folder_id}/".encode() if folder_id else b""
-    # Versions first: names that change meanwhile are read again by the next search.
-    versions = {
-        cell.col.removeprefix(b"size/"): cell.version
-        async for cell in scan_all(tree.table, tree.row, b"size/" + prefix)
-    }
     folders: dict[str, _Names] = {}
-    async for cell in scan_all(tree.table, tree.row, b"e/" + prefix, max_value=_ID_BYTES):
-        _, parent, kind, key, name = cell.col.split(b"/")
-        names = folders.setdefault(parent.decode(), _Names())
-        words = key if key.isascii() else b"%b\t%b" % (fold(name.decode()).encode(), key)
-        names.lines += b"\n%b/%b" % (kind.upper(), words)
-        if kind == b"d":
-            subfolder_id = cell.value.split(b'"', 4)[3].decode()
-            names.subfolders[subfolder_id] = versions.get(b"%b/%b/%b" % (parent, key, name), 0)
+    async for parent, name, key, subfolder in tree.names(folder_id):
+        names = folders.get(parent) or folders.setdefault(parent, _Names())
+        words = key if key.isascii() else b"%b\t%b" % (fold(name).encode(), key)
+        names.lines += b"\n%b/%b" % (b"D" if subfolder else b"F", words)
+        if subfolder:
+            names.subfolders[subfolder[0]] = subfolder[1]
     if not folder_id:
         for names in list(folders.values()):
             for subfolder_id, version in names.subfolders.items():
@@ -232,7 +222,7 @@ def _find(
             folded = line.partition(b"\t")[0]
             if start in folded and all(word in folded for word in words):
                 key = line[2:].rpartition(b"\t")[2]
-                found[_Match(each, line[:1].lower(), key)] = None
+                found[_Match(each, "folder" if line.startswith(b"D") else "file", key)] = None
                 if len(found) == limit:
                     return list(found)
     return list(found)

@@ -32,18 +32,19 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import AsyncIterator, Callable, Sequence
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import Any, Final, Literal
 
 import msgspec
 from attrs import define, frozen
 
-from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.blobs import CHUNK_BYTES, BlobRef, Blobs, BlobWriter
+from penncloud.services.base.blobs import CHUNK_BYTES, BlobRef, BlobWriter
 from penncloud.services.base.concurrency import gather, retry_on_conflict
-from penncloud.services.files.entries import AlreadyStored, BadName, Entry, FilesError
+from penncloud.services.files.entries import AlreadyStored, BadName, Destination, Entry, FilesError
+from penncloud.services.files.home import Home
 from penncloud.services.files.space import FILES
 from penncloud.services.files.tree import files_row
+from penncloud.services.files.trees import Trees
 from penncloud.services.identity.quotas import QuotaExceeded, add_to_used
 from penncloud.store.table import (
     AddToCell,
@@ -59,9 +60,6 @@ from penncloud.store.table import (
     scan_all,
 )
 from penncloud.store.wire.limits import MAX_COUNTER
-
-if TYPE_CHECKING:
-    from penncloud.services.files.home import Files
 
 # Partial uploads are deleted when no data have arrived for so long.
 EXPIRE_S: Final = 7 * 86_400.0
@@ -115,13 +113,6 @@ class TooManyParts(FilesError):
 
     def __init__(self) -> None:
         super().__init__(f"an upload can have at most {MAX_PARTS} parts")
-
-
-class Destination(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The future owner of a file ("" if unknown), and the size of the content that it will replace."""
-
-    owner: str = ""
-    replaced_bytes: int = 0
 
 
 class PartialUpload(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -233,14 +224,15 @@ class PartialUploads:
     Every method raises Unavailable when the store does not answer in time.
     """
 
-    def __init__(self, files: Files, environment: Environment, blobs: Blobs, user: str) -> None:
-        self._files = files
+    def __init__(self, trees: Trees, user: str) -> None:
+        self._trees = trees
         self._user = user
-        self._tree = files.tree(user)
+        self._home = Home(trees, user)
+        self._tree = trees.tree(user)
         self._table = self._tree.table
         self._row = self._tree.row
-        self._environment = environment
-        self._blobs = blobs
+        self._environment = trees.environment
+        self._blobs = trees.blobs
 
     @retry_on_conflict
     async def create(
@@ -283,7 +275,7 @@ class PartialUploads:
         if upload is not None and upload.state == "open":
             return upload
         if upload is not None and upload.state == "stored":
-            entry = await self._files.tree(upload.owner or self._user).uploaded(upload.key)
+            entry = await self._trees.tree(upload.owner or self._user).uploaded(upload.key)
             if entry is not None:
                 raise AlreadyStored(entry)
         raise NoSuchUpload
@@ -343,7 +335,7 @@ class PartialUploads:
             if partial.size not in (None, size):
                 raise WrongSize
             # The space is checked when the file is stored, because some parts already count.
-            upload = await self._files.home(self._user).upload(
+            upload = await self._home.upload(
                 folder_id, name, upload_id=partial.key, size_bytes=-1, **options
             )
         except AlreadyStored as error:
@@ -485,10 +477,10 @@ class PartialUploads:
     async def _max_waiting(self, destination: Destination, size_bytes: int) -> int:
         """Return a size of at least `size_bytes` that the waiting parts can have, or raise QuotaExceeded."""
         if not destination.owner:
-            for owner in await self._files.home(self._user).editable_owners():
+            for owner in await self._home.editable_owners():
                 with contextlib.suppress(QuotaExceeded):
-                    return await self._files.tree(owner, self._user).space.check(size_bytes)
-        tree = self._files.tree(destination.owner or self._user, self._user)
+                    return await self._trees.tree(owner, self._user).space.check(size_bytes)
+        tree = self._trees.tree(destination.owner or self._user, self._user)
         return await tree.space.check(size_bytes, destination.replaced_bytes)
 
     async def _delete_counters(self) -> None:

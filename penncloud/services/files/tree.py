@@ -34,7 +34,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import AsyncIterator, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final, NamedTuple
 
 import msgspec
 from attrs import frozen
@@ -57,6 +57,7 @@ from penncloud.services.files.entries import (
 from penncloud.services.files.folder_sizes import (
     ROOT_SIZE,
     add_to_sizes,
+    counter_versions,
     size_column,
     sort_key,
     time_column,
@@ -76,23 +77,23 @@ from penncloud.store.table import (
     scan_all,
 )
 
-if TYPE_CHECKING:
-    from penncloud.services.files.home import Home
-
 # Parent of deleted files and folders.
 TRASH: Final = "trash"
+ENTRIES: Final = b"e/"
 TREE: Final = b"tree"
 DETACHED: Final = b"detached/"
 MOUNTS: Final = b"mount/"
 UPLOADED: Final = b"uploaded/"
 RECENT: Final = b"recent/"
+_LETTERS: Final = {"folder": b"d/", "file": b"f/"}
 
 # Moving a folder with subfolders can exceed the maximum depth for new folders, so reading allows more.
 MAX_DEPTH: Final = 64
 _MAX_READ_DEPTH: Final = 512
-_LISTED_AT_ONCE: Final = 1000
 # "report (100).pdf" is the last name that is tried.
 _MAX_NUMBER: Final = 100
+# Enough of an entry's value to contain its id, which is the first field.
+_ID_BYTES: Final = 80
 
 
 class _Node(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -109,8 +110,17 @@ class Listing:
     cursor: str | None
 
 
+class StoredName(NamedTuple):
+    """The name of an entry in a folder. `key` is for `Tree.find_key`."""
+
+    folder_id: str
+    name: str
+    key: bytes
+    subfolder: tuple[str, int] | None  # its id and `tree_version`; None for a file
+
+
 class Tree:
-    """Read access to one user's files. Folders are given by id."""
+    """Read access to one owner's files. Folders are given by id."""
 
     def __init__(self, table: Table, user: str) -> None:
         self.table = table
@@ -237,9 +247,9 @@ class Tree:
         newest = max(filter(None, cells), key=lambda cell: cell.version, default=None)
         return None if newest is None else _entry(folder_id, newest)
 
-    async def find_key(self, folder_id: str, kind: bytes, key: bytes) -> tuple[Entry, ...]:
-        """Return the entries whose column has this kind (`d` or `f`) and KEY, folders with their sizes."""
-        prefix = b"%b%b/%b/" % (_entries_prefix(folder_id), kind, key)
+    async def find_key(self, folder_id: str, kind: Kind, key: bytes) -> tuple[Entry, ...]:
+        """Return the entries with this kind and KEY, folders with their sizes."""
+        prefix = _entries_prefix(folder_id) + _LETTERS[kind] + key + b"/"
         page = await self.table.scan(self.row, prefix, prefix_stop(prefix), limit=10)
         entries = [_entry(folder_id, cell) for cell in page.cells]
         return await with_sizes(self.table, self.row, folder_id, entries)
@@ -275,22 +285,31 @@ class Tree:
             return Listing(entries, None)
         return Listing(entries, base64url.encode(page.cells[-1].col.removeprefix(prefix)))
 
+    async def children(self, folder_id: str) -> AsyncIterator[Entry]:
+        """Yield all entries of a folder, in the order of `list`."""
+        async for cell in scan_all(self.table, self.row, _entries_prefix(folder_id)):
+            yield await self.with_size(_entry(folder_id, cell))
+
+    async def names(self, folder_id: str = "") -> AsyncIterator[StoredName]:
+        """Yield the names in a folder, or with "" in all folders, also in deleted ones.
+
+        This is much faster than reading the entries. A subfolder's version may be older than its names.
+        """
+        versions = await counter_versions(self.table, self.row, folder_id)
+        prefix = _entries_prefix(folder_id) if folder_id else ENTRIES
+        async for cell in scan_all(self.table, self.row, prefix, max_value=_ID_BYTES):
+            _, parent_bytes, kind, key, name_bytes = cell.col.split(b"/")
+            parent, name = parent_bytes.decode(), name_bytes.decode()
+            subfolder = None
+            if kind == b"d":
+                subfolder_id = cell.value.split(b'"', 4)[3].decode()
+                subfolder = subfolder_id, versions.get(size_column(parent, name), 0)
+            yield StoredName(parent, name, key, subfolder)
+
     async def file_sizes(self) -> AsyncIterator[int]:
         """Yield the sizes of all files in folders, also in deleted ones."""
-        async for cell in scan_all(self.table, self.row, b"e/"):
+        async for cell in scan_all(self.table, self.row, ENTRIES):
             yield _entry("", cell).size
-
-
-async def list_all(files: Tree | Home, folder_id: str) -> AsyncIterator[Entry]:
-    """Yield all entries of a folder, in the order of `list`."""
-    cursor: str | None = None
-    while True:
-        listing = await files.list(folder_id, cursor, _LISTED_AT_ONCE)
-        for entry in listing.entries:
-            yield entry
-        cursor = listing.cursor
-        if cursor is None:
-            return
 
 
 def new_id(environment: Environment) -> str:
@@ -358,8 +377,7 @@ def delete_node(entry: Entry) -> DeleteCell:
 
 
 def entry_column(folder_id: str, kind: Kind, name: str) -> bytes:
-    letter = b"d/" if kind == "folder" else b"f/"
-    return _entries_prefix(folder_id) + letter + sort_key(name)
+    return _entries_prefix(folder_id) + _LETTERS[kind] + sort_key(name)
 
 
 def _entries_prefix(folder_id: str) -> bytes:
