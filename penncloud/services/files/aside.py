@@ -1,9 +1,7 @@
 """Files that a program has set aside while it saves a new content under their name.
 
 Many programs rename the old file, put a new one in its place, and delete the old one. At the first step this
-is a rename, so id, shares and versions go along. If the new name is a temporary one, it also leaves a mark:
-
-    aside/FOLDER/NAME    `_Mark`: where the file is that had this name
+is a rename, so id, shares and versions go along. If the new name is a temporary one, it also leaves a mark.
 
 If the same user soon creates a file with that name, it takes the id back. The old content stays where it is,
 with a new id, as a `Backup`. It becomes a version when the program deletes it, see `saving`. So after each

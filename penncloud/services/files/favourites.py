@@ -1,8 +1,5 @@
 """The files and folders that a user has marked as favourites, also in folders that others share.
 
-Row `files/NAME`
-    favourite/ID    empty; the file or folder ID is a favourite of the user
-
 A mark refers to an id, so it survives renames, moves and the trash, and no other user sees it.
 
 Version 0.3 stored the mark with the entry, as a property of WebDAV. That one counts for the owner.

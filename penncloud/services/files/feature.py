@@ -2,17 +2,81 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.common import Common
 from penncloud.services.files.references import FileReferences
 from penncloud.services.files.service import Files
+
+_TREE: Final = RowKind(
+    "files/{owner}",
+    "The files and folders of an owner, with trash, versions and shares.",
+    {
+        "e/FOLDER/d/KEY/NAME": "a subfolder, `Entry` as JSON. KEY is the case-folded name",
+        "e/FOLDER/f/KEY/NAME": "a file, `Entry` as JSON",
+        "n/ID": "JSON: folder and name of a file or folder. Version 0.2 wrote none for files",
+        "tree": "Unix seconds: when a folder was last moved or deleted, or a file was set aside",
+        "size": "counter: size of all files. With a zero byte added: when they last changed",
+        "size/FOLDER/KEY/NAME": "the same for everything below a subfolder",
+        "used": "counter: size of all files, versions, trash and parts of uploads",
+        "counted": "empty; `used` includes what version 0.2 has stored",
+        "sizes-counted": "empty; `size` includes what version 0.2 has stored",
+        "version/ID/NUMBER": "an earlier content of a file, `FileVersion` as JSON",
+        "trash/TIME/ID": "a deleted file or folder, `TrashedEntry` as JSON",
+        "detached/FOLDER": "empty; the folder is deleted permanently, but not yet its contents",
+        "aside/FOLDER/NAME": "JSON: where the file with this name is while a program saves it",
+        "content/BLOB": "the content of a small file",
+        "pending/BLOB": "JSON: a blob that is being written",
+        "garbage/BLOB": "JSON: a blob that is being deleted",
+        "uploaded/DAY/ID": "idempotency mark of an upload: the file that it created, as JSON",
+        "recent/VERSION": "the same for the latest uploads",
+        "upload/ID": "an upload in several requests, `PartialUpload` as JSON",
+        "part/KEY/NUMBER": "a part of the upload with this key, `Part` as JSON",
+        "waiting/OWNER": "counter: size of the parts for OWNER that count in no quota yet",
+        "received/BLOB": "empty; another user's upload in parts has become a file here",
+        "grant/ID/USER": "the right of another user to a file or folder, as JSON",
+        "mount/ID": "name of the owner who shares this file or folder with this user",
+        "link/TOKEN": "a public link, `Link` as JSON",
+        "favourite/ID": "empty; this file or folder is a favourite of the user",
+        "locks": "locks of WebDAV clients, a JSON list of `Lock`",
+    },
+    is_counted=True,
+)
+_ROWS: Final = (
+    _TREE,
+    RowKind(
+        "file-names/{owner}",
+        "A copy of the names in a large tree, for the search. It can be created again.",
+        {
+            "v2/saved": "`v2/NUMBER` of the latest copy",
+            "v2/NUMBER/PART": "a part of the copy, which is compressed",
+            "saved": "version 0.3: like `v2/saved`, with names that are folded differently",
+            "NUMBER/PART": "version 0.3: like `v2/NUMBER/PART`",
+        },
+    ),
+    RowKind(
+        "link/{token}",
+        "Where to find a public link.",
+        {"owner": "name of the owner whose row has the link"},
+    ),
+    RowKind(
+        "preview/{blob}",
+        "Pictures of the content of a file. They are deleted with it.",
+        {
+            "thumbnail": "WebP that fills a tile of 240 by 180 pixels on a screen with high density",
+            "picture": "WebP with at most 2048 by 2048 pixels",
+            "KIND-problem": "why there is no thumbnail or picture. The cell KIND is then empty",
+        },
+    ),
+)
 
 
 class FilesFeature(Feature):
     """Files and folders, with their trash, versions and shares."""
 
     name = "files"
-    rows = (RowKind("files/{owner}", "The files of an owner.", is_counted=True),)
+    rows = _ROWS
     usage_label = "files with versions and trash"
     has_pages = True
     references = FileReferences

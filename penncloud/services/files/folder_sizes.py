@@ -1,9 +1,6 @@
 """Total sizes and times of folders, and whether anything below a folder has changed.
 
-The row of a user's files has a counter for the root and for each folder:
-
-    size                    total size of all files in the tree
-    size/FOLDER/KEY/NAME    total size below the folder NAME in FOLDER; ordered like the entries of FOLDER
+The root and each folder have a counter. Those of subfolders are ordered like their entries.
 
 Every mutation that changes a file or folder adds to the counters of all folders above it, even if the sizes
 stay the same. So the version of a counter is the version of everything below the folder: a synchronization

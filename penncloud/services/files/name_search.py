@@ -4,13 +4,8 @@ Searching a million names takes milliseconds, but reading them from the store ta
 of a user's files are kept in memory after the first search. Before each search, the version of the root tells
 whether anything has changed, see `folder_sizes`. Then only the folders that have changed are read again.
 
-If a user has many files, the names are also saved for other servers, and for the time after a restart:
-
-    file-names/USER    v2/saved         `v2/NUMBER` of the latest copy
-    file-names/USER    v2/NUMBER/PART   a part of the copy, which is compressed
-
-A copy may be old or damaged. It only saves reading the folders that have not changed since. Servers of 0.3
-fold names differently, and save them without `v2/`.
+If a user has many files, the names are also saved for other servers, and for the time after a restart.
+A copy may be old or damaged. It only saves reading the folders that have not changed since.
 """
 
 from __future__ import annotations

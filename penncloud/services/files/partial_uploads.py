@@ -7,12 +7,6 @@ two ways to send them:
 - `append`: one request after the other continues the file. The number of a part is its position. Long
   requests are stored as several parts, so that little has to be sent again if a server fails.
 
-Row `files/NAME`
-    upload/ID         `PartialUpload`
-    part/KEY/NUMBER   `Part`; KEY is that of the upload
-    received/BLOB     this user's file BLOB was uploaded by another user, to a shared folder
-    waiting/OWNER     total size of the waiting parts for the files of OWNER, or "" if that is not known
-
 A part counts in the quota of the user who uploads it, unless it is for another owner or does not fit. Then it
 is a waiting part, which counts only when the file is created. All waiting parts together have to fit into the
 space that the owner has or can free. Some clients name the destination only at the end; for them, any owner

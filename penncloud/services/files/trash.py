@@ -1,7 +1,5 @@
 """Trash: deleted files and folders, which can be restored for 30 days.
 
-    trash/TIME/ID    `TrashedEntry` of the file or folder ID, deleted at TIME in Unix seconds
-
 A deleted folder keeps its contents: only its entry moves here. Only `separate` can change anything below
 it, because its node says that it is in the trash. Deleted entries count in the user's quota.
 

@@ -1,23 +1,6 @@
-"""Storage of a user's files, and read access to them.
+"""Storage of an owner's files in one row, and read access to them. `feature` lists the columns.
 
-Row `files/NAME`
-    e/FOLDER/d/KEY/NAME    a folder in FOLDER, `Entry` as JSON without `folder` and `version`
-    e/FOLDER/f/KEY/NAME    a file in FOLDER, likewise
-    n/ID                   `_Node`: where the file or folder ID is; missing for the root
-    tree                   when a folder was last moved, renamed or deleted, or a file was set aside
-    size, size/...         total sizes, versions and times of folders, see `folder_sizes`
-    trash/TIME/ID          a deleted file or folder, see `trash`
-    version/ID/NUMBER      an earlier content of the file ID, see `versions`
-    aside/FOLDER/NAME      a file that has a temporary name while a program saves it, see `aside`
-    locks                  locks of WebDAV clients, see `locks`
-    favourite/ID           a favourite of the user, see `favourites`
-    detached/FOLDER        a folder whose contents have to be deleted permanently
-    grant/, link/, mount/  files and folders that are shared, see `shares`
-    used, counted          size of everything stored here, see `services.quotas`
-    recent/VERSION         a file that was uploaded, as in `uploaded/`; only the latest ones
-    uploaded/DAY/ID        idempotency mark of upload ID: the file that it created
-    content/, pending/, garbage/    see `services.blobs`
-
+An entry is the cell `e/FOLDER/KIND/KEY/NAME`, and its node `n/ID` tells where it is. The root has neither.
 FOLDER is the id of a folder and never changes. So moving a folder changes few cells, whatever it contains.
 KEY is the case-folded name, shortened to 255 bytes; one scan lists a folder with subfolders first and names
 in alphabetical order.

@@ -1,8 +1,7 @@
 """Earlier contents of files.
 
-When the content of a file is replaced, the old one is kept as a version, in the row of the user's files:
-
-    version/ID/NUMBER    `FileVersion` of the file ID; NUMBER is the version of the mutation that replaced it
+When the content of a file is replaced, the old one is kept as a version. Its number is the version of the
+mutation that replaced it.
 
 Versions stay with their file when it is renamed, moved, or in the trash. They count in the user's quota, so
 fewer are kept the older they become, see `_INTERVALS`, and the oldest give way to new files, see `space`.

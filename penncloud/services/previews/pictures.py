@@ -1,11 +1,6 @@
 """Thumbnails, and pictures for browsers that cannot decode a format. They are made once and then stored.
 
-Row `preview/BLOB`, deleted with the content (see `services.blobs`)
-    thumbnail    fills a tile of 240 by 180 pixels on a screen with high density; WebP
-    picture      has at most 2048 by 2048 pixels; WebP
-    KIND-problem why the content cannot be rendered, as text. The cell KIND is then empty
-
-Version 0.3 wrote no reason, and had lower limits. So its failures are tried again.
+Version 0.3 wrote no reason for a failure, and had lower limits. So its failures are tried again.
 """
 
 from __future__ import annotations
