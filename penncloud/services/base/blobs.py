@@ -31,6 +31,7 @@ reference also stores the content, so no pending/ID is needed.
 from __future__ import annotations
 
 import contextlib
+import math
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from io import BytesIO
@@ -294,6 +295,17 @@ class Blobs:
         blob_id = self._entropy(16).hex()
         return InlineBlob(BlobRef(blob_id, len(content), CHUNK_BYTES, row=owner.decode()), content)
 
+    async def adopt(self, owner: bytes, ref: BlobRef) -> tuple[BlobRef, list[SubOperation]]:
+        """Return the reference for a new owner of a blob, and operations for the mutation that stores it.
+
+        The previous owner must not delete the blob afterwards.
+        """
+        if not ref.row:
+            return ref, []
+        cell = await self._table.get(ref.row.encode(), _CONTENT + ref.id.encode())
+        adopted = msgspec.structs.replace(ref, row=owner.decode())
+        return adopted, [] if cell is None else [PutCell(cell.col, cell.value)]
+
     def delete_operations(self, ref: BlobRef) -> list[SubOperation]:
         """Return operations for the mutation that removes the last reference to a blob."""
         garbage = _Garbage(self._now(), ref.chunks, parts_bytes=ref.parts_bytes)
@@ -384,6 +396,15 @@ class Blobs:
         if errors:
             raise errors[0]
         return deleted
+
+    async def next_collection(self, owner: bytes) -> float | None:
+        """Return the Unix time at which `collect` has something to delete, if there is one."""
+        first = math.inf
+        async for cell in scan_all(self._table, owner, _PENDING):
+            first = min(first, msgspec.json.decode(cell.value, type=_Pending).touched + EXPIRE_S)
+        async for cell in scan_all(self._table, owner, _GARBAGE):
+            first = min(first, msgspec.json.decode(cell.value, type=_Garbage).since + GRACE_S)
+        return None if first == math.inf else first
 
     async def revoke(self, owner: bytes, blob_id: str) -> None:
         """Prevent that a blob is published from now on, and delete it unless it is already published.

@@ -21,6 +21,7 @@ from penncloud.store.table import (
     SubOperation,
     Table,
     delete_all,
+    prefix_stop,
 )
 
 KEPT_DAYS: Final = 2
@@ -79,6 +80,15 @@ class IdempotencyMarks:
     async def delete_expired(self) -> None:
         first = days_with_marks(self._now())[0]
         await delete_all(self._table, self._row, self._prefix, self._column(first, ""))
+
+    async def next_expiry(self) -> float | None:
+        """Return the Unix time at which the oldest mark expires, if there is a mark."""
+        stop = prefix_stop(self._prefix)
+        page = await self._table.scan(self._row, self._prefix, stop, limit=1, max_value=0)
+        if not page.cells:
+            return None
+        day = int(page.cells[0].col.removeprefix(self._prefix).partition(b"/")[0])
+        return (day + KEPT_DAYS + 1) * _DAY_S
 
     def _column(self, day: int, operation_id: str) -> bytes:
         return self._prefix + f"{day:06}/{operation_id}".encode()
