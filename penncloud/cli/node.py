@@ -26,6 +26,7 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed
+from penncloud.rpc.registration import DATA_ROLES
 from penncloud.store.client.directory import (
     ClusterView,
     CoordinatorClient,
@@ -74,8 +75,8 @@ def add_to(commands: Any) -> None:
     drain.add_argument("--undo", action="store_true", help="let the server have tablets again")
     remove = add(
         "remove",
-        "remove a drained storage server from the cluster",
-        details="Its data directory is kept.",
+        "remove a drained storage server, or a stopped http, smtp or imap server",
+        details="The data directory of a storage server is kept.",
     )
     remove.add_argument(
         "--accept-data-loss",
@@ -87,6 +88,8 @@ def add_to(commands: Any) -> None:
 def run(arguments: argparse.Namespace) -> int:
     if arguments.action in ("start", "stop", "restart"):
         return with_directory(arguments, lambda *context: _control(arguments, *context))
+    if arguments.action == "remove" and get_cluster(arguments).store.url:
+        return with_directory(arguments, lambda directory, _: _forget(directory, arguments.id))
 
     async def act(coordinators: CoordinatorClient, environment: Environment) -> int:
         cluster = get_cluster(arguments)
@@ -216,6 +219,9 @@ async def _remove(
         raise NoSuchNode(f"no server {node_id}")
     if node.role == "coordinator":
         raise PennCloudError(f"use `penncloud coordinator remove {node_id}`")
+    if node.role in DATA_ROLES:
+        await _forget(coordinators, node_id)
+        return
     if node.role != "storage":
         raise PennCloudError(f"{node_id} is not a storage server: just stop it")
     count = sum(node_id in tablet.members for tablet in view.tablets)
@@ -240,6 +246,13 @@ async def _remove(
         if error.code != "NO_SUCH_NODE":
             raise
     print(f"Removed {node_id}")
+
+
+async def _forget(directory: ServerDirectory, node_id: str) -> int:
+    """Remove a stopped server that stores nothing, so that migrations no longer wait for it."""
+    await directory.remove_server(node_id)
+    print(f"Removed {node_id}. Do not start it again with an older release.")
+    return DONE
 
 
 async def _stop_permanently(control: AgentControl, node_id: str) -> None:

@@ -27,6 +27,8 @@ from penncloud.rpc.errors import Disconnected, RpcBusy, RpcError
 from penncloud.rpc.protocol import Calls, Hooks, RpcProtocol
 
 RoleName = Literal["lb", "http", "smtp", "imap", "storage", "coordinator", "agent"]
+# The servers that read and write the data of services.
+DATA_ROLES: Final = ("http", "smtp", "imap")
 # State of the mail server in a frontend; empty if it has none.
 MailStatus = Literal["", "stands by for mail", "serves mail"]
 
@@ -45,6 +47,8 @@ class Identity(msgspec.Struct, frozen=True):
     `proxy_token` is a secret that a frontend or mail server creates at each start and shares with the
     balancers. It proves that a request or connection was forwarded by a balancer, so that the server can
     trust the client address in it. Mail servers accept forwarded connections on `proxy_port`.
+
+    `data_version` is the latest version of the services' data that the server knows.
     """
 
     role: RoleName
@@ -57,6 +61,7 @@ class Identity(msgspec.Struct, frozen=True):
     scheme: Literal["http", "https"] = "http"  # of a frontend
     proxy_token: str = ""
     proxy_port: int = 0
+    data_version: int = 0
 
 
 def identity(
@@ -67,6 +72,7 @@ def identity(
     *,
     proxy_token: str = "",
     proxy_port: int = 0,
+    data_version: int = 0,
 ) -> Identity:
     """Return the identity of a process. `role` is its configuration, and `port` the one it listens on."""
     return Identity(
@@ -80,6 +86,7 @@ def identity(
         scheme="https" if getattr(role, "tls_cert", "") else "http",
         proxy_token=proxy_token,
         proxy_port=proxy_port,
+        data_version=data_version,
     )
 
 

@@ -32,7 +32,7 @@ class _Directory(MemoryDirectory):
     async def drain_server(self, node_id: str, draining: bool) -> None:
         self.calls.append(("drain", node_id, draining))
 
-    async def remove_server(self, node_id: str, accept_data_loss: bool) -> None:
+    async def remove_server(self, node_id: str, accept_data_loss: bool = False) -> None:
         self.calls.append(("remove", node_id, accept_data_loss))
         if self.gone:
             raise CallFailed("NO_SUCH_NODE", "it is not there")
@@ -175,11 +175,15 @@ class NodeCommandTests(SynchronousTestCase):
         self.assertEqual(self.control.stopped, ["storage-2"])
         self.assertIn("Disable its systemd unit", self.out.getvalue())
 
+    def test_remove_a_frontend(self) -> None:
+        self.successResultOf(self._start("remove", "http-1"))
+        self.assertEqual(self.directory.calls, [("remove", "http-1", False)])
+
     def test_remove_others(self) -> None:
-        """Only storage servers can be removed."""
+        self.directory.current.nodes.append(NodeInfo("lb", "lb-1", "127.0.0.1", 8080, 9, "live"))
         for node_id, text in (
             ("coordinator-1", "penncloud coordinator remove"),
-            ("http-1", "not a storage server"),
+            ("lb-1", "not a storage server"),
         ):
             failure = self.failureResultOf(self._start("remove", node_id), PennCloudError)
             self.assertIn(text, str(failure.value))

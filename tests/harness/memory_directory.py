@@ -52,6 +52,9 @@ class MemoryDirectory:
             )
         )
 
+    async def remove_server(self, node_id: str) -> None:
+        self.set(*(node for node in self.current.nodes if node.id != node_id))
+
     def subscribe(self, callback: Callable[[Sequence[NodeInfo]], None]) -> Subscription:
         callback(self.current.nodes)
         return self._callbacks.add(callback)

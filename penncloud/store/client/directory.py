@@ -122,6 +122,10 @@ class ServerDirectory(Protocol):
         """
         ...
 
+    async def remove_server(self, node_id: str) -> None:
+        """Remove a stopped frontend, mail or IMAP server. Raises CallFailed."""
+        ...
+
     def subscribe(self, callback: Callback) -> Subscription:
         """Call `callback` with all servers as soon as they are known, and after each change of a server."""
         ...
@@ -263,7 +267,7 @@ class CoordinatorClient:
         await self._call(DrainServer(node_id, draining, self._new_request_id()), ServerChanged)
 
     async def remove_server(self, node_id: str, accept_data_loss: bool = False) -> None:
-        """Remove a stopped storage server from the cluster."""
+        """Remove a stopped server from the cluster."""
         call = RemoveServer(node_id, accept_data_loss, self._new_request_id())
         await self._call(call, ServerChanged)
 

@@ -19,7 +19,7 @@ from twisted.logger import Logger
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed
-from penncloud.rpc.registration import Identity, MailStatus, Worker, new_incarnation
+from penncloud.rpc.registration import DATA_ROLES, Identity, MailStatus, Worker, new_incarnation
 from penncloud.store.client.directory import (
     Callback,
     CallbackList,
@@ -31,7 +31,7 @@ from penncloud.store.client.directory import (
     ServerRegistration,
 )
 from penncloud.store.client.store_table import StoreTable
-from penncloud.store.table import Subscription, Table, scan_all
+from penncloud.store.table import DeleteCell, Subscription, Table, scan_all
 
 ROW: Final = b"servers"
 _SERVER: Final = b"server/"
@@ -39,7 +39,8 @@ _DISABLED: Final = b"disabled/"
 REPORT_INTERVAL_S: Final = 2.0
 _SUSPECTED_AFTER_S: Final = 5.0
 _DEAD_AFTER_S: Final = 8.0
-# Time after which a dead server is no longer listed.
+# Time after which a dead server is no longer listed, unless it has an older release than others:
+# migrations have to wait for it.
 _FORGOTTEN_AFTER_S: Final = 24 * 3600.0
 _POLL_INTERVAL_S: Final = 1.0
 _MAX_CLOCK_DIFFERENCE_S: Final = 60.0
@@ -172,6 +173,15 @@ class TableDirectory:
         else:
             await self._table.put(ROW, column, b"")
 
+    async def remove_server(self, node_id: str) -> None:
+        states = {node.id: node.state for node in await self._read()}
+        if node_id not in states:
+            raise CallFailed("NO_SUCH_NODE", f"there is no server {node_id}")
+        if states[node_id] != "dead":
+            raise CallFailed("STILL_RUNS", f"{node_id} is running or has just stopped: stop it")
+        columns = (prefix + node_id.encode() for prefix in (_SERVER, _DISABLED))
+        await self._table.mutate(ROW, [DeleteCell(column) for column in columns])
+
     def subscribe(self, callback: Callback) -> Subscription:
         subscription = self._callbacks.add(callback)
         if self._nodes is not None:
@@ -212,15 +222,19 @@ class TableDirectory:
                 changed_at = now
             self._changes[col] = cell.version, changed_at
             age_s = now - changed_at
-            if age_s >= _FORGOTTEN_AFTER_S:
-                continue
             changes: dict[str, Any] = {
                 "state": _state(report.node.state, age_s),
                 "enabled": _DISABLED + report.node.id.encode() not in cells,
                 "seen_s": age_s,
             }
             nodes.append(msgspec.structs.replace(report.node, **changes))
-        return nodes
+        return [node for node in nodes if not _is_forgotten(node, nodes)]
+
+
+def _is_forgotten(node: NodeInfo, nodes: Sequence[NodeInfo]) -> bool:
+    return node.seen_s >= _FORGOTTEN_AFTER_S and not (
+        node.role in DATA_ROLES and any(node.data_version < other.data_version for other in nodes)
+    )
 
 
 def _state(reported: NodeState, age_s: float) -> NodeState:

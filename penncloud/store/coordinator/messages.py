@@ -44,6 +44,7 @@ class NodeInfo(msgspec.Struct, frozen=True):
     workers: tuple[Worker, ...] = ()  # http: its worker processes, if it has several
     proxy_token: str = ""  # see `registration.Identity`; sent to load balancers only
     proxy_port: int = 0  # imap, smtp: for connections that load balancers forward
+    data_version: int = 0  # http, imap, smtp: the latest version of the data that it knows
 
 
 class TabletInfo(msgspec.Struct, frozen=True):

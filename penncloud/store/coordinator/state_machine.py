@@ -18,7 +18,7 @@ from typing import Any, Final, NoReturn, TypeVar
 
 import msgspec
 
-from penncloud.rpc.registration import Reserved
+from penncloud.rpc.registration import DATA_ROLES, Reserved
 from penncloud.store.coordinator.commands import (
     Applied,
     BeginTerm,
@@ -161,7 +161,9 @@ class StateMachine:
 
     def _forget_node(self, command: ForgetNode) -> Result:
         removed = command.id
-        self._node(removed, "storage")
+        known = self.state.nodes.get(removed)
+        if known is None or known.node.role not in DATA_ROLES:
+            self._node(removed, "storage")
         tablets = [one for one in self.state.tablets.values() if removed in one.members]
         if tablets and not command.accept_data_loss:
             _reject("HOLDS_TABLETS", f"{removed} holds {len(tablets)} tablets: drain it first")

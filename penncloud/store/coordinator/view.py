@@ -90,6 +90,7 @@ class ViewBuilder:
             workers=tuple(report.workers) if report else (),
             proxy_token=node.proxy_token if proxy_tokens else "",
             proxy_port=node.proxy_port,
+            data_version=node.data_version,
         )
 
     def _holds_tablets(self, node_id: str) -> bool:

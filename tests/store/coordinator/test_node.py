@@ -79,7 +79,9 @@ class _Server:
         self.mail: MailStatus = ""
         self.workers: list[Worker] = []
         self.assigned: DeferredQueue[Assign] = DeferredQueue()
-        info = Identity(role, f"{role}-{number}", "127.0.0.1", 7000 + number, 100 + number)
+        info = Identity(
+            role, f"{role}-{number}", "127.0.0.1", 7000 + number, 100 + number, data_version=number
+        )
         self.registration = Registration(
             environment(reactor, seed=number),
             test.cluster,
@@ -226,6 +228,22 @@ class NodeTests(TestCase):
             while found != workers:
                 [node] = [one for one in (await directory.view()).nodes if one.id == "http-1"]
                 found = list(node.workers)
+
+    async def test_a_stopped_frontend_is_listed_with_its_data_version_until_it_is_removed(
+        self,
+    ) -> None:
+        http = _Server(self, "http", 3)
+        directory = await self._directory()
+        news = self._watch(directory)
+        await self._until(news, "http-3", "live")
+        with self.assertRaisesRegex(CallFailed, "STILL_RUNS"):
+            await directory.remove_server("http-3")
+        await http.stop()
+        await self._until(news, "http-3", "dead")
+        nodes = (await directory.view()).nodes
+        self.assertEqual([node.data_version for node in nodes if node.role == "http"], [3])
+        await directory.remove_server("http-3")
+        self.assertNotIn("http-3", [node.id for node in (await directory.view()).nodes])
 
     async def test_restart_keeps_the_state(self) -> None:
         first, second = _Server(self, "storage", 1), _Server(self, "storage", 2)
