@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from argon2 import PasswordHasher
@@ -11,6 +12,8 @@ from penncloud.platform.config import Cluster, Role
 from penncloud.platform.environment import Environment
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.feature import BaseFeature
+from penncloud.services.base.job_administration import JobAdministration
+from penncloud.services.base.migrator import Migrator
 from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.common import Common
@@ -18,8 +21,10 @@ from penncloud.services.files.feature import FilesFeature
 from penncloud.services.identity.administration import UserAdministration
 from penncloud.services.identity.api_tokens import ApiTokens
 from penncloud.services.identity.feature import IdentityFeature
+from penncloud.services.identity.names import next_owners
 from penncloud.services.mail.administration import MailAdministration
 from penncloud.services.mail.feature import MailFeature
+from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 
 # In the order of the navigation bar. A feature can use those before it.
@@ -38,7 +43,10 @@ def find_row_kind(row: bytes) -> RowKind | None:
 
 
 class Cloud(Common):
-    """All services, each built once. Building them neither reads nor starts anything."""
+    """All services, each built once. Building them neither reads nor starts anything.
+
+    Only a cloud whose jobs are run needs the `directory` of servers.
+    """
 
     def __init__(
         self,
@@ -48,10 +56,18 @@ class Cloud(Common):
         role: Role | None = None,
         *,
         hasher: PasswordHasher | None = None,
+        directory: ServerDirectory | None = None,
     ) -> None:
         super().__init__(table, environment, cluster, role, hasher=hasher)
         for declaration in FEATURES:
             self.features.append(declaration(self))
+        for feature in self.features:
+            self.jobs.declare(feature.jobs())
+            self.migrations.declare(feature.migrations())
+        owners = partial(next_owners, table)
+        migrator = Migrator(table, environment.now, self.jobs, self.migrations, owners, directory)
+        self.jobs.declare(migrator.jobs())
+        self.job_admin = JobAdministration(self.jobs, self.migrations, self.audit)
         self.files = self.feature(FilesFeature).files
         self.mail = self.feature(MailFeature)
         self.chat = self.feature(ChatFeature).room

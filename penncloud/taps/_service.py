@@ -75,7 +75,7 @@ class RoleServer:
         self._nodes: Sequence[Node] = ()
         self._metrics_port: IListeningPort | None = None
         self._lock: DirectoryLock | None = None
-        self._disk_failed: Callable[[], None] = lambda: None
+        self._failed: Callable[[str], None] = lambda _: None
         self._is_stopping = False
         self.is_ready = False
 
@@ -83,9 +83,9 @@ class RoleServer:
     def id(self) -> str:
         return self._role.id
 
-    async def start(self, environment: Environment, disk_failed: Callable[[], None]) -> None:
-        """Start to serve. `disk_failed` is called if the disk fails. Raises ConfigurationError."""
-        self._disk_failed = disk_failed
+    async def start(self, environment: Environment, failed: Callable[[str], None]) -> None:
+        """Start to serve. `failed(reason)` is called if the server has to stop. Raises ConfigurationError."""
+        self._failed = failed
         self.environment = with_credentials(environment, self._cluster, self._role)
         self.registry = process_registry(environment.now)
         self._nodes = self._build(self)
@@ -122,6 +122,11 @@ class RoleServer:
         if self._lock is not None:
             self._lock.release()
 
+    def fail(self, reason: str) -> None:
+        """Stop the server with an error."""
+        _log.error("{id}: {error}", id=self.id, error=reason)
+        self._failed(reason)
+
     def open_disk(self, data_dir: str) -> Disk:
         """Lock the data directory until `stop`, and return its disk. Raises ConfigurationError."""
 
@@ -129,7 +134,7 @@ class RoleServer:
             _log.error(
                 "stopping {id} because its disk has failed: {error}", id=self.id, error=str(error)
             )
-            self._disk_failed()
+            self._failed("the disk has failed")
 
         self._lock = DirectoryLock(data_dir)
         disk = RealDisk(data_dir, self.environment.reactor)
@@ -177,7 +182,12 @@ class ServerProcess(Service):
         signal.signal(signal.SIGHUP, lambda *_: core.callFromThread(self._reload))
         self._manager = ServiceManager(reactor, self._server.id)
         self._manager.starting()
-        await self._server.start(real_environment(reactor), lambda: stop_with_error(reactor))
+
+        def failed(reason: str) -> None:
+            print(f"{self._server.id}: {reason}", file=sys.__stderr__, flush=True)
+            stop_with_error(reactor)
+
+        await self._server.start(real_environment(reactor), failed)
         if self._server.is_ready:
             self._manager.ready()
 

@@ -30,6 +30,8 @@ def create_server(options: RoleOptions) -> RoleServer:
 
     def build(server: RoleServer) -> list[Node]:
         from penncloud.platform.dns import DnsClient, configured_resolver
+        from penncloud.taps._data_guard import DataGuard
+        from penncloud.web.job_metrics import JobMetrics
         from penncloud.web.node import HttpNode, RequestServer
         from penncloud.web.server import SiteServer
         from penncloud.web.workers import WorkerPool
@@ -77,7 +79,9 @@ def create_server(options: RoleOptions) -> RoleServer:
             proxy_token=proxy_token,
             mail=mail,
         )
-        return [node, *mail_server]
+        registry.register(JobMetrics(node.cloud.job_runner, environment.now))
+        guard = DataGuard(environment.reactor, node.cloud.migrations, server.fail)
+        return [node, guard, *mail_server]
 
     return RoleServer(options, build)
 

@@ -102,7 +102,7 @@ class _InProcessServer:
             # The supervisor expects that `ended` is called later.
             await deferLater(self._environment.reactor, 0)
             self._server = self._create()
-            await self._server.start(self._environment, self._disk_failed)
+            await self._server.start(self._environment, self._failed)
             self._is_starting = False
             status = await self._exit_status
         except CancelledError:
@@ -128,8 +128,8 @@ class _InProcessServer:
         else:
             self._stop(ProcessExit(0, None))
 
-    def _disk_failed(self) -> None:
-        self._stop(ProcessExit(1, None, "the disk has failed"))
+    def _failed(self, reason: str) -> None:
+        self._stop(ProcessExit(1, None, reason))
 
     def _stop(self, status: ProcessExit) -> None:
         if self._exit_status.called:

@@ -1,4 +1,4 @@
-"""Frontend server: web application, registration with the coordinators, and periodic cleanup.
+"""Frontend server: web application, registration with the coordinators, and background jobs.
 
 It also creates the first admin account. Requests are served in this process (`SiteServer`) or in worker
 processes (`WorkerPool`).
@@ -6,7 +6,8 @@ processes (`WorkerPool`).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+import contextlib
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, Protocol
 
 import msgspec
@@ -23,12 +24,11 @@ from penncloud.platform.metrics import Family
 from penncloud.rpc.registration import MailStatus, Worker, identity
 from penncloud.services.base.cleanup import PeriodicCleanup
 from penncloud.services.cloud import Cloud
-from penncloud.services.cluster.certificate_renewal import CertificateRenewal
-from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.identity.accounts import ADMIN, Accounts, BadName, NameTaken
 from penncloud.services.identity.passwords import DEFAULT_PASSWORD, BadPassword
 from penncloud.services.identity.user_names import user_name
 from penncloud.store.client.directory import ServerRegistration
+from penncloud.store.table import StorageFailed
 from penncloud.web.server import Backend
 
 # Pauses between attempts to reach the store, which may start later than the frontend.
@@ -84,18 +84,16 @@ class HttpNode:
         self._server = server
         self._proxy_token = proxy_token
         self._mail = mail
-        self._cloud = cloud = Cloud(backend.table, environment, cluster, role, hasher=hasher)
+        self.cloud = cloud = Cloud(
+            backend.table, environment, cluster, role, hasher=hasher, directory=backend.directory
+        )
         self._cleanup = PeriodicCleanup(
             environment,
             cloud.accounts.names,
             [cloud.files.clean_up, self.clean_up_mail, self.update_mail_index],
         )
-        warnings = cloud.feature(ClusterFeature).certificate_warnings
-        self._certificate_renewal = CertificateRenewal(
-            environment, backend.table, cluster, warnings.check
-        )
         self._registration: ServerRegistration | None = None
-        self._ensuring_admin: Deferred[None] | None = None
+        self._preparing: Deferred[None] | None = None
 
     @property
     def port(self) -> int:
@@ -126,30 +124,33 @@ class HttpNode:
                 self.port,
                 self._environment.pid,
                 proxy_token=self._proxy_token,
+                data_version=self.cloud.migrations.latest,
             ),
             on_coordinators=self._use_coordinators,
             mail=self._mail,
             workers=lambda: self._server.workers,
         )
         self._registration.start()
-        self._cloud.job_runner.start()
         self._cleanup.start()
-        self._certificate_renewal.start()
-        self._ensuring_admin = Deferred.fromCoroutine(
-            ensure_admin(self._cloud.accounts, self._environment, self._cluster, self._role)
-        )
+        self._preparing = Deferred.fromCoroutine(self._prepare())
         try:
-            await self._ensuring_admin
+            await self._preparing
         except CancelledError:
             return
 
+    async def _prepare(self) -> None:
+        # With a damaged tablet, administrators need the console most.
+        with contextlib.suppress(StorageFailed):
+            await _when_available(self._environment, self.cloud.migrations.check)
+        await ensure_admin(self.cloud.accounts, self._environment, self._cluster, self._role)
+        self.cloud.job_runner.start()
+
     async def stop(self) -> None:
         """Unregister, complete the requests in progress and close all connections."""
-        if self._ensuring_admin is not None:
-            self._ensuring_admin.cancel()
+        if self._preparing is not None:
+            self._preparing.cancel()
         self._cleanup.stop()
-        self._certificate_renewal.stop()
-        await self._cloud.job_runner.stop()
+        await self.cloud.job_runner.stop()
         if self._registration is not None:
             await self._registration.stop()
         await self._server.stop()
@@ -161,13 +162,13 @@ class HttpNode:
 
     async def clean_up_mail(self, name: str) -> None:
         """Complete interrupted changes of an account's mailbox, and delete old marks."""
-        mailbox = self._cloud.mail.mailbox(name)
+        mailbox = self.cloud.mail.mailbox(name)
         await mailbox.clean_up()
-        await self._cloud.mail.bulk_changes(mailbox).complete_abandoned()
+        await self.cloud.mail.bulk_changes(mailbox).complete_abandoned()
 
     async def update_mail_index(self, name: str) -> None:
         """Add messages to the search index of an account's mail."""
-        mail = self._cloud.mail
+        mail = self.cloud.mail
         await mail.index(mail.mailbox(name)).update()
 
 
@@ -188,18 +189,28 @@ async def ensure_admin(
     other machines cannot reach the cluster.
     """
     role = msgspec.structs.replace(role, admin_name=user_name(role.admin_name, cluster.domains))
+
+    async def ensure() -> None:
+        if await accounts.needs_first_administrator(role.admin_name):
+            await _create_admin(accounts, cluster, role)
+        elif role.admin_password and await accounts.has_default_password(role.admin_name):
+            await accounts.set_password(role.admin_name, role.admin_password)
+
+    try:
+        await _when_available(environment, ensure)
+    except BadName as error:
+        raise ConfigurationError(f"[http]: admin_name: {error}") from error
+    except BadPassword as error:
+        raise ConfigurationError(f"[http]: admin_password: {error}") from error
+
+
+async def _when_available(environment: Environment, step: Callable[[], Awaitable[object]]) -> None:
+    """Repeat a step until the store is available for it."""
     pause_s = _MIN_RETRY_S
     while True:
         try:
-            if await accounts.needs_first_administrator(role.admin_name):
-                await _create_admin(accounts, cluster, role)
-            elif role.admin_password and await accounts.has_default_password(role.admin_name):
-                await accounts.set_password(role.admin_name, role.admin_password)
+            await step()
             return
-        except BadName as error:
-            raise ConfigurationError(f"[http]: admin_name: {error}") from error
-        except BadPassword as error:
-            raise ConfigurationError(f"[http]: admin_password: {error}") from error
         except PennCloudError as error:
             if not error.retryable:
                 raise

@@ -16,6 +16,8 @@ import msgspec
 from attrs import field, frozen
 
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.references import ReferenceFinder
 from penncloud.store.table import Table, delete_all, scan_all
 
@@ -84,6 +86,14 @@ class Feature:
 
     def __init__(self, table: Table) -> None:
         self._table = table
+
+    def jobs(self) -> Mapping[JobKind, Handler | None]:
+        """Return the kinds of background work with their handlers, see `Jobs.declare`."""
+        return {}
+
+    def migrations(self) -> Mapping[Migration, Conversion]:
+        """Return the changes of format, each with the function that converts the data of an owner."""
+        return {}
 
     async def usage(self, owner: str) -> int:
         """Return the bytes that count towards the quota of an owner. Called only if a row `is_counted`."""

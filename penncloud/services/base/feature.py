@@ -22,9 +22,15 @@ class BaseFeature(Feature):
             "The background work of one kind.",
             {
                 "job/KEY": "JSON: the times of the next runs, the last error, and the lease",
-                "due/MS/KEY": "JSON: the lease. MS is the time of the next run in hex, and 0 during a run",
+                "due/MS/KEY": "JSON: lease and failures. MS is the next run in hex, or 0 during a run",
             },
         ),
+        RowKind(
+            "migrations",
+            "The version of the data.",
+            {"version": "JSON: the last migration that is complete, scheduled, and begun"},
+        ),
+        RowKind("sweep", "The position of the sweep.", {"last": "the owner that it visited last"}),
         RowKind("audit", "The audit log.", {"e/TIME/ID": "JSON: an action of an administrator"}),
         RowKind(
             "devices",

@@ -12,7 +12,7 @@ import contextlib
 import itertools
 from collections import Counter
 from collections.abc import Callable, Coroutine
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 from twisted.internet.defer import CancelledError, Deferred, DeferredList
@@ -21,7 +21,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.jobs import Job, JobKind, Jobs, Lease
+from penncloud.services.base.jobs import DueJob, Job, JobKind, Jobs, Lease
 from penncloud.store.table import Subscription, Table, Unavailable
 
 LEASE_S: Final = 15.0
@@ -39,6 +39,8 @@ _RETRY_S: Final = 5.0
 _POLL_S: Final = 0.5
 _RELEASE_DEADLINE_S: Final = 1.0
 _JOBS_PER_READ: Final = 100
+
+_T = TypeVar("_T")
 
 _log = Logger()
 
@@ -62,6 +64,7 @@ class JobRunner:
         self._is_stopped = False
         # Ended runs by the name of their kind, and "success" or "failure".
         self.outcomes: Counter[tuple[str, str]] = Counter()
+        self.first_due: dict[JobKind, list[DueJob]] = {}  # as last read
 
     def start(self) -> None:
         """Run jobs when they are due."""
@@ -124,17 +127,14 @@ class JobRunner:
                 wait_s = _LONGEST_WAIT_S
             if self._is_stopped:
                 return  # Clients of networks report a cancellation as another error.
-            timer = self._clock.callLater(wait_s, self._wake, kind)
-            try:
-                await changed
-            finally:
-                if timer.active():
-                    timer.cancel()
-            await deferLater(self._clock, _READ_PAUSE_S)
+            next_read_at = self._clock.seconds() + _READ_PAUSE_S
+            changed.addTimeout(wait_s, self._clock, onTimeoutCancel=lambda *_: None)
+            await changed
+            await deferLater(self._clock, max(0.0, next_read_at - self._clock.seconds()))
 
     async def _start_due(self, kind: JobKind, seen: dict[Lease, float]) -> float:
         """Start due jobs, and return the seconds until the next. `seen`: when each lease was first read."""
-        entries = await self._jobs.first_due(kind, _JOBS_PER_READ)
+        entries = self.first_due[kind] = await self._jobs.first_due(kind, _JOBS_PER_READ)
         for ended in seen.keys() - {entry.lease for entry in entries}:
             del seen[ended]
         wait_s = _LONGEST_WAIT_S
@@ -189,12 +189,11 @@ class JobRunner:
         except PennCloudError as error:
             _log.warn("job {kind} {key} failed: {error}", kind=kind.name, key=key, error=str(error))
         except CancelledError:
-            raise
+            pass  # `stop` has interrupted it.
         except Exception:  # noqa: BLE001 - damaged data of one job must not stop the others
             _log.failure("job {kind} {key} failed", kind=kind.name, key=key)
-        finally:
-            self._running[kind] -= 1
-            self._wake(kind)
+        self._running[kind] -= 1
+        self._wake(kind)
 
     async def _execute(
         self, kind: JobKind, key: str, lease: Lease, valid_until: float
@@ -204,7 +203,7 @@ class JobRunner:
             again = await self._call_handler(kind, key, lease, valid_until)
         except Exception as error:
             with contextlib.suppress(PennCloudError):  # Then the lease expires.
-                if self._is_stopped or isinstance(error, CancelledError):
+                if self._is_stopped:
                     await self._end(kind, key, lease, lambda job: job, _RELEASE_DEADLINE_S)
                 else:
                     text = _error_text(error)
@@ -232,15 +231,18 @@ class JobRunner:
             is_lost = True
             work.cancel()
 
+        def stop_keeping(outcome: _T) -> _T:
+            keeping.cancel()
+            return outcome
+
         keeping.addCallbacks(interrupt, lambda failure: failure.trap(CancelledError))
+        work.addBoth(stop_keeping)
         try:
             return await work
         except CancelledError:
             if is_lost:
                 raise Unavailable("the run was interrupted because its lease has ended") from None
             raise
-        finally:
-            keeping.cancel()
 
     async def _keep(self, kind: JobKind, key: str, lease: Lease, valid_until: float) -> None:
         """Renew a lease, and return when it is lost."""

@@ -110,6 +110,7 @@ class DueJob:
     key: str
     due: float
     lease: Lease | None
+    is_failing: bool
 
 
 class Jobs:
@@ -120,20 +121,26 @@ class Jobs:
     def __init__(self, table: Table, environment: Environment) -> None:
         self._table = table
         self._now = environment.now
+        self.kinds: list[JobKind] = []
         self.handlers: dict[JobKind, Handler] = {}
         # The time of a stored request by kind and key, oldest entry first.
         self._requested: dict[tuple[str, str], float] = {}
 
-    def declare(self, handlers: Mapping[JobKind, Handler]) -> None:
-        """Make kinds known, so that they are run and listed. Scheduling does not need this."""
+    def declare(self, handlers: Mapping[JobKind, Handler | None]) -> None:
+        """Make kinds known, so that they are listed and run. One without a handler is run by other servers.
+
+        Scheduling does not need this.
+        """
         for kind, handler in handlers.items():
-            if any(kind.name == known.name for known in self.handlers):
+            if any(kind.name == known.name for known in self.kinds):
                 raise ValueError(f"the job kind {kind.name} is declared twice")
-            self.handlers[kind] = handler
+            self.kinds.append(kind)
+            if handler is not None:
+                self.handlers[kind] = handler
 
     @property
     def owner_kinds(self) -> list[JobKind]:
-        return [kind for kind in self.handlers if kind.is_per_owner]
+        return [kind for kind in self.kinds if kind.is_per_owner]
 
     async def schedule(self, kind: JobKind, key: str = "", delay_s: float = 0.0) -> None:
         """Request a run that begins after `delay_s`. The request is durable when this returns."""
@@ -197,8 +204,8 @@ class Jobs:
         found = []
         for cell in page.cells:
             _, due_ms, key = cell.col.decode().split("/", 2)
-            lease = msgspec.json.decode(cell.value, type=Lease | None)
-            found.append(DueJob(cell.col, key, int(due_ms, 16) / 1000, lease))
+            job = _decode(cell.value)
+            found.append(DueJob(cell.col, key, int(due_ms, 16) / 1000, job.lease, job.failures > 0))
         return found
 
     async def delete_if_stray(self, kind: JobKind, entry: DueJob) -> None:
@@ -230,9 +237,10 @@ class Jobs:
             if old.due is not None:
                 operations += [DeleteCell(column), DeleteCell(_due_column(key, old))]
             if new.due is not None:
+                summary = Job(failures=new.failures, lease=new.lease)
                 operations += [
                     PutCell(column, msgspec.json.encode(new)),
-                    PutCell(_due_column(key, new), msgspec.json.encode(new.lease)),
+                    PutCell(_due_column(key, new), msgspec.json.encode(summary)),
                 ]
             try:
                 await self._table.mutate(kind.row, operations, deadline_s=deadline_s)

@@ -1,18 +1,39 @@
-"""Migrations: numbered conversions of stored data."""
+"""Migrations: numbered conversions of stored data, and the version of the data.
+
+The version is the number of the last migration that is complete for all owners. Data without a version, as
+releases up to 0.3 have written it, has version 0. `migrator` raises the version while the cloud serves.
+
+Before it converts anything, it records the version that it has begun. A release that does not know this one
+refuses the data, because a part of it may have the new format already.
+
+A conversion whose result the previous release can read and write does not have to wait for that. A service
+that needs it calls `Migrations.ensure`.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final
 
+import msgspec
 from attrs import frozen
 
-from penncloud.store.table import Table
+from penncloud.platform.errors import ConfigurationError
+from penncloud.rpc.registration import DATA_ROLES
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.store.client.directory import NodeInfo
+from penncloud.store.table import Subscription, Table
 
+ROW: Final = b"migrations"
+COLUMN: Final = b"version"
 _MAX_REMEMBERED: Final = 20_000
 
 # Converts the data of an owner. It notices by itself what is converted already, and can run twice at once.
 Conversion = Callable[[str], Awaitable[None]]
+
+
+class DataTooNew(ConfigurationError):
+    """A later release has converted the data. The message tells what to do."""
 
 
 @frozen
@@ -23,16 +44,93 @@ class Migration:
     purpose: str
 
 
+class DataVersion(msgspec.Struct, frozen=True):
+    """How far the migrations are. Always complete <= scheduled <= begun."""
+
+    complete: int = 0
+    scheduled: int = 0  # all owners have been given a job for it
+    begun: int = 0
+
+
+def decode_version(value: bytes | None) -> DataVersion:
+    """Return the version in the value of its cell. Raises DataTooNew if it has an unknown format."""
+    try:
+        return DataVersion() if value is None else msgspec.json.decode(value, type=DataVersion)
+    except msgspec.MsgspecError as error:
+        raise DataTooNew(
+            f"the version of the data cannot be read ({error}): it is damaged, or from a later release of"
+            " PennCloud; install that release, or restore a backup"
+        ) from error
+
+
 class Migrations:
-    """The version of the data, and the conversions that lead to it."""
+    """The migrations that this release knows, and the version of the data. Coroutines raise Unavailable."""
 
     def __init__(self, table: Table) -> None:
         self._table = table
+        self.conversions: dict[Migration, Conversion] = {}
+        # Both stay true while this process runs, because a restore stops the servers.
+        self._complete = 0
         self._converted: dict[tuple[int, str], None] = {}
 
+    def declare(self, conversions: Mapping[Migration, Conversion]) -> None:
+        for migration, convert in conversions.items():
+            if any(migration.number == known.number for known in self.conversions):
+                raise ValueError(f"migration {migration.number} is declared twice")
+            self.conversions[migration] = convert
+
+    @property
+    def latest(self) -> int:
+        """The version to which this release migrates."""
+        return max((migration.number for migration in self.conversions), default=0)
+
+    def between(self, complete: int, target: int) -> list[Migration]:
+        """Return the migrations that lead from one version to another, in their order."""
+        found = [each for each in self.conversions if complete < each.number <= target]
+        return sorted(found, key=lambda migration: migration.number)
+
+    def older_servers(self, nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
+        """Return the servers for which migrations wait. Dead ones count, because they can be started."""
+        return [n for n in nodes if n.role in DATA_ROLES and n.data_version < self.latest]
+
+    async def version(self) -> DataVersion:
+        cell = await self._table.get(ROW, COLUMN)
+        version = decode_version(None if cell is None else cell.value)
+        self._complete = version.complete
+        return version
+
+    async def check(self) -> DataVersion:
+        """Return the version of the data. Raises DataTooNew."""
+        version = await self.version()
+        if version.begun > self.latest:
+            raise DataTooNew(
+                f"the data has version {version.begun}, but this release of PennCloud knows only versions up"
+                f" to {self.latest}; install the release that the other servers have, or use `penncloud"
+                " restore --replace` with a backup from before the upgrade"
+            )
+        return version
+
+    def watch(self, callback: Callable[[int], None]) -> Subscription:
+        """Call `callback` when the version may have changed, see `Table.watch`."""
+        return self._table.watch(ROW, callback)
+
+    @retry_on_conflict
+    async def advance(self, reached: DataVersion) -> None:
+        """Record progress. No number ever decreases."""
+        cell = await self._table.get(ROW, COLUMN)
+        old = decode_version(None if cell is None else cell.value)
+        new = DataVersion(*map(max, msgspec.structs.astuple(old), msgspec.structs.astuple(reached)))
+        version = 0 if cell is None else cell.version
+        await self._table.put_if_version(ROW, COLUMN, version, msgspec.json.encode(new))
+
+    async def is_done(self, migration: Migration) -> bool:
+        """Return whether all data is converted, and no older server is left. A read until that is true."""
+        number = migration.number
+        return self._complete >= number or (await self.version()).complete >= number
+
     async def ensure(self, migration: Migration, owner: str, convert: Conversion) -> None:
-        """Convert the data of an owner now, unless this process knows that it is converted."""
-        if (migration.number, owner) in self._converted:
+        """Convert the data of an owner now, unless it is known to be converted."""
+        if (migration.number, owner) in self._converted or await self.is_done(migration):
             return
         await convert(owner)
         self._converted[migration.number, owner] = None

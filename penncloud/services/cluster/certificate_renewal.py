@@ -1,17 +1,16 @@
 """Orders the public certificate, and renews it before it expires.
 
-All frontends check it periodically. The one that changes `RenewalState` first orders the certificate.
+A job checks it periodically. `penncloud setup` and frontends of release 0.3 do so without the job's lease, so
+the one that changes `RenewalState` first orders the certificate.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping
 from typing import Final
 
 import msgspec
 from cryptography import x509
-from twisted.internet.defer import CancelledError, Deferred
-from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
 from penncloud.platform.config import Cluster
@@ -42,7 +41,6 @@ _MAX_PAUSE_PART: Final = 1 / 48
 _MAX_RETRY_AFTER_S: Final = 86400.0
 # Minimum time between two certificates, in case that servers are configured differently.
 _SUCCESS_PAUSE_S: Final = 3600.0
-_CHECK_INTERVAL_S: Final = 60.0
 
 
 def _pause_s(failures: int, certificate: PublicCertificate | None) -> float:
@@ -54,53 +52,12 @@ def _pause_s(failures: int, certificate: PublicCertificate | None) -> float:
 
 
 class CertificateRenewal:
-    """`report` is called after each periodic check, to tell the administrators about failures."""
-
     log = Logger()
 
-    def __init__(
-        self,
-        environment: Environment,
-        table: Table,
-        cluster: Cluster,
-        report: Callable[[], Awaitable[None]] | None = None,
-    ) -> None:
+    def __init__(self, environment: Environment, table: Table, cluster: Cluster) -> None:
         self._environment = environment
         self._table = table
         self._cluster = cluster
-        self._report = report
-        self._running: Deferred[None] | None = None
-
-    def start(self) -> None:
-        """Check the certificate periodically, if `acme_names` is set."""
-        if self._cluster.acme_names:
-            self._running = Deferred.fromCoroutine(self._run())
-            self._running.addErrback(lambda failure: failure.trap(CancelledError))
-            self._running.addErrback(lambda failure: self.log.failure("renewal stopped", failure))
-
-    def stop(self) -> None:
-        running, self._running = self._running, None
-        if running is not None:
-            running.cancel()
-
-    async def _run(self) -> None:
-        while True:
-            # The authority needs the load balancer, which may start later than this server.
-            await deferLater(self._environment.reactor, _CHECK_INTERVAL_S)
-            await self._attempt("cannot renew the certificate", self.renew)
-            if self._report is not None:
-                await self._attempt("cannot report on the certificate", self._report)
-
-    async def _attempt(self, problem: str, step: Callable[[], Awaitable[object]]) -> None:
-        """Run a step and log its errors. No error may end the checks: the certificate would expire."""
-        try:
-            await step()
-        except CancelledError:
-            raise
-        except PennCloudError as error:
-            self.log.warn("{problem}: {error}", problem=problem, error=str(error))
-        except Exception:  # noqa: BLE001
-            self.log.failure(problem)
 
     async def renew(self, *, ignore_pause: bool = False) -> bool:
         """Order a certificate if it is due. Return whether the certificate in use is up to date.

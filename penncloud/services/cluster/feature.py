@@ -2,10 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Final
+
 from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.cluster.certificate_renewal import CertificateRenewal
 from penncloud.services.cluster.certificate_warnings import CertificateWarnings
 from penncloud.services.common import Common
 from penncloud.services.mail.feature import MailFeature
+
+# The first run is delayed, too: the authority needs the load balancer, which may start after the frontend.
+CERTIFICATE: Final = JobKind(
+    "certificate",
+    "Renews the public certificate, and warns the administrators if that fails.",
+    delay_s=60.0,
+    is_standing=True,
+)
 
 
 class ClusterFeature(Feature):
@@ -57,6 +70,19 @@ class ClusterFeature(Feature):
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
         notices = common.feature(MailFeature).notices
-        self.certificate_warnings = CertificateWarnings(
+        self._now = common.environment.now
+        self._has_certificate = bool(common.cluster.acme_names)
+        self._renewal = CertificateRenewal(common.environment, common.table, common.cluster)
+        self._warnings = CertificateWarnings(
             common.environment, common.table, common.cluster, common.accounts, notices
         )
+
+    def jobs(self) -> Mapping[JobKind, Handler]:
+        return {CERTIFICATE: self._check_certificate} if self._has_certificate else {}
+
+    async def _check_certificate(self, _: str) -> float:
+        try:
+            await self._renewal.renew()
+        finally:
+            await self._warnings.check()
+        return self._now() + CERTIFICATE.delay_s

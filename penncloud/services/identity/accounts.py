@@ -31,7 +31,12 @@ from argon2 import PasswordHasher
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.identity.names import find_name, is_reserved, was_administrator_deleted
+from penncloud.services.identity.names import (
+    USERS,
+    find_name,
+    is_reserved,
+    was_administrator_deleted,
+)
 from penncloud.services.identity.passwords import Passwords, check_password
 from penncloud.store.table import (
     Conflict,
@@ -60,7 +65,6 @@ PENDING_LOGINS: Final = b"pending-logins"
 RESET_LINK_S: Final = 24 * 3600.0
 _RESET: Final = b"reset"
 _ACCOUNT: Final = b"account"
-_INDEX: Final = b"users/index"
 # Every name is also the local part of a mail address, a dot-atom (RFC 5322, section 3.2.3).
 _NAME: Final = re.compile(r"(?!.*\.\.)[a-z](?:[a-z0-9._-]{0,30}[a-z0-9_-])?")
 # Sessions, app passwords and API tokens each, deleted in one mutation, which may have 256 sub-operations.
@@ -218,7 +222,7 @@ class Accounts:
             administrator=administrator,
             creator=_hash_token(creator_token) if creator_token else "",
         )
-        await self._table.put(_INDEX, name.encode(), b"")
+        await self._table.put(USERS, name.encode(), b"")
         try:
             version = await self._table.put_if_version(
                 user_row(name), _ACCOUNT, 0, msgspec.json.encode(account)
@@ -395,20 +399,20 @@ class Accounts:
     async def delete(self, name: str) -> None:
         """Delete the row of an account. `leaving.deletions` does this after deleting its data."""
         await delete_all(self._table, user_row(name), b"", b"")
-        await self._table.delete(_INDEX, name.encode())
+        await self._table.delete(USERS, name.encode())
 
     async def names(self) -> AsyncIterator[str]:
         """Yield all names in alphabetical order, possibly including some whose account was never created.
 
         Only the index is read, so this works while single accounts are unavailable.
         """
-        async for cell in scan_all(self._table, _INDEX):
+        async for cell in scan_all(self._table, USERS):
             yield cell.col.decode()
 
     async def find_names(self, prefix: str, limit: int, following: str = "") -> list[str]:
         """Return the first names with this prefix that are greater than `following`, see `names`."""
         start = max(prefix.encode(), after(following.encode()))
-        page = await self._table.scan(_INDEX, start, prefix_stop(prefix.encode()), limit=limit)
+        page = await self._table.scan(USERS, start, prefix_stop(prefix.encode()), limit=limit)
         return [cell.col.decode() for cell in page.cells]
 
     async def all(self) -> AsyncIterator[Account]:

@@ -1,0 +1,109 @@
+"""The jobs that visit all owners: migrations once, and the sweep again and again.
+
+A migration waits until the directory has no server of an older release. Then it gives each owner a job, and
+is complete when none of these is left. So it continues after a crash where it was, and an owner whose data is
+damaged delays the version, but no other owner. Owners that are created meanwhile have the new format.
+
+The sweep finds work for which there is no job: that of servers of release 0.3, and of changes whose job could
+not be stored. It visits one owner at a time, so its cost does not depend on their number.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Final
+
+from attrs import define
+from twisted.logger import Logger
+
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.base.jobs import Handler, JobKind, Jobs
+from penncloud.services.base.migrations import DataVersion, Migrations
+from penncloud.store.client.directory import ServerDirectory
+from penncloud.store.table import Table
+
+MIGRATION: Final = JobKind(
+    "migration",
+    "Converts the data to the format of this release, when no older server is left.",
+    delay_s=0.0,
+    is_standing=True,
+)
+OWNER_MIGRATION: Final = JobKind("owner-migration", "Converts the data of one user or group.")
+SWEEP_S: Final = 600.0
+SWEEP: Final = JobKind(
+    "sweep",
+    "Looks for forgotten work, at one user or group after the other.",
+    delay_s=SWEEP_S,
+    is_standing=True,
+)
+SWEEP_CELL: Final = (b"sweep", b"last")
+
+_SERVERS_CHECK_S: Final = 15.0
+_MIN_PROGRESS_CHECK_S: Final = 1.0
+_MAX_PROGRESS_CHECK_S: Final = 60.0
+_OWNERS_PER_READ: Final = 100
+
+# Returns at most so many names of owners that follow a name, in their order.
+NextOwners = Callable[[str, int], Awaitable[list[str]]]
+
+
+@define
+class Migrator:
+    """Only a server has a `directory`. `now` returns Unix seconds."""
+
+    _table: Table
+    _now: Callable[[], float]
+    _jobs: Jobs
+    _migrations: Migrations
+    _next_owners: NextOwners
+    _directory: ServerDirectory | None
+    _log = Logger()
+
+    def jobs(self) -> Mapping[JobKind, Handler]:
+        return {MIGRATION: self._migrate, OWNER_MIGRATION: self._convert, SWEEP: self._sweep}
+
+    async def _migrate(self, _: str) -> float | None:
+        if self._directory is None:
+            raise ConfigurationError("only a frontend can run migrations")
+        migrations, target = self._migrations, self._migrations.latest
+        version = await migrations.check()
+        nodes = (await self._directory.view()).nodes
+        # A server of a later release may have requested this run, and then the job has to stay.
+        if any(node.data_version > target for node in nodes):
+            return self._now() + _SERVERS_CHECK_S
+        if version.complete == target:
+            return None
+        if migrations.older_servers(nodes):
+            return self._now() + _SERVERS_CHECK_S
+        if version.scheduled < target:
+            await migrations.advance(DataVersion(begun=target))
+            last = ""
+            while owners := await self._next_owners(last, _OWNERS_PER_READ):
+                for last in owners:
+                    await self._jobs.schedule(OWNER_MIGRATION, last)
+            await migrations.advance(DataVersion(scheduled=target))
+        if left := await self._jobs.first_due(OWNER_MIGRATION, 1):
+            now = self._now()
+            return min(max(left[0].due, now) + _MIN_PROGRESS_CHECK_S, now + _MAX_PROGRESS_CHECK_S)
+        await migrations.advance(DataVersion(complete=target))
+        self._log.info("the data has version {version}", version=target)
+        return None
+
+    async def _convert(self, owner: str) -> None:
+        version = await self._migrations.check()
+        for migration in self._migrations.between(version.complete, version.begun):
+            await self._migrations.conversions[migration](owner)
+        # The older servers may have left work without a job.
+        await self._schedule_all(owner)
+
+    async def _sweep(self, _: str) -> float:
+        cell = await self._table.get(*SWEEP_CELL)
+        last = "" if cell is None else cell.value.decode()
+        for owner in await self._next_owners(last, 1) or await self._next_owners("", 1):
+            await self._schedule_all(owner)
+            await self._table.put(*SWEEP_CELL, owner.encode())
+        return self._now() + SWEEP_S
+
+    async def _schedule_all(self, owner: str) -> None:
+        for kind in self._jobs.owner_kinds:
+            await self._jobs.schedule(kind, owner)
