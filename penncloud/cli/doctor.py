@@ -33,6 +33,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.resources import version
 from penncloud.rpc.endpoints import address_text, client_endpoint, internal_endpoint
+from penncloud.services.base.migrations import DataTooNew
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
 from penncloud.services.identity.accounts import ADMIN
@@ -52,7 +53,7 @@ def add_to(commands: Any) -> None:
         "doctor",
         "find problems and suggest solutions",
         run,
-        details="Checks the cluster (servers, tablets, clocks, versions), the DNS records for"
+        details="Checks the cluster (servers, tablets, clocks, versions, jobs), the DNS records for"
         " mail, and this host (disks,"
         " certificates). The exit code is 1 if a finding is bad. With --config, the data directories and"
         " certificates in FILE are checked.",
@@ -66,8 +67,8 @@ def run(arguments: argparse.Namespace) -> int:
     configuration = read_file(arguments.config) if arguments.config else {}
 
     async def check(environment: Environment) -> int:
-        findings = await _check_cluster(environment, cluster, arguments.timeout)
-        findings += await _check_stored_data(environment, cluster)
+        findings, nodes = await _check_cluster(environment, cluster, arguments.timeout)
+        findings += await _check_stored_data(environment, cluster, nodes)
         # Only the mail server's configuration has its name. Without a store, there are no DKIM keys.
         is_mail_host = "smtp" in configuration if arguments.config else not arguments.coordinators
         if is_mail_host and health_checks.worst_level(findings) != "bad":
@@ -97,18 +98,19 @@ def _print(findings: Sequence[Finding], as_json: bool) -> None:
 
 async def _check_cluster(
     environment: Environment, cluster: Cluster, timeout_s: float
-) -> list[Finding]:
+) -> tuple[list[Finding], Sequence[NodeInfo]]:
+    """Return the findings, and the servers if they are known."""
     directory = connect_directory(environment, cluster, deadline_s=timeout_s)
     directory.start()
     try:
         view = await directory.view()
     except Unavailable as error:
         if cluster.store.url:
-            return [Finding("bad", "database", str(error), "check that PostgreSQL is running")]
+            return [Finding("bad", "database", str(error), "check that PostgreSQL is running")], ()
         advice = (
             f"check that a majority is running and reachable: {', '.join(cluster.coordinators)}"
         )
-        return [Finding("bad", "coordinators", str(error), advice)]
+        return [Finding("bad", "coordinators", str(error), advice)], ()
     finally:
         await directory.stop()
     running = [node for node in view.nodes if node.state in ("live", "suspected")]
@@ -126,7 +128,7 @@ async def _check_cluster(
         *health_checks.check_cluster(view, cluster.replication_factor),
         *(finding for finding in ports if finding is not None),
         *health_checks.check_servers(reports, version()),
-    ]
+    ], view.nodes
 
 
 async def _check_port(environment: Environment, node: NodeInfo) -> Finding | None:
@@ -194,20 +196,26 @@ async def _report(environment: Environment, node: NodeInfo) -> ServerReport:
     )
 
 
-async def _check_stored_data(environment: Environment, cluster: Cluster) -> list[Finding]:
-    """Check the public certificate and the administrator's password."""
+async def _check_stored_data(
+    environment: Environment, cluster: Cluster, nodes: Sequence[NodeInfo]
+) -> list[Finding]:
+    """Check the version of the data, the jobs, the public certificate and the administrator's password."""
     table = connect_table(environment, cluster)
     table.start()
+    cloud = Cloud(table, environment, cluster)
     try:
+        findings = [health_checks.check_data(await cloud.job_admin.data_status(nodes))]
+        findings += health_checks.check_jobs(await cloud.job_admin.all(), environment.now())
         certificate = await read_certificate(table)
         renewal = await read_renewal_state(table)
-        accounts = Cloud(table, environment, cluster).accounts
-        has_default_password = await accounts.has_default_password(ADMIN)
+        has_default_password = await cloud.accounts.has_default_password(ADMIN)
+    except DataTooNew as error:
+        text, _, advice = str(error).partition("; ")
+        return [Finding("bad", "data", text, advice)]
     except PennCloudError:
         return []  # The other findings say why the store cannot be used.
     finally:
         await maybeDeferred(table.stop)
-    findings = []
     if has_default_password:
         advice = f"change it with `penncloud user passwd {ADMIN}`"
         findings.append(Finding("warn", ADMIN, "has the default password", advice))

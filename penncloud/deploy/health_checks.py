@@ -7,6 +7,7 @@ from typing import Final, Literal
 
 import msgspec
 
+from penncloud.services.base.job_administration import DataStatus, JobInfo
 from penncloud.services.cluster.certificates import PublicCertificate, RenewalState
 from penncloud.store.client.directory import ClusterView, NodeInfo
 
@@ -23,6 +24,8 @@ _CERTIFICATE_WARN_S: Final = 21 * 86400.0
 _CERTIFICATE_BAD_S: Final = 3 * 86400.0
 _LAG_WARN: Final = 10_000
 _OPEN_FILES_WARN: Final = 0.8
+_JOB_FAILURES_WARN: Final = 3
+_JOB_DELAY_WARN_S: Final = 3600.0
 
 UNREACHABLE_ADVICE: Final = "check that the server is running and that no firewall blocks the port"
 
@@ -267,6 +270,31 @@ def check_certificate(path: str, remaining_s: float) -> Finding:
 
 
 # -- the public certificate --------------------------------------------------------------------------
+
+
+def check_jobs(jobs: Sequence[JobInfo], now: float) -> list[Finding]:
+    """Check for jobs that fail, or that no server runs. `jobs` has failing ones first."""
+    findings = []
+    # Single failures are usual when a server is restarted.
+    if failing := [job for job in jobs if job.failures >= _JOB_FAILURES_WARN]:
+        text = f"{len(failing)} failing, such as {failing[0].name}: {failing[0].error}"
+        advice = "see `penncloud job list --failing`; remove the cause, then `penncloud job retry`"
+        findings.append(Finding("warn", "jobs", text, advice))
+    if late := [job for job in jobs if not job.server and now - job.due > _JOB_DELAY_WARN_S]:
+        text = f"{len(late)} overdue for more than an hour, such as {late[0].name}"
+        advice = "check that frontends and mail servers are running; see `penncloud job list`"
+        findings.append(Finding("warn", "jobs", text, advice))
+    return findings or [Finding("ok", "jobs", f"{len(jobs)} waiting or running")]
+
+
+def check_data(status: DataStatus) -> Finding:
+    """Check whether migrations can run."""
+    if status.older_servers:
+        advice = (
+            "upgrade these servers, or remove those that are gone with `penncloud node remove ID`"
+        )
+        return Finding("warn", "data", status.text, advice)
+    return Finding("ok", "data", status.text)
 
 
 def check_public_certificate(
