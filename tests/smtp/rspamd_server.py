@@ -20,7 +20,8 @@ MISSING = "" if PROGRAM else "rspamd is not installed"
 GTUBE = b"XJS*C4JDBQADN1.NSBN3*2IDNEN*GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X"
 
 # Debian's rules need no other servers here: names cannot be looked up, and the classifier stores its words in
-# files instead of Redis. The short list of top-level domains is compiled in no time.
+# files instead of Redis. The short list of top-level domains is compiled in no time. One process both scans
+# and learns, because learning fails while another process reads the same SQLite file.
 _CONFIGURATION = """
 options {{
   pidfile = "{directory}/pid";
@@ -34,9 +35,8 @@ options {{
   dns {{ nameserver = ["127.0.0.1:1"]; timeout = 0.1s; retransmits = 1; }}
 }}
 logging {{ type = "file"; filename = "{directory}/log"; level = "info"; }}
-worker "normal" {{ bind_socket = "127.0.0.1:{port}"; count = 1; }}
 worker "controller" {{
-  bind_socket = "127.0.0.1:{controller_port}"; count = 1; secure_ip = "127.0.0.1";
+  bind_socket = ["127.0.0.1:{port}", "127.0.0.1:{controller_port}"]; count = 1; secure_ip = "127.0.0.1";
 }}
 .include "$CONFDIR/actions.conf"
 .include "$CONFDIR/settings.conf"
