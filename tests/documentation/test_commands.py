@@ -16,6 +16,7 @@ from twisted.python.reflect import namedAny
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from tests.documentation.commands import commands, shell_lines
+from tests.long import long_test
 from tests.processes.systemd_machine import ROOT, SystemdMachine, missing_requirement
 from tests.waiting import PATIENCE_S
 
@@ -124,11 +125,14 @@ class ScriptTests(SynchronousTestCase):
             "local_cluster.sh", "curl", "nextcloudcmd", "openssl", "rclone", "rsync", "slowhttptest"
         )
 
+    @long_test
     def test_server(self) -> None:
         self.run_script("server.sh", "curl", "rsync")
 
+    @long_test
     def test_pipx(self) -> None:
         self.run_script("pipx.sh", "pipx")
 
+    @long_test
     def test_benchmarks(self) -> None:
         self.run_script("benchmarks.sh", "dovecot", "nginx", "postfix", "rclone")

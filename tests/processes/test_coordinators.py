@@ -26,6 +26,7 @@ from penncloud.store.wire.messages import Map, Tablets
 from penncloud.store.wire.replies import ReplyDecoder
 from penncloud.store.wire.requests import encode_request
 from tests.harness.environment import environment
+from tests.long import long_test
 from tests.processes.cluster import free_ports
 from tests.processes.role_process import RoleProcess, start_role
 
@@ -130,6 +131,7 @@ class FailoverTests(TestCase):
             self.unconfirmed[node_id].clear()
             self.changes += 1
 
+    @long_test
     async def test_leader_fails_repeatedly(self) -> None:
         """When the leader is killed or paused, no confirmed change is lost, and new changes succeed.
 

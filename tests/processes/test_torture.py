@@ -11,6 +11,7 @@ from xml.etree import ElementTree
 from twisted.trial.unittest import TestCase
 
 from tests.harness.torture.faults import NEMESES
+from tests.long import long_test
 from tests.processes.cluster import program_environment
 from tests.waiting import wait_until
 
@@ -80,6 +81,7 @@ class TortureTests(TestCase):
         self.assertTrue(texts & set(NEMESES))
         self.check_cleanup(process.pid)
 
+    @long_test
     def test_interrupted(self) -> None:
         """After Ctrl-C the exit code is 1, and no processes or mounts are left."""
         process = self._start("--minutes=5", "--seed=1")

@@ -30,7 +30,9 @@ def children(pid: int) -> list[int]:
 
 class SimulateTests(SynchronousTestCase):
     def test_clean(self) -> None:
-        code, out, _ = simulate("--scenario", "no-faults", "--seeds", "2", "--jobs", "1")
+        code, out, _ = simulate(
+            "--scenario", "no-faults", "--seeds", "2", "--jobs", "1", "--until", "1"
+        )
         self.assertEqual(code, 0)
         self.assertIn("2 runs, 0 failed", out)
 

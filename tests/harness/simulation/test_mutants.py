@@ -1,14 +1,13 @@
 """Every mutant fails a simulated scenario (or a test of the replication protocol).
 
 All rules use the same fixed seeds: 1 to 20 for a whole cluster, 1 to 200 for the Raft core.
-`python -m tests.harness.simulation.test_mutants` prints the seed that detects each mutant. Mutants that
-need many seeds run only there, or with `PENNCLOUD_LONG_TESTS=1` in the environment.
+`python -m tests.harness.simulation.test_mutants` prints the seed that detects each mutant. Most of them
+run only there, or with `scripts/test --long`.
 """
 
 from __future__ import annotations
 
 import gc
-import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
@@ -19,6 +18,7 @@ from tests.harness.mutants import MUTANTS, mutant
 from tests.harness.simulation.raft_simulation import RaftScenario
 from tests.harness.simulation.scenarios import SCENARIOS
 from tests.harness.simulation.test_runs import SimulationCase
+from tests.long import long_test
 
 ROOT: Final = Path(__file__).parents[3]
 CLUSTER_SEEDS: Final = range(1, 21)
@@ -58,7 +58,8 @@ DETECTED: Final = (
     ("promise", "stale-reads", "linearizable"),
     ("restart-wait", "stale-reads", "linearizable"),
 )
-SLOW: Final = ("joint", "joint-at-committed", "used-values")
+# One mutant for each checker of histories and each protocol. The others are long tests.
+QUICK: Final = ("request-ids", "read-committed", "read-without-quorum", "own-sync")
 
 
 def detect(rule: str, name: str) -> tuple[int, str] | None:
@@ -95,9 +96,7 @@ def _make_test(rule: str, scenario: str, message: str) -> Callable[[SynchronousT
         assert detected is not None, f"scenario {scenario} does not detect the mutant of {rule}"
         case.assertIn(message, detected[1])
 
-    if rule in SLOW and not os.environ.get("PENNCLOUD_LONG_TESTS"):
-        test.skip = "slow: set PENNCLOUD_LONG_TESTS=1"  # type: ignore[attr-defined]
-    return test
+    return test if rule in QUICK else long_test(test)
 
 
 for _rule, _scenario, _message in DETECTED:

@@ -19,15 +19,17 @@ from tests.harness.simulation.scenario import NO_LIMITS, ClusterScenario, Limits
 from tests.harness.simulation.scenarios import SCENARIOS
 from tests.harness.simulation.shrink import shrink
 from tests.harness.simulation.world import EXPECTED_ERRORS
+from tests.long import IS_LONG
 
 # Fewer seconds than usual, because many runs follow each other.
 _PRINT_DIGESTS = """
+import sys
 from twisted.logger import globalLogBeginner
 globalLogBeginner.beginLoggingTo([], redirectStandardIO=False, discardBuffer=True)
 from tests.harness.simulation.scenario import Limits
 from tests.harness.simulation.scenarios import SCENARIOS
-for name, scenario in SCENARIOS.items():
-    print(name, scenario.simulate(5, Limits(until_s=3.0)).digest)
+for name in sys.argv[1:]:
+    print(name, SCENARIOS[name].simulate(5, Limits(until_s=3.0)).digest)
 """
 
 
@@ -57,9 +59,10 @@ class DeterminismTests(SimulationCase):
     def test_same_digest_everywhere(self) -> None:
         """The digest of a seed does not depend on the process or the hash seed, in any scenario."""
         root = Path(__file__).parents[3]
+        names = list(SCENARIOS) if IS_LONG else ["raft", "services", "splits"]
         processes = [
             subprocess.Popen(
-                [sys.executable, "-c", _PRINT_DIGESTS],
+                [sys.executable, "-c", _PRINT_DIGESTS, *names],
                 env={**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(root)},
                 cwd=root,
                 stdout=subprocess.PIPE,
@@ -68,7 +71,7 @@ class DeterminismTests(SimulationCase):
             for hash_seed in ("0", "4711")
         ]
         first, second = (process.communicate()[0].splitlines() for process in processes)
-        self.assertEqual([line.split()[0] for line in first], list(SCENARIOS))
+        self.assertEqual([line.split()[0] for line in first], names)
         self.assertEqual(first, second)
 
     def test_seeds_differ(self) -> None:
@@ -77,9 +80,14 @@ class DeterminismTests(SimulationCase):
 
 class SeedTests(SimulationCase):
     def assert_no_violations(self, scenario: str, seeds: Iterable[int]) -> None:
-        """Run seeds, and check that operations succeeded during faults."""
+        """Run seeds, and check that operations succeeded during faults.
+
+        Only long tests run further seeds when there were enough of both.
+        """
         answered = faults = 0.0
         for seed in seeds:
+            if answered > 30 and faults > 5 and not IS_LONG:
+                break
             result = self.simulate(scenario, seed)
             self.assertEqual(result.violations, [], f"{scenario} {seed}")
             answered += result.counts["answered during faults"]
@@ -94,6 +102,8 @@ class SeedTests(SimulationCase):
         """The runs include takeovers and rejoins."""
         takeovers = rejoins = 0.0
         for seed in (1, 7, 16, 17, 18):
+            if takeovers > 3 and rejoins > 3 and not IS_LONG:
+                break
             result = self.simulate("replicas", seed)
             self.assertEqual(result.violations, [], f"replicas {seed}")
             takeovers += result.counts["takeovers"]
@@ -109,6 +119,8 @@ class SeedTests(SimulationCase):
         """The runs include splits."""
         splits = 0.0
         for seed in (1, 4, 5):
+            if splits > 5 and not IS_LONG:
+                break
             result = self.simulate("splits", seed)
             self.assertEqual(result.violations, [], f"splits {seed}")
             splits += result.counts["splits"]

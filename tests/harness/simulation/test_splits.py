@@ -11,6 +11,7 @@ from penncloud.store.table import AppendCell, Unavailable
 from tests.harness.checkers.workload import Access
 from tests.harness.simulation.cluster import Cluster, Settings
 from tests.harness.simulation.world import World
+from tests.long import long_test
 
 _ROWS = 60
 
@@ -106,6 +107,7 @@ class SplitsUnderLoadTests(SynchronousTestCase):
         assert isinstance(node, StorageNode)
         return sorted(node.replicas.drivers)
 
+    @long_test
     def test_without_faults(self) -> None:
         """No request fails or takes long, and all servers end with the same tablets."""
         clients = self.simulate(1, kills=False)

@@ -4,12 +4,11 @@ A workload uses all features: appends to several tablets, checkpoints, compactio
 knows the acknowledged state and the state after the current operation. After any fault, a restart must find
 one of the two, or report the damage.
 
-With `PENNCLOUD_LONG_TESTS=1` in the environment, ten times as many bits are flipped (some minutes).
+With `scripts/test --long`, ten times as many bits are flipped (some minutes).
 """
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Coroutine
 from typing import Any
 
@@ -24,10 +23,11 @@ from penncloud.store.lsm.keys import HASH_SPACE
 from penncloud.store.lsm.store import LOG, MANIFEST, TABLES, VALUES
 from penncloud.store.placement.tablets import row_hash
 from tests.harness.memory_disk import Fault
+from tests.long import IS_LONG
 from tests.store.lsm.machine import SMALL, Machine, Stuck, delete, put
 
 # Number of bits to flip in each file.
-_BITS = 2000 if os.environ.get("PENNCLOUD_LONG_TESTS") else 200
+_BITS = 2000 if IS_LONG else 200
 _ROWS = [f"row{number}" for number in range(6)]
 
 

@@ -1,11 +1,10 @@
 """Compares the engine with a dict, for random sequences of operations and crashes.
 
-`PENNCLOUD_LONG_TESTS=1` in the environment runs more and longer sequences (some minutes).
+`scripts/test --long` runs more and longer sequences (some minutes).
 """
 
 from __future__ import annotations
 
-import os
 from functools import partial
 
 from attrs import evolve
@@ -25,11 +24,11 @@ from penncloud.store.lsm.entry import DeleteEffect, Effect, PutEffect
 from penncloud.store.lsm.keys import HASH_SPACE
 from penncloud.store.lsm.snapshot import Snapshot
 from penncloud.store.placement.tablets import row_hash
+from tests.long import IS_LONG
 from tests.store.lsm.machine import SMALL, Machine
 
 Cells = dict[tuple[bytes, bytes], tuple[int, bytes]]
 
-_LONG = bool(os.environ.get("PENNCLOUD_LONG_TESTS"))
 _rows = st.sampled_from([b"a", b"b", b"row \0\xff", b"c" * 30, b"d", b"e", b"f"])
 _cols = st.sampled_from([b"", b"0", b"1", b"2\0", b"2\0\1", b"3" * 20])
 _values = st.one_of(
@@ -220,8 +219,8 @@ class StatefulTests(SynchronousTestCase):
         run_state_machine_as_test(
             EngineAgainstDict,
             settings=settings(
-                max_examples=600 if _LONG else 60,
-                stateful_step_count=60 if _LONG else 40,
+                max_examples=600 if IS_LONG else 60,
+                stateful_step_count=60 if IS_LONG else 40,
                 deadline=None,
                 suppress_health_check=list(HealthCheck),
             ),

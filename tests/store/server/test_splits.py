@@ -1,11 +1,9 @@
 """Tests of splitting tablets while they are used, with failures at different moments.
 
-`PENNCLOUD_LONG_TESTS=1` in the environment tests many more moments.
+`scripts/test --long` tests many more moments.
 """
 
 from __future__ import annotations
-
-import os
 
 from twisted.trial.unittest import SynchronousTestCase
 
@@ -21,9 +19,9 @@ from penncloud.store.wire.messages import (
     Value,
     Watch,
 )
+from tests.long import IS_LONG
 from tests.store.server.servers import TABLET, Servers
 
-_LONG = bool(os.environ.get("PENNCLOUD_LONG_TESTS"))
 LIMIT = 100_000
 ROWS = [b"row%d" % number for number in range(150)]
 
@@ -320,7 +318,7 @@ class SplitFailureTests(SplitCase):
 
     def test_power_cuts(self) -> None:
         """After a power failure while a copy is split, the server has the old tablet or both new ones."""
-        for operation in range(0, 40, 1 if _LONG else 7):
+        for operation in range(0, 40, 1 if IS_LONG else 7):
             servers = self.serve(seed=operation)
             written = self.fill(servers)
             primary = self._until_frozen(servers)
