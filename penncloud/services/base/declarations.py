@@ -2,6 +2,18 @@
 
 An owner is a user or a group. Quotas, exports, the deletion of accounts, restores and the documentation of
 the data model go through the list of features in `services.cloud`, and name none of them.
+
+Deleting an owner
+    Each step is done for all features before the next begins, and is repeated after a crash.
+
+    1. `check_transfer`, if there is an heir. Nothing has changed so far.
+    2. The name is reserved and the account is locked: it is disabled, and its mail goes to `Account.heir`.
+    3. `transfer`. Until it is complete, an administrator can cancel the deletion.
+    4. `hand_over`.
+    5. `delete`, in the reverse order of the features, so that the account goes last.
+
+    Requests that were in flight can write to the rows of the owner afterwards. So steps 3 to 5 are done again
+    an hour later, and before the name is released. They then find no account, and no data or a part of a row.
 """
 
 from __future__ import annotations
@@ -64,11 +76,13 @@ class ExportedFile:
     """A file in the export of an owner. A folder has no `content`.
 
     path: relative to the feature's folder, with slashes. modified: Unix seconds; None for the present.
+    size: in bytes, if it is known exactly.
     """
 
     path: str
     content: AsyncIterator[bytes] | None
     modified: float | None = None
+    size: int | None = None
 
 
 class Feature:
@@ -103,20 +117,33 @@ class Feature:
         return sum(max(0, int(cell.value)) for cell in cells if cell is not None)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
-        """Yield all data of an owner. By default, each row becomes a JSON object of its cells."""
+        """Yield all data of an owner. By default, each row becomes a JSON object of its cells.
+
+        Each content is read to its end before the next file is asked for. Damaged data raises an error.
+        """
         for kind in self.rows:
             if kind.is_owned:
                 name = kind.pattern.replace(_OWNER, "").strip("/").replace("/", "-")
                 yield ExportedFile(f"{name}.json", _cells_as_json(self._table, kind.row(owner)))
 
     async def check_transfer(self, owner: str, heir: str) -> None:
-        """Raise an error that says why `transfer` cannot be completed, before anything is changed."""
+        """Raise a PennCloudError that tells an administrator why `transfer` cannot be completed.
+
+        The caller has checked that the heir has space for the `usage` of all features.
+        """
 
     async def transfer(self, owner: str, heir: str) -> None:
-        """Give the data of an owner who leaves to another one. By default, the heir gets nothing."""
+        """Copy the data of an owner who leaves to a new folder of the heir. By default, nothing is copied.
+
+        The owner's data has to stay whole. It can refuse like `check_transfer`, and is then tried again.
+        Without data, it creates nothing.
+        """
+
+    async def hand_over(self, owner: str, heir: str) -> None:
+        """Give the heir what cannot be copied or taken back, such as shares and addresses. Never refuses."""
 
     async def delete(self, owner: str) -> None:
-        """Delete everything that only this owner holds. By default, that is the owner's rows."""
+        """Delete everything that only this owner holds, also in other rows. By default, the owner's rows."""
         for kind in self.rows:
             if kind.is_owned:
                 await delete_all(self._table, kind.row(owner), b"", b"")
