@@ -22,6 +22,7 @@ from penncloud.services.identity.administration import UserAdministration
 from penncloud.services.identity.api_tokens import ApiTokens
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.names import next_owners
+from penncloud.services.leaving.feature import LeavingFeature
 from penncloud.services.mail.administration import MailAdministration
 from penncloud.services.mail.feature import MailFeature
 from penncloud.store.client.directory import ServerDirectory
@@ -33,6 +34,7 @@ FEATURES: Final = (
     MailFeature,
     ChatFeature,
     ClusterFeature,
+    LeavingFeature,
 )
 DECLARATIONS: Final[Sequence[type[Feature]]] = (BaseFeature, IdentityFeature, *FEATURES)
 
@@ -71,6 +73,8 @@ class Cloud(Common):
         self.files = self.feature(FilesFeature).files
         self.mail = self.feature(MailFeature)
         self.chat = self.feature(ChatFeature).room
+        self.deletions = self.feature(LeavingFeature).deletions
+        self.exports = self.feature(LeavingFeature).exports
         scopes = [each.name for each in self.features if each.has_pages]
         self.api_tokens = ApiTokens(table, environment, self.audit, scopes)
         self.user_admin = UserAdministration(

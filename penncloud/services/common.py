@@ -62,7 +62,12 @@ class Common:
         self.groups = Groups(table, self.accounts)
         self.invitations = Invitations(table, environment)
         self.quotas = Quotas(table, self.features, cluster.quota_bytes)
-        self.features += [BaseFeature(table, self.jobs), IdentityFeature(table)]
+        self.features += [
+            BaseFeature(table, self.jobs),
+            IdentityFeature(
+                table, self.accounts, self.authenticator, self.groups, self.invitations
+            ),
+        ]
 
     def feature(self, kind: type[_F]) -> _F:
         """Return the feature of this class."""

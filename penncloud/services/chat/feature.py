@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from penncloud.services.base.declarations import Feature, RowKind
+from collections.abc import AsyncIterator
+
+import msgspec
+
+from penncloud.services.base.declarations import ExportedFile, Feature, RowKind
+from penncloud.services.base.times import utc_time
 from penncloud.services.chat.rooms import Chat
 from penncloud.services.common import Common
 
@@ -26,3 +31,18 @@ class ChatFeature(Feature):
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
         self.room = Chat(common.table, common.environment)
+
+    async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
+        yield ExportedFile("messages.json", self._messages_as_json(owner))
+
+    async def delete(self, owner: str) -> None:
+        await self.room.mark_former_member(owner)
+
+    async def _messages_as_json(self, author: str) -> AsyncIterator[bytes]:
+        yield b"["
+        separator = b"\n"
+        async for message in self.room.messages_of(author):
+            fields = {"author": author, "sent": utc_time(message.sent), "text": message.text}
+            yield separator + msgspec.json.encode(fields)
+            separator = b",\n"
+        yield b"\n]\n"

@@ -7,11 +7,14 @@ Row `chat/ROOM`
 The order of the columns is the order of the commits. The cursor of a message is its VERSION. A message is
 only appended if its `sent/` cell is missing; the same mutation writes that cell. So a client that received no
 response can send the message again without duplicating it.
+
+The messages of a deleted account stay. Their author becomes "NAME (former member)", which is nobody's name.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import AsyncIterator
 from typing import Final
 
 import msgspec
@@ -29,7 +32,9 @@ from penncloud.store.table import (
     Table,
     after,
     appended_column,
+    delete_all,
     prefix_stop,
+    scan_all,
 )
 
 MAX_CHARACTERS: Final = 4000
@@ -117,6 +122,22 @@ class Chat:
         start = after(_MESSAGES + cursor.encode())
         page = await self._table.scan(self.row, start, prefix_stop(_MESSAGES), limit=limit)
         return MessagePage(tuple(_message(cell) for cell in page.cells), page.more)
+
+    async def messages_of(self, author: str) -> AsyncIterator[Message]:
+        """Yield the messages of a user, oldest first. This reads the whole room."""
+        async for cell in scan_all(self._table, self.row, _MESSAGES):
+            message = _message(cell)
+            if message.author == author:
+                yield message
+
+    async def mark_former_member(self, author: str) -> None:
+        """Separate the messages of a deleted user from the name, which somebody else may get."""
+        async for message in self.messages_of(author):
+            marked = msgspec.structs.replace(message, author=f"{author} (former member)", cursor="")
+            column = _MESSAGES + message.cursor.encode()
+            await self._table.put(self.row, column, msgspec.json.encode(marked))
+        sent = f"sent/{author}/".encode()
+        await delete_all(self._table, self.row, sent, prefix_stop(sent))
 
 
 def _message(cell: Cell) -> Message:

@@ -24,7 +24,7 @@ from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.base.random_codes import new_random_code
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.identity.app_passwords import MAX_LABEL_CHARACTERS, AppPasswords
-from penncloud.store.table import Conflict, Table
+from penncloud.store.table import Conflict, Table, scan_all
 
 LIFETIME_S: Final = 1200.0
 _ROW: Final = b"app-logins"
@@ -103,3 +103,10 @@ class AppLogins:
     async def _password(self, login_id: str) -> str:
         signature = base64url.decode(await self._tokens.sign(f"app-password {login_id}"))
         return new_random_code(lambda size: signature[:size])
+
+
+async def delete_app_logins(table: Table, user: str) -> None:
+    """Delete the marks of the logins that a user has granted."""
+    async for cell in scan_all(table, _ROW):
+        if cell.value == user.encode():
+            await table.delete(_ROW, cell.col)

@@ -144,6 +144,11 @@ class Authenticator:
         counters = [(_RECOVERIES, name), (_BY_ADDRESS, client_key(address))]
         await self._limit_failures(counters, attempt)
 
+    async def forget_failures(self, name: str) -> None:
+        """Delete the counters of an account that is deleted. Those of its devices expire."""
+        for limit in (_BY_ACCOUNT, _CODES, _RECOVERIES):
+            await self._throttle.forget(limit, name)
+
     async def _limit_failures(
         self, counters: Sequence[tuple[Limit, str]], attempt: Callable[[], Awaitable[_T]]
     ) -> _T:

@@ -2,7 +2,18 @@
 
 from __future__ import annotations
 
-from penncloud.services.base.declarations import Feature, RowKind
+from collections.abc import AsyncIterator
+
+import msgspec
+
+from penncloud.services.base.declarations import ExportedFile, Feature, RowKind
+from penncloud.services.base.times import utc_time
+from penncloud.services.identity.accounts import Account, Accounts
+from penncloud.services.identity.app_logins import delete_app_logins
+from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.identity.groups import Groups, find_group
+from penncloud.services.identity.invitations import Invitations
+from penncloud.store.table import Table
 
 
 class IdentityFeature(Feature):
@@ -38,3 +49,52 @@ class IdentityFeature(Feature):
             {"DAY/ID": "the username"},
         ),
     )
+
+    def __init__(
+        self,
+        table: Table,
+        accounts: Accounts,
+        authenticator: Authenticator,
+        groups: Groups,
+        invitations: Invitations,
+    ) -> None:
+        super().__init__(table)
+        self._accounts = accounts
+        self._authenticator = authenticator
+        self._groups = groups
+        self._invitations = invitations
+
+    async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
+        account = await self._accounts.get(owner)
+        if account is not None:
+            yield ExportedFile("account.json", self._account_as_json(account))
+
+    async def delete(self, owner: str) -> None:
+        await self._groups.set_groups(owner, ())
+        await self._invitations.delete_of(owner)
+        await delete_app_logins(self._table, owner)
+        await self._authenticator.forget_failures(owner)
+        if await find_group(self._table, owner) is not None:
+            await self._groups.delete(owner)
+        await self._accounts.delete(owner)
+
+    async def _account_as_json(self, account: Account) -> AsyncIterator[bytes]:
+        """Yield chosen fields, because the row also has secrets and their hashes."""
+        name = account.name
+        last_login = await self._accounts.last_login(name)
+        fields = {
+            "name": name,
+            "created": utc_time(account.created),
+            "last_login": utc_time(last_login) if last_login else None,
+            "administrator": account.is_admin,
+            "disabled": account.disabled,
+            "quota_bytes": account.quota,
+            "recovery_address": account.recovery_address,
+            "two_factor": account.two_factor,
+            "groups": [each.name for each in await self._groups.all() if name in each.members],
+            "app_passwords": [
+                {"label": each.label, "created": utc_time(each.created)}
+                for each in await self._authenticator.app_passwords.all(name)
+            ],
+        }
+        yield msgspec.json.format(msgspec.json.encode(fields)) + b"\n"

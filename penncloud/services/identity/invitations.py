@@ -90,6 +90,13 @@ class Invitations:
         """Delete an invitation, because the account exists."""
         await self._table.delete(_ROW, _column(token))
 
+    async def delete_of(self, name: str) -> None:
+        """Delete the invitations that a user has created or has used."""
+        async for cell in scan_all(self._table, _ROW):
+            record = msgspec.json.decode(cell.value, type=_Record)
+            if name in (record.creator, record.reserved_for):
+                await self._table.delete(_ROW, cell.col)
+
     async def _find(self, token: str) -> tuple[_Record, int]:
         cell = await self._table.get(_ROW, _column(token))
         if cell is not None:

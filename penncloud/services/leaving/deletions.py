@@ -1,0 +1,405 @@
+"""Deletion of users and groups. `base.declarations` has the steps, and what each asks of a feature.
+
+A deletion is one cell with its stage, and a job that is requested before the cell is written. The job does
+the work of the stage and then advances it, on the condition that the cell is unchanged. Cancelling deletes
+the cell on the same condition. So a deletion is either cancelled or passes the point of no return.
+
+The cell also reserves the name, and stays until that is released. Requests that were in flight can write to
+the rows of the owner after they were deleted. So the stages are passed again after `LATE_ROUND_S`, and
+before a release.
+
+All deletions start on the condition that no other has started since their checks. So two of them cannot
+remove the last two administrators, or an owner and the heir.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection
+from typing import Final, Literal
+
+import msgspec
+from msgspec.structs import replace
+from twisted.internet.defer import Deferred
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.sizes import size_text
+from penncloud.services.base.audit import AuditEntry
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.jobs import MARGIN_S, JobKind, NoSuchJob
+from penncloud.services.common import Common
+from penncloud.services.identity.accounts import (
+    Account,
+    NoSuchAccount,
+    check_not_foreign,
+    is_valid_name,
+)
+from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.names import ADMINISTRATOR_DELETED, DELETIONS, RESERVED_PREFIX
+from penncloud.store.table import (
+    Cell,
+    Conflict,
+    DeleteCell,
+    IfVersion,
+    PutCell,
+    SubOperation,
+    Subscription,
+    Table,
+    scan_all,
+)
+
+DELETION: Final = JobKind(
+    "deletion", "Hands over and deletes the data of a user or group that is being deleted."
+)
+LATE_ROUND_S: Final = 3600.0
+_STARTS: Final = b"starts"
+
+Stage = Literal["locking", "transferring", "handing-over", "deleting", "deleted"]
+
+
+class DeletionRefused(PennCloudError):
+    """A deletion cannot be started, cancelled or released. The message tells why; nothing was changed."""
+
+
+class NotConfirmed(DeletionRefused):
+    """The group has data, which is deleted only after a confirmation."""
+
+
+class Deletion(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The deletion of an owner. Times are Unix seconds. `problem` and `version` are not stored."""
+
+    entry: AuditEntry
+    name: str
+    heir: str = ""
+    stage: Stage = "locking"
+    is_group: bool = False
+    account_created: float = 0.0  # tells the account from a later one with its name
+    finished: float | None = None  # when the data was gone for the first time
+    had_late_round: bool = False
+    releases_name: bool = False  # at the end of this round
+    problem: str = ""  # why the last attempt has failed
+    version: int = 0
+
+    @property
+    def started(self) -> float:
+        return self.entry.at
+
+    @property
+    def can_cancel(self) -> bool:
+        return self.finished is None and self.stage in ("locking", "transferring")
+
+    @property
+    def state(self) -> str:
+        """The stage in words for administrators."""
+        if self.stage == "deleted":
+            return "deleted"
+        if self.heir and self.stage != "deleting":
+            return f"transferring to {self.heir}"
+        return "deleting"
+
+
+async def find_deletion(table: Table, name: str) -> Deletion | None:
+    cell = await table.get(DELETIONS, _column(name)) if is_valid_name(name) else None
+    return None if cell is None else _decode(cell)
+
+
+class Deletions:
+    """All deletions. `actor` is for the audit log. Every method raises Unavailable."""
+
+    def __init__(self, common: Common) -> None:
+        self._common = common
+        self._table = common.table
+        self._accounts = common.accounts
+        self._jobs = common.jobs
+
+    # -- what administrators do ------------------------------------------------------------------------
+
+    async def start(self, name: str, heir: str = "", *, actor: str) -> None:
+        """Lock an account and begin to delete it, after giving its data to the user `heir` if there is one.
+
+        Starting the same deletion again makes it try again now. Raises NoSuchAccount, DeletionRefused.
+        """
+        check_not_foreign(name, NoSuchAccount)
+        await self._start(name, heir, actor, is_group=False)
+
+    async def start_group(self, name: str, heir: str = "", *, actor: str) -> None:
+        """Begin to delete a group, like `start`. Raises NoSuchGroup, DeletionRefused."""
+        await self._start(name, heir, actor, is_group=True)
+
+    async def delete_group(self, name: str, *, actor: str) -> None:
+        """Delete a group without data, and wait for that. Raises NoSuchGroup, NotConfirmed."""
+        await self._common.groups.get(name)
+        if size := (await self._common.quotas.usage(name)).total:
+            raise NotConfirmed(f"The group {name} has {size_text(size)} of data.")
+        await self.start_group(name, actor=actor)
+        await self.complete(name)
+
+    async def retry(self, name: str) -> None:
+        """Let the servers continue a deletion now, also during the pause after a failure."""
+        if await find_deletion(self._table, name) is not None:
+            await self._jobs.schedule(DELETION, name)
+            with contextlib.suppress(NoSuchJob):
+                await self._jobs.retry(DELETION, name)
+
+    async def complete(self, name: str) -> None:
+        """Work on a deletion in this process, or wait for another one, until the data is gone.
+
+        Raises the error that stops it, after which the servers keep trying.
+        """
+        await self._common.job_runner.run_now(DELETION, name)
+
+    @retry_on_conflict
+    async def cancel(self, name: str, *, actor: str) -> None:
+        """Give up a deletion that has not deleted anything, and unlock the account. Raises DeletionRefused.
+
+        The heir keeps what was already copied.
+        """
+        deletion = await find_deletion(self._table, name)
+        if deletion is None:
+            account = await self._accounts.get(name)
+            if account is None or not account.is_leaving:
+                raise DeletionRefused(f"{name} is not being deleted.")
+        elif deletion.can_cancel:
+            await self._remove(deletion)
+            await self._common.audit.finish(deletion.entry, "cancelled")
+        else:
+            raise DeletionRefused(f"It is too late to cancel the deletion of {name}.")
+        await self._accounts.unlock(name)
+        await self._common.audit.record(actor, "cancel deletion", name)
+        # This stops a transfer in progress. Its run may have locked the account again, which the next undoes.
+        await self._jobs.cancel(DELETION, name)
+        await self._jobs.schedule(DELETION, name, MARGIN_S)
+
+    @retry_on_conflict
+    async def release(self, name: str, *, actor: str) -> None:
+        """Let the name of a deleted owner be used again. Raises DeletionRefused, and as `complete`."""
+        deletion = await find_deletion(self._table, name)
+        if deletion is None:
+            raise DeletionRefused(f"The name {name} is not reserved.")
+        if deletion.finished is None:
+            raise DeletionRefused(f"The name {name} can be released only after its data is gone.")
+        await self._jobs.schedule(DELETION, name, MARGIN_S)
+        await self._common.audit.record(actor, "release name", name)
+        stage = "transferring" if deletion.stage == "deleted" else deletion.stage
+        await self._store(replace(deletion, stage=stage, releases_name=True))
+        await self.complete(name)
+
+    async def get(self, name: str) -> Deletion | None:
+        """Return the deletion of an owner, as long as it reserves the name."""
+        deletion = await find_deletion(self._table, name)
+        return None if deletion is None else await self._with_problem(deletion)
+
+    async def all(self) -> list[Deletion]:
+        """Return all deletions that reserve a name, in the order of the names."""
+        return [await self._with_problem(each) for each in await self._read_all()]
+
+    def watch(self, check_logins: Callable[[Collection[str]], None]) -> Subscription:
+        """Call a function with the reserved names after each change, so that it can end open connections."""
+
+        async def report() -> None:
+            # Connections also check their logins at intervals.
+            with contextlib.suppress(PennCloudError):
+                cells = scan_all(self._table, DELETIONS, RESERVED_PREFIX, max_value=0)
+                check_logins({c.col.removeprefix(RESERVED_PREFIX).decode() async for c in cells})
+
+        def changed(_version: int) -> None:
+            Deferred.fromCoroutine(report())
+
+        return self._table.watch(DELETIONS, changed)
+
+    # -- starting --------------------------------------------------------------------------------------
+
+    async def _start(self, name: str, heir: str, actor: str, *, is_group: bool) -> None:
+        await self._create(name, heir, actor, is_group=is_group)
+        deletion = await find_deletion(self._table, name)
+        if deletion is None or deletion.stage == "deleted":
+            return
+        if deletion.stage == "locking":
+            await self._accounts.lock(name, heir)
+        await self.retry(name)
+
+    @retry_on_conflict
+    async def _create(self, name: str, heir: str, actor: str, *, is_group: bool) -> None:
+        """Store a deletion, unless it exists."""
+        starts = await self._table.get(DELETIONS, _STARTS)
+        earlier = await find_deletion(self._table, name)
+        if earlier and earlier.is_group == is_group and not await self._is_name_in_use(earlier):
+            if heir != earlier.heir and (heir or earlier.finished is None):
+                given = f"to {earlier.heir}" if earlier.heir else "to nobody"
+                advice = " Cancel it first." if earlier.can_cancel else ""
+                raise DeletionRefused(f"The deletion of {name} gives its data {given}.{advice}")
+            return
+        account = await self._check(name, heir, is_group=is_group)
+        environment = self._common.environment
+        action = "delete group" if is_group else "delete account"
+        target = f"{name} (data to {heir})" if heir else name
+        entry = AuditEntry(
+            environment.now(), actor, action, target, id=environment.entropy(4).hex()
+        )
+        deletion = Deletion(
+            entry,
+            name,
+            heir,
+            is_group=is_group,
+            account_created=account.created if account else 0.0,
+            # A group without data is only an address, whose name is free at once, like that of an alias.
+            releases_name=is_group and not heir and not await self._size(name),
+        )
+        operations: list[SubOperation] = [
+            IfVersion(_STARTS, starts.version if starts else 0),
+            PutCell(_STARTS, b""),
+            PutCell(_column(name), msgspec.json.encode(deletion)),
+        ]
+        if account is not None and account.is_admin:
+            operations.append(PutCell(ADMINISTRATOR_DELETED, b""))
+        await self._jobs.schedule(DELETION, name, MARGIN_S)
+        await self._table.mutate(DELETIONS, operations)
+
+    async def _check(self, name: str, heir: str, *, is_group: bool) -> Account | None:
+        """Raise the errors of a new deletion. Return the account if there is one."""
+        account = None
+        if is_group:
+            await self._common.groups.get(name)
+        elif (account := await self._accounts.get(name)) is None:
+            raise NoSuchAccount(f"There is no account {name}.")
+        deletions = {each.name: each for each in await self._read_all()}
+        for other in deletions.values():
+            if other.heir == name and other.stage != "deleted":
+                raise DeletionRefused(f"{name} is receiving the data of {other.name}.")
+        if account is not None and account.is_admin:
+            await self._check_other_administrator({name, *deletions})
+        if heir:
+            await self._check_heir(name, heir, deletions)
+        return account
+
+    async def _check_other_administrator(self, leaving: Collection[str]) -> None:
+        async for account in self._accounts.all():
+            if account.is_admin and not account.disabled and account.name not in leaving:
+                return
+        raise DeletionRefused(
+            "The last administrator cannot be deleted. Make another user an administrator first."
+        )
+
+    async def _check_heir(self, name: str, heir: str, leaving: Collection[str]) -> None:
+        check_not_foreign(heir, DeletionRefused)
+        if heir == name:
+            raise DeletionRefused(f"{name} cannot receive its own data.")
+        if await find_group(self._table, heir) is not None:
+            raise DeletionRefused(f"{heir} is a group, and only a user can receive the data.")
+        if not await self._accounts.exists(heir):
+            raise DeletionRefused(f"There is no account {heir} that could receive the data.")
+        if heir in leaving:
+            raise DeletionRefused(f"{heir} is being deleted, and cannot receive the data.")
+        size, space = await self._size(name), await self._common.quotas.usage(heir)
+        if size > space.free:
+            raise DeletionRefused(
+                f"The data of {name} needs {size_text(size)}, but {heir} has only"
+                f" {size_text(space.free)} of free space. Raise the quota of {heir}."
+            )
+        for feature in self._common.features:
+            try:
+                await feature.check_transfer(name, heir)
+            except PennCloudError as error:
+                if error.retryable:
+                    raise
+                raise DeletionRefused(str(error)) from error
+
+    async def _size(self, name: str) -> int:
+        return (await self._common.quotas.usage(name)).total
+
+    # -- the job ---------------------------------------------------------------------------------------
+
+    async def run(self, name: str) -> float | None:
+        """Pass the stages that are due. Return the time of the late round if that is still to come."""
+        while (deletion := await find_deletion(self._table, name)) is not None:
+            # Conflict: an administrator has cancelled the deletion or released the name.
+            with contextlib.suppress(Conflict):
+                if await self._is_name_in_use(deletion):
+                    await self._remove(deletion)
+                elif deletion.stage != "deleted":
+                    await self._pass_stage(deletion)
+                elif deletion.had_late_round or deletion.finished is None:
+                    return None
+                elif self._common.environment.now() < deletion.finished + LATE_ROUND_S:
+                    return deletion.finished + LATE_ROUND_S
+                else:
+                    await self._store(replace(deletion, stage="transferring"))
+        await self._accounts.unlock(name)
+        return None
+
+    async def _pass_stage(self, deletion: Deletion) -> None:
+        name, heir, features = deletion.name, deletion.heir, self._common.features
+        if deletion.finished is not None and await self._is_gone(heir):
+            heir = ""
+        # Each time, because a server of version 0.3 can enable an account without knowing of the lock.
+        await self._accounts.lock(name, heir)
+        match deletion.stage:
+            case "locking":
+                await self._common.audit.finish(deletion.entry, "started")
+                await self._store(replace(deletion, stage="transferring" if heir else "deleting"))
+            case "transferring":
+                for feature in features if heir else ():
+                    await feature.transfer(name, heir)
+                await self._store(replace(deletion, stage="handing-over"))
+            case "handing-over":
+                for feature in features if heir else ():
+                    await feature.hand_over(name, heir)
+                await self._store(replace(deletion, stage="deleting"))
+            case "deleting":
+                for feature in reversed(features):
+                    await feature.delete(name)
+                await self._finish(deletion)
+
+    async def _finish(self, deletion: Deletion) -> None:
+        if deletion.finished is None:
+            await self._common.audit.finish(deletion.entry, "done")
+        if deletion.releases_name:
+            await self._remove(deletion)
+        elif deletion.finished is None:
+            await self._store(
+                replace(deletion, stage="deleted", finished=self._common.environment.now())
+            )
+        else:
+            await self._store(replace(deletion, stage="deleted", had_late_round=True))
+
+    async def _is_gone(self, heir: str) -> bool:
+        account = await self._accounts.get(heir)
+        return account is None or account.is_leaving
+
+    async def _is_name_in_use(self, deletion: Deletion) -> bool:
+        """Return whether a server of version 0.3, which reserves no names, has given it to a new owner."""
+        account = await self._accounts.get(deletion.name)
+        if account is not None:
+            is_new = account.created != deletion.account_created or deletion.finished is not None
+            return is_new and not account.is_leaving
+        is_old_group = deletion.is_group and deletion.finished is None
+        return not is_old_group and await find_group(self._table, deletion.name) is not None
+
+    # -- cells -----------------------------------------------------------------------------------------
+
+    async def _read_all(self) -> list[Deletion]:
+        return [_decode(cell) async for cell in scan_all(self._table, DELETIONS, RESERVED_PREFIX)]
+
+    async def _with_problem(self, deletion: Deletion) -> Deletion:
+        job = (
+            None if deletion.stage == "deleted" else await self._jobs.find(DELETION, deletion.name)
+        )
+        return deletion if job is None else replace(deletion, problem=job.error)
+
+    async def _store(self, deletion: Deletion) -> None:
+        value = msgspec.json.encode(replace(deletion, version=0))
+        await self._table.put_if_version(DELETIONS, _column(deletion.name), deletion.version, value)
+
+    async def _remove(self, deletion: Deletion) -> None:
+        column = _column(deletion.name)
+        await self._table.mutate(
+            DELETIONS, [IfVersion(column, deletion.version), DeleteCell(column)]
+        )
+
+
+def _column(name: str) -> bytes:
+    return RESERVED_PREFIX + name.encode()
+
+
+def _decode(cell: Cell) -> Deletion:
+    return replace(msgspec.json.decode(cell.value, type=Deletion), version=cell.version)
