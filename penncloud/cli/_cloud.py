@@ -18,6 +18,11 @@ def with_cloud(arguments: argparse.Namespace, command: Callable[[Cloud], Awaitab
     )
 
 
+def actor() -> str:
+    """Return the name of the system's user for the audit log."""
+    return f"{getpass.getuser()} (command line)"
+
+
 async def record_action(cloud: Cloud, action: str, target: str) -> None:
-    """Write an action that is done to the audit log, with the name of the system's user."""
-    await cloud.audit.record(f"{getpass.getuser()} (command line)", action, target)
+    """Write an action that is done to the audit log."""
+    await cloud.audit.record(actor(), action, target)

@@ -13,6 +13,7 @@ from penncloud.cli._cluster import (
     get_user_names,
 )
 from penncloud.cli._command import DONE, add_command, add_group, format_table
+from penncloud.cli._leaving import add_delete_options, delete_group
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import check_not_foreign
 from penncloud.services.identity.groups import Groups
@@ -23,8 +24,13 @@ def add_to(commands: Any) -> None:
     create = add_command(actions, "create", "create a group", _create)
     create.add_argument("--description", default="", help="what the group is for")
     delete = add_command(
-        actions, "delete", "delete a group; its members keep their accounts", _delete
+        actions,
+        "delete",
+        "delete a group; its members keep their accounts",
+        delete_group,
+        details="A group that has data is deleted like a user, see `penncloud user delete`.",
     )
+    add_delete_options(delete)
     add = add_command(actions, "add", "add users to a group", _add)
     remove = add_command(actions, "remove", "remove users from a group", _remove)
     list_ = add_command(actions, "list", "list groups with their members", _list)
@@ -60,10 +66,6 @@ def _create(arguments: argparse.Namespace) -> int:
         lambda groups: groups.create(arguments.group, arguments.description),
         "create group",
     )
-
-
-def _delete(arguments: argparse.Namespace) -> int:
-    return _with_groups(arguments, lambda groups: groups.delete(arguments.group), "delete group")
 
 
 def _add(arguments: argparse.Namespace) -> int:

@@ -14,6 +14,7 @@ from urllib.parse import urlencode
 from penncloud.cli._cloud import record_action, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, add_command, add_group
+from penncloud.cli._leaving import add_user_commands
 from penncloud.deploy.configuration import public_url, read_topology
 from penncloud.deploy.layout import Layout
 from penncloud.platform.errors import ConfigurationError
@@ -101,6 +102,7 @@ def add_to(commands: Any) -> None:
         parser.set_defaults(run=partial(_run_with_name, parser.get_default("run")))
     for parser in (*with_name, list_, invite):
         add_cluster_options(parser)
+    add_user_commands(actions)
 
 
 def _run_with_name(run: Callable[[argparse.Namespace], int], arguments: argparse.Namespace) -> int:

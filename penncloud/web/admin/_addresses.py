@@ -17,6 +17,7 @@ from penncloud.services.identity.user_names import (
     user_name,
     user_names,
 )
+from penncloud.services.leaving.deletions import DeletionRefused, NotConfirmed
 from penncloud.services.mail.aliases import CATCH_ALL, Alias, Aliases, BadAlias
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
@@ -28,7 +29,15 @@ _DONE: Final = {
     "save": "Address saved.",
     "delete": "Address deleted.",
 }
-_REFUSALS: Final = (BadName, NameTaken, NoSuchAccount, NoSuchGroup, BadAlias, AmbiguousNames)
+_REFUSALS: Final = (
+    BadName,
+    NameTaken,
+    NoSuchAccount,
+    NoSuchGroup,
+    BadAlias,
+    AmbiguousNames,
+    DeletionRefused,
+)
 
 
 @define
@@ -55,26 +64,29 @@ class AddressPages:
         try:
             members = [] if action == "delete" else user_names(typed_members, self.domains)
             if kind == "group":
-                await self._change_group(action, name, members)
+                await self._change_group(action, name, members, request.login.name)
             else:
                 await self._change_alias(action, name, members)
+        except NotConfirmed:
+            return see_other(request, f"/admin/deletions/{name}")
         except _REFUSALS as error:
             # A field of one line would join the lines of a pasted list.
             entered = typed_members.replace("\n", "; ")
             return await self._page(
                 request, error, {"kind": kind, "action": action, "name": name, "members": entered}
             )
-        await self.context.cloud.audit.record(request.login.name, f"{action} {kind}", name)
+        if (kind, action) != ("group", "delete"):
+            await self.context.cloud.audit.record(request.login.name, f"{action} {kind}", name)
         return see_other(request, f"/admin/addresses?done={action}")
 
-    async def _change_group(self, action: str, name: str, members: list[str]) -> None:
+    async def _change_group(self, action: str, name: str, members: list[str], actor: str) -> None:
         match action:
             case "create":
                 await self.groups.create(name, members=members)
             case "save":
                 await self.groups.set_members(name, members)
             case "delete":
-                await self.groups.delete(name)
+                await self.context.cloud.deletions.delete_group(name, actor=actor)
 
     async def _change_alias(self, action: str, address: str, targets: list[str]) -> None:
         if action == "delete":

@@ -11,7 +11,13 @@ from attrs import define, frozen
 from penncloud.platform.sizes import BadSize, parse_quota, quota_text
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.natural_order import natural_key
-from penncloud.services.identity.accounts import Account, BadName, NameTaken, NoSuchAccount
+from penncloud.services.identity.accounts import (
+    Account,
+    AccountLeaving,
+    BadName,
+    NameTaken,
+    NoSuchAccount,
+)
 from penncloud.services.identity.groups import Group, Groups
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
@@ -131,6 +137,8 @@ class UserPages:
                     raise WebError(404, "There is no page at this address.")
         except NoSuchAccount as error:
             raise WebError(404, str(error)) from error
+        except AccountLeaving as error:
+            raise WebError(409, str(error)) from error
         except BadSize as error:
             typed = request.form().text("quota")
             return await self._user_page(request, name, problem=sentence(error), quota=typed)
@@ -190,6 +198,7 @@ class UserPages:
             groups=user.groups,
             all_groups=sorted((group.name for group in all_groups), key=natural_key),
             usage=user.usage,
+            deletion=await self.context.cloud.deletions.get(name),
         )
 
     def _page(self, request: WebRequest, template: str, **values: Any) -> bytes:

@@ -1,0 +1,202 @@
+"""The commands of `user` and `group` for people who leave: export, delete, and release a name."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+import tempfile
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_user_name
+from penncloud.cli._command import DONE, add_command, format_table
+from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.sizes import size_text
+from penncloud.services.cloud import Cloud
+from penncloud.services.leaving.deletions import DeletionRefused, NotConfirmed
+
+
+class CannotWrite(PennCloudError):
+    """The file of an export cannot be written."""
+
+
+def add_user_commands(actions: Any) -> None:
+    export = add_command(
+        actions,
+        "export",
+        "write all data of a user to a zip file",
+        _export,
+        details="It has the files, the mail as mbox, and everything else as JSON. Only you can read it.",
+        example="penncloud user export ada ada.zip",
+    )
+    delete = add_command(
+        actions,
+        "delete",
+        "delete an account with its data",
+        _delete_user,
+        details="Waits until the data is gone; if the command is interrupted, the servers continue."
+        " Chat messages stay. The name stays reserved until `penncloud user release`.",
+        example="penncloud user delete ada --yes --transfer-to grace",
+    )
+    release = add_command(
+        actions, "release", "let the name of a deleted user or group be used again", _release
+    )
+    deletions = add_command(
+        actions, "deletions", "list deletions in progress and reserved names", _list
+    )
+    for parser in (export, delete, release):
+        parser.add_argument("name", metavar="NAME", help="name or mail address of the account")
+    export.add_argument("file", metavar="FILE.zip", type=Path, help="replaced if it exists")
+    add_delete_options(delete)
+    for parser in (export, delete, release, deletions):
+        add_cluster_options(parser)
+
+
+def add_delete_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--yes", action="store_true", help="do not ask before deleting data")
+    choice = parser.add_mutually_exclusive_group()
+    choice.add_argument(
+        "--transfer-to",
+        metavar="OWNER",
+        help="first give the files, the mail and the address to this user",
+    )
+    choice.add_argument(
+        "--cancel", action="store_true", help="give up a deletion whose transfer is not complete"
+    )
+
+
+def _export(arguments: argparse.Namespace) -> int:
+    name, path = get_user_name(arguments, arguments.name), arguments.file.expanduser()
+
+    async def run(cloud: Cloud) -> int:
+        try:
+            size = await _write_file(path, cloud.exports.zip(name, actor=actor()))
+        except OSError as error:
+            raise CannotWrite(f"cannot write {path}: {error.strerror or error}") from error
+        print(f"Exported {name} to {path} ({size_text(size)}).")
+        return DONE
+
+    return with_cloud(arguments, run)
+
+
+async def _write_file(path: Path, pieces: AsyncGenerator[bytes, None]) -> int:
+    """Write a private file, which gets its name when it is complete and durable. Return its size."""
+    path = path.resolve()
+    if path.exists() and not path.is_file():
+        raise OSError("it is not a regular file; give the name of the zip file")
+    with tempfile.TemporaryDirectory(dir=path.parent, prefix=".penncloud-export-") as unfinished:
+        part = Path(unfinished, "part")
+        part.touch(0o600)
+        with part.open("wb") as file:
+            async with aclosing(pieces):
+                async for piece in pieces:
+                    file.write(piece)
+            file.flush()
+            os.fsync(file.fileno())
+            size = file.tell()
+        part.replace(path)
+    directory = os.open(path.parent, os.O_RDONLY)
+    try:
+        os.fsync(directory)
+    finally:
+        os.close(directory)
+    return size
+
+
+def _delete_user(arguments: argparse.Namespace) -> int:
+    return _delete(arguments, get_user_name(arguments, arguments.name), is_group=False)
+
+
+def delete_group(arguments: argparse.Namespace) -> int:
+    return _delete(arguments, get_user_name(arguments, arguments.group), is_group=True)
+
+
+def _delete(arguments: argparse.Namespace, name: str, *, is_group: bool) -> int:
+    heir = ""
+    if arguments.transfer_to is not None:
+        heir = get_user_name(arguments, arguments.transfer_to)
+        if not heir:
+            # As from a script whose variable is not set. The data must not be deleted instead.
+            raise ConfigurationError("--transfer-to needs the name of a user")
+
+    async def run(cloud: Cloud) -> int:
+        deletions = cloud.deletions
+        if arguments.cancel:
+            await deletions.cancel(name, actor=actor())
+            print(f"Cancelled the deletion of {name}.")
+            return DONE
+        if is_group and not heir and not arguments.yes:
+            try:
+                await deletions.delete_group(name, actor=actor())
+            except NotConfirmed as error:
+                print(error, file=sys.stderr)
+            else:
+                return DONE
+        if not arguments.yes:
+            _confirm(name, heir)
+        await (deletions.start_group if is_group else deletions.start)(name, heir, actor=actor())
+        await _complete(cloud, name, "group" if is_group else "user")
+        print(f"Deleted {name}." + (f" The data and the address are now {heir}'s." if heir else ""))
+        return DONE
+
+    return with_cloud(arguments, run)
+
+
+def _confirm(name: str, heir: str) -> None:
+    """Raise an error unless somebody types the name on a terminal."""
+    if not sys.stdin.isatty():
+        raise ConfigurationError(f"add --yes to delete {name}; this cannot be undone")
+    fate = f"go to {heir}" if heir else "will be deleted"
+    print(f"All files and mail of {name} {fate}. This cannot be undone.")
+    print(f"Type {name} to continue: ", end="", flush=True)
+    if sys.stdin.readline().strip().lower() != name:
+        raise DeletionRefused("nothing was deleted")
+
+
+async def _complete(cloud: Cloud, name: str, command: str) -> None:
+    try:
+        await cloud.deletions.complete(name)
+    except PennCloudError as error:
+        advice = "The servers keep trying. Repeat the command to wait for them."
+        deletion = None if error.retryable else await cloud.deletions.get(name)
+        if deletion is not None and deletion.can_cancel:
+            advice = (
+                "Nothing was deleted. Remove the cause and repeat the command, or give up with:"
+                f" penncloud {command} delete {name} --cancel"
+            )
+        print(f"The deletion of {name} is not complete. {advice}", file=sys.stderr)
+        raise
+
+
+def _release(arguments: argparse.Namespace) -> int:
+    name = get_user_name(arguments, arguments.name)
+
+    async def run(cloud: Cloud) -> int:
+        await cloud.deletions.release(name, actor=actor())
+        print(f"Released the name {name}.")
+        return DONE
+
+    return with_cloud(arguments, run)
+
+
+def _list(arguments: argparse.Namespace) -> int:
+    async def run(cloud: Cloud) -> int:
+        rows = [
+            (
+                each.name,
+                datetime.fromtimestamp(each.started, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+                each.heir or "-",
+                each.state,
+                each.problem,
+            )
+            for each in await cloud.deletions.all()
+        ]
+        print(format_table(("NAME", "STARTED", "HEIR", "STATE", "PROBLEM"), rows))
+        return DONE
+
+    return with_cloud(arguments, run)

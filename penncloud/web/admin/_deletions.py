@@ -1,0 +1,117 @@
+"""Admin pages that delete users and groups, and list the deletions with their reserved names."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from attrs import define
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.natural_order import natural_key
+from penncloud.services.identity.accounts import NoSuchAccount
+from penncloud.services.identity.groups import NoSuchGroup, find_group
+from penncloud.services.identity.user_names import user_name
+from penncloud.services.leaving.deletions import DeletionRefused
+from penncloud.web.core.application import Application, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+
+_DONE: Final = {
+    "start": "The deletion has started. It continues if you leave this page.",
+    "retry": "Trying again.",
+    "cancel": "Deletion cancelled.",
+    "release": "Name released.",
+}
+
+
+@define
+class DeletionPages:
+    context: WebContext
+
+    async def show(self, request: WebRequest, problem: str = "") -> bytes:
+        deletions = await self.context.cloud.deletions.all()
+        deletions.sort(key=lambda each: (each.stage == "deleted", natural_key(each.name)))
+        return self._page(request, "deletions", problem, deletions=deletions)
+
+    async def confirm(
+        self, request: WebRequest, name: str, problem: str = "", heir: str = ""
+    ) -> bytes:
+        """Tell what the deletion of a user or group will do."""
+        cloud, name = self.context.cloud, self._name(name)
+        is_group = await self._is_group(request, name)
+        if not is_group and not await cloud.accounts.exists(name):
+            raise WebError(404, f"There is no account {name}.")
+        usage = await cloud.quotas.usage(name)
+        return self._page(
+            request, "delete_owner", problem, name=name, is_group=is_group, usage=usage, heir=heir
+        )
+
+    async def start(self, request: WebRequest, name: str) -> bytes:
+        form, name = request.form(), self._name(name)
+        typed_heir = form.text("heir", "")
+        heir = self._name(typed_heir)
+        try:
+            if self._name(form.text("confirm", "")) != name:
+                raise DeletionRefused(f"Type the name {name} to confirm.")
+            if typed_heir.strip() and not heir:
+                raise DeletionRefused(f"“{typed_heir}” is not the name of a user.")
+            await self._start(request, name, heir)
+        except (DeletionRefused, NoSuchAccount, NoSuchGroup) as error:
+            return await self.confirm(request, name, _text(error), typed_heir)
+        return see_other(request, "/admin/deletions?done=start")
+
+    async def change(self, request: WebRequest, name: str, action: str) -> bytes:
+        deletions, name, actor = self.context.cloud.deletions, self._name(name), request.login.name
+        try:
+            match action:
+                case "retry":
+                    await deletions.retry(name)
+                case "cancel":
+                    await deletions.cancel(name, actor=actor)
+                case "release":
+                    await deletions.release(name, actor=actor)
+                case _:
+                    raise WebError(404, "There is no page at this address.")
+        except DeletionRefused as error:
+            return await self.show(request, _text(error))
+        return see_other(request, f"/admin/deletions?done={action}")
+
+    async def _start(self, request: WebRequest, name: str, heir: str) -> None:
+        deletions = self.context.cloud.deletions
+        start = deletions.start_group if await self._is_group(request, name) else deletions.start
+        await start(name, heir, actor=request.login.name)
+
+    async def _is_group(self, request: WebRequest, name: str) -> bool:
+        if name == request.login.name:
+            raise WebError(409, "You cannot do this with your own account.")
+        return await find_group(self.context.table, name) is not None
+
+    def _name(self, typed: str) -> str:
+        return user_name(typed, self.context.cluster.domains)
+
+    def _page(self, request: WebRequest, template: str, problem: str, **values: Any) -> bytes:
+        if problem:
+            request.setResponseCode(400)
+        return self.context.page(
+            request,
+            f"admin/{template}.html",
+            tab="users",
+            has_tablets=not self.context.cluster.store.url,
+            problem=problem,
+            done=_DONE.get(request.query.text("done", ""), ""),
+            **values,
+        )
+
+
+def _text(error: PennCloudError) -> str:
+    """Return the error as a sentence. One that is a sentence already can begin with a username."""
+    return str(error) if str(error).endswith(".") else sentence(error)
+
+
+def mount(app: Application, context: WebContext) -> None:
+    pages = DeletionPages(context)
+    app.route("/admin/deletions", access="admin")(pages.show)
+    app.route("/admin/deletions/<name>", access="admin")(pages.confirm)
+    app.route("/admin/deletions/<name>", methods=["POST"], access="admin")(pages.start)
+    app.route("/admin/deletions/<name>/<action>", methods=["POST"], access="admin")(pages.change)
