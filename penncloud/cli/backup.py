@@ -25,6 +25,7 @@ from penncloud.services.backups import (
     NoSuchBackup,
     Repository,
     Target,
+    check_data_version,
     check_empty,
     create_backup,
     describe_gaps,
@@ -229,6 +230,7 @@ def run_restore(arguments: argparse.Namespace) -> int:
             Cloud(table, environment, cluster).features,
         )
         try:
+            check_data_version(repository, manifest, target.features)
             writers = await _running_writers(directory, control)
             if writers and not arguments.stop_frontends:
                 raise ConfigurationError(

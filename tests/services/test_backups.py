@@ -29,6 +29,7 @@ from penncloud.services.backups import (
 )
 from penncloud.services.backups.repository import MIN_PACKED_BYTES
 from penncloud.services.backups.restore import minimum_version, unused_row
+from penncloud.services.base.migrations import DataTooNew, DataVersion, Migrations
 from penncloud.services.cloud import Cloud
 from penncloud.services.mail.folders import Folder
 from penncloud.store.client.snapshot import SnapshotLost, TabletSnapshot
@@ -335,6 +336,25 @@ class RestoreTests(BackupTestCase):
             self.contents(table)[b"mail/ann", b"folders"], type=list[Folder]
         )
         self.assertGreater(restored.created, created)
+
+    def test_backup_of_a_later_release_is_refused_before_anything_is_deleted(self) -> None:
+        self.run_now(Migrations(self.table).advance(DataVersion(begun=1000)))
+        other = MemoryTable()
+        self.put(b"row", b"col", b"kept", other)
+        error = self.failureResultOf(self.restore(other, self.save(), replace=True), DataTooNew)
+        self.assertIn("install the release that has made the backup", str(error.value))
+        self.assertEqual(self.contents(other), {(b"row", b"col"): b"kept"})
+
+    def test_restored_data_is_migrated_again(self) -> None:
+        self.fill()
+        without_version = self.save()
+        self.run_now(Migrations(self.table).advance(DataVersion(1, 1, 1)))
+        for manifest, expected in (
+            (self.save(), DataVersion(begun=1)),
+            (without_version, DataVersion()),
+        ):
+            self.successResultOf(self.restore(self.table, manifest, replace=True))
+            self.assertEqual(self.run_now(Migrations(self.table).version()), expected)
 
     def test_restore_into_a_cluster_with_other_tablets(self) -> None:
         self.fill()

@@ -21,6 +21,7 @@ from attrs import define, field, frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.backups.create import is_saved
 from penncloud.services.backups.repository import Digest, Manifest, Repository
+from penncloud.services.base import migrations
 from penncloud.services.base.concurrency import TaskPool, gather
 from penncloud.services.base.declarations import Feature
 from penncloud.store.client.snapshot import Snapshot
@@ -70,10 +71,11 @@ async def restore_backup(
 ) -> None:
     """Make the contents of the cluster equal to the backup. No other client may write during that time.
 
-    Raises NotEmpty if the cluster contains data and `replace` is false. After BackupDamaged,
+    Raises DataTooNew, and NotEmpty if the cluster contains data and `replace` is false. After BackupDamaged,
     VerificationFailed and Unavailable the cluster contains a part of the backup. Restoring again with
     `replace` starts from the beginning.
     """
+    check_data_version(repository, manifest, target.features)
     if not replace:
         await check_empty(target)
     # Before all other changes, because an interrupted restore has deleted files, too.
@@ -100,8 +102,29 @@ async def restore_backup(
             for tablet in tablets[start : start + _CONCURRENT_TABLETS]
         )
     await _verify(manifest, target)
+    # Tablets are saved at slightly different times, so the version and the jobs may be ahead of the data.
+    await migrations.Migrations(target.table).start_over()
     for row, feature in owned.items():
         await feature.repair_restored(row)
+
+
+def check_data_version(
+    repository: Repository, manifest: Manifest, features: Sequence[Feature]
+) -> None:
+    """Raise DataTooNew if a later release has converted the data of a backup. Raises BackupDamaged."""
+    latest = max((each.number for feature in features for each in feature.migrations()), default=0)
+    for saved in manifest.tablets:
+        if not saved.lo <= row_hash(migrations.ROW) < saved.hi:
+            continue
+        for cell in repository.cells(manifest.name, saved.id):
+            if (cell.row, cell.col) == (migrations.ROW, migrations.COLUMN):
+                begun = migrations.decode_version(repository.value(cell)).begun
+                if begun > latest:
+                    raise migrations.DataTooNew(
+                        f"{manifest.name} has data of version {begun}, but this release of PennCloud knows"
+                        f" only versions up to {latest}; install the release that has made the backup, or"
+                        " restore an older one. Nothing was changed"
+                    )
 
 
 async def get_restore_id(table: Table) -> str:

@@ -28,7 +28,8 @@ ROW: Final = b"migrations"
 COLUMN: Final = b"version"
 _MAX_REMEMBERED: Final = 20_000
 
-# Converts the data of an owner. It notices by itself what is converted already, and can run twice at once.
+# Converts the data of an owner. It notices by itself what is converted already, also to a later version, and
+# can run twice at once.
 Conversion = Callable[[str], Awaitable[None]]
 
 
@@ -122,6 +123,13 @@ class Migrations:
         new = DataVersion(*map(max, msgspec.structs.astuple(old), msgspec.structs.astuple(reached)))
         version = 0 if cell is None else cell.version
         await self._table.put_if_version(ROW, COLUMN, version, msgspec.json.encode(new))
+
+    async def start_over(self) -> None:
+        """Have all owners converted again and their jobs scheduled, when the frontends start."""
+        begun = (await self.version()).begun
+        if begun:
+            self._complete = 0
+            await self._table.put(ROW, COLUMN, msgspec.json.encode(DataVersion(begun=begun)))
 
     async def is_done(self, migration: Migration) -> bool:
         """Return whether all data is converted, and no older server is left. A read until that is true."""
