@@ -27,7 +27,7 @@ from penncloud.services.cluster.admin import Administration, ServerControl, Stop
 from penncloud.services.cluster.cell_browser import RawCells
 from penncloud.services.cluster.certificates import public_names
 from penncloud.store.client.directory import ServerDirectory
-from penncloud.store.table import Subscription, Table
+from penncloud.store.table import Table
 from penncloud.web import account, admin, api, certificates, dav, home, nextcloud, old_routes
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
@@ -143,7 +143,6 @@ class SiteServer:
             proxy_token=proxy_token,
         )
         self._listening: IListeningPort | None = None
-        self._deletions_watch: Subscription | None = None
 
     @property
     def port(self) -> int:
@@ -178,7 +177,6 @@ class SiteServer:
             self._listening = await listen(self._reactor, role.host, role.port, factory)
         else:
             self._listening = accept_from(self._reactor, inherited_socket, factory)
-        self._deletions_watch = self.context.cloud.deletions.watch(self.context.events.check_logins)
         await self.context.cloud.accounts.passwords.prepare()
 
     async def stop(self, timeout_s: float = GRACE_S, *, keep_idle: bool = False) -> None:
@@ -186,7 +184,5 @@ class SiteServer:
         listening, self._listening = self._listening, None
         if listening is not None:
             await maybeDeferred(listening.stopListening)
-        if self._deletions_watch is not None:
-            self._deletions_watch.stop()
         self.context.events.end()
         await self.site.end(timeout_s, keep_idle=keep_idle)

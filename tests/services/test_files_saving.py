@@ -9,6 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.base.locks import Lock
 from penncloud.services.files import (
     ROOT,
     Entry,
@@ -21,7 +22,6 @@ from penncloud.services.files import (
     list_all,
 )
 from penncloud.services.files.aside import SAVING_S
-from penncloud.services.files.locks import Lock
 from penncloud.services.files.temporary_names import is_backup_name, is_temporary
 from penncloud.services.identity.accounts import Account, user_row
 from penncloud.store.table import Unavailable

@@ -19,7 +19,6 @@ from penncloud.web.core.events import HEARTBEAT_S, MAX_TOPICS, Events
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import Batch, Event, RowHint
-from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import MemoryTable
 from tests.web.frontend import QUICK, environment_for
 
@@ -150,15 +149,6 @@ class StreamTests(SynchronousTestCase):
         self.assertEqual(request.events(), ["hint", "logout"])
         self.assertTrue(request.finished)
         self.successResultOf(self.serving)
-
-    def test_stream_ends_at_once_when_its_account_is_deleted(self):
-        cloud = cloud_on(self.table, environment_for(self.clock))
-        cloud.deletions.watch(self.events.check_logins)
-        request = self.open("hint")
-        self.wait(cloud.deletions.start("anna", actor="admin"))
-        self.wait(cloud.deletions.complete("anna"))
-        self.assertEqual(request.events()[-1], "logout")
-        self.assertTrue(request.finished)
 
     def test_busy_stream_ends_with_its_session_too(self) -> None:
         """The stream ends after a logout, even if there are always new events."""

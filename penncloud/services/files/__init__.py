@@ -7,7 +7,7 @@ One owner's tree
 - `space`: whether a file fits into the quota, and making room for it
 - `aside`, `uploads`, `saving`: storing files, also when a program saves one in several steps
 - `file_tree`: all other changes
-- `copying`, `favourites`, `locks`, `name_search`, `shares`
+- `copying`, `favourites`, `name_search`, `shares`
 - `restored_folders`: joining a restored folder with the entries that were restored before it
 - `trees`: all of this for any owner
 

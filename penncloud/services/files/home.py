@@ -13,6 +13,7 @@ from attrs import define, evolve
 
 from penncloud.services.base.blobs import INLINE_BYTES, BlobRef
 from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.locks import Locks
 from penncloud.services.files.aside import find_aside
 from penncloud.services.files.entries import (
     ROOT,
@@ -28,7 +29,6 @@ from penncloud.services.files.entries import (
     clean_name,
 )
 from penncloud.services.files.file_tree import BatchResult, Item
-from penncloud.services.files.locks import Locks
 from penncloud.services.files.places import SEPARATOR, Place, Places
 from penncloud.services.files.restored_folders import reunite
 from penncloud.services.files.shares import valid_grant

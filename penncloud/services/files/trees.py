@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base.blobs import Blobs
+from penncloud.services.base.locks import Locks, Path
 from penncloud.services.files.file_tree import FileTree
-from penncloud.services.files.locks import Locks, Path
 from penncloud.services.files.name_search import NameSearch
 from penncloud.services.files.shares import OpenLink, Shares, open_link
+from penncloud.services.files.tree import files_row
 from penncloud.services.identity.quotas import Quotas
 from penncloud.store.table import Table
 
@@ -33,7 +34,8 @@ class Trees:
         self, owner: str, root: Path = (), seen_root: Path = (), *, can_edit: bool = True
     ) -> Locks:
         """Return the locks on the files that belong to an owner. See `Locks` for the other arguments."""
-        return Locks(self.table, owner, self.environment.now, root, seen_root, can_edit=can_edit)
+        now = self.environment.now
+        return Locks(self.table, files_row(owner), now, root, seen_root, can_edit=can_edit)
 
     async def open_link(self, token: str) -> OpenLink:
         """Return what a link leads to. Raises NoSuchLink."""

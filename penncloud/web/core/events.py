@@ -16,7 +16,7 @@ stream begins with one, which covers earlier changes.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
@@ -89,12 +89,6 @@ class Events:
         """End all streams. Their clients reconnect to another process."""
         for stream in list(self._streams):
             stream.end()
-
-    def check_logins(self, names: Collection[str]) -> None:
-        """Let the streams of these users check their sessions now, not at the next heartbeat."""
-        for stream in list(self._streams):
-            if stream.session.name in names:
-                stream.beat_now()
 
     async def serve(self, request: WebRequest) -> None:
         """Route `/events`."""
@@ -205,10 +199,6 @@ class _Stream:
 
     def end(self) -> None:
         self._ended = True
-        self._wake()
-
-    def beat_now(self) -> None:
-        self._beat_due_s = 0.0
         self._wake()
 
     async def _send_change(self) -> None:

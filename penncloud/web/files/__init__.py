@@ -28,17 +28,17 @@ from penncloud.web.files._search import SearchPages
 from penncloud.web.files._shares import LinkPages, ShareDialog, end_of_day, send_share_notice
 from penncloud.web.files._trash import TrashActions
 from penncloud.web.files._tus import Tus
-from penncloud.web.files._uploads import Uploads, in_background
+from penncloud.web.files._uploads import Uploads, aborted_on_error
 from penncloud.web.files._zip import ZipDownloads
 
 __all__ = [
     "MAX_TEXT_BYTES",
     "Previews",
+    "aborted_on_error",
     "describe",
     "end_of_day",
     "has_thumbnail",
     "icon",
-    "in_background",
     "media_type",
     "mount",
     "send_content",

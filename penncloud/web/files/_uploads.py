@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterator
+from contextlib import contextmanager
 from typing import Any, Final
 
 from attrs import define, field
@@ -240,6 +241,15 @@ def modified_time(fields: Form) -> float | None:
 def _check_size(size_bytes: int, expected: int) -> None:
     if expected not in (-1, size_bytes):
         raise WebError(400, "The upload was incomplete. Please try again.")
+
+
+@contextmanager
+def aborted_on_error(upload: Upload) -> Iterator[None]:
+    try:
+        yield
+    except BaseException:
+        in_background(upload.abort())
+        raise
 
 
 def in_background(removal: Coroutine[Any, Any, object]) -> None:

@@ -13,24 +13,25 @@ from __future__ import annotations
 
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
-from penncloud.web.nextcloud._files import SyncedFiles
+from penncloud.web.dav.core.server import WebDav, reports
+from penncloud.web.nextcloud._files import FILES_URL, OC, SyncedFiles
 from penncloud.web.nextcloud._login import LoginPages
 from penncloud.web.nextcloud._previews import PreviewRoutes
-from penncloud.web.nextcloud._search import SearchRoutes
+from penncloud.web.nextcloud._search import list_favourites, mount_search
 from penncloud.web.nextcloud._server_info import ServerInfo
 from penncloud.web.nextcloud._shares import ShareRoutes
-from penncloud.web.nextcloud._trash import TrashAndVersions
-from penncloud.web.nextcloud._uploads import ChunkedUploads
+from penncloud.web.nextcloud._trash import mount_trash
+from penncloud.web.nextcloud._uploads import mount_uploads
 
 
 def mount(app: Application, context: WebContext) -> None:
-    synced = SyncedFiles(context)
-    synced.mount(app, "/remote.php/dav/files/<user>")
+    dav = WebDav(app, context, SyncedFiles)
+    dav.mount(FILES_URL, REPORT=reports({f"{OC}filter-files": list_favourites}))
     # Used by older clients, and by the newer ones to test the password.
-    synced.mount(app, "/remote.php/webdav")
-    ChunkedUploads(context, synced).mount(app)
-    TrashAndVersions(context.cloud.files, synced).mount(app)
-    SearchRoutes(context.cloud.files, synced).mount(app)
+    dav.mount("/remote.php/webdav")
+    mount_uploads(dav)
+    mount_trash(dav)
+    mount_search(app, dav, context.cloud.files)
     ShareRoutes(context).mount(app)
     PreviewRoutes(context).mount(app)
     LoginPages(context).mount(app)

@@ -6,35 +6,31 @@ their ids.
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from typing import Final, cast
+from typing import Final
 
-from attrs import asdict, evolve, frozen
+from attrs import evolve
 
 from penncloud.services.backups import get_restore_id
-from penncloud.services.files import ROOT, Entry, Home, NameTaken, NoSuchEntry
+from penncloud.services.base.locks import Path
+from penncloud.services.files import ROOT, Entry, NameTaken, NoSuchEntry
 from penncloud.services.files.favourites import is_shared
-from penncloud.web.core.context import WebContext
-from penncloud.web.core.request import WebRequest
-from penncloud.web.dav import (
+from penncloud.web.dav.core.resources import Property, Target
+from penncloud.web.dav.core.xml import escape
+from penncloud.web.dav.files.properties import (
     OWNER_ID,
     OWNER_NAME,
     PROPERTIES,
     QUOTA_AVAILABLE,
     QUOTA_USED,
-    Call,
-    Context,
-    Property,
-    PropertyQuery,
-    Resource,
-    WebDav,
-    escape,
+    File,
 )
+from penncloud.web.dav.files.tree import DavFiles
 from penncloud.web.files import has_thumbnail
 from penncloud.web.nextcloud._ids import client_id, file_number
 
+FILES_URL: Final = "/remote.php/dav/files/<user>"
 OC: Final = "{http://owncloud.org/ns}"
 NC: Final = "{http://nextcloud.org/ns}"
 _SHARE_TYPES: Final = f"{OC}share-types"
@@ -43,17 +39,6 @@ UNLIMITED: Final = "-3"
 # Values of share types.
 WITH_USER: Final = 0
 BY_LINK: Final = 3
-
-
-@frozen
-class ClientContext(Context):
-    """`share_types`: how files and folders are shared, by id.
-
-    `share_types` and `restore_id` are empty unless they were requested.
-    """
-
-    share_types: Mapping[str, Sequence[int]] = {}
-    restore_id: str = ""
 
 
 def permissions(entry: Entry) -> str:
@@ -71,49 +56,46 @@ def permissions(entry: Entry) -> str:
     return letters
 
 
-def _property(value: Callable[[Entry, ClientContext], str | None]) -> Property:
-    def of_resource(resource: Resource) -> str | None:
-        return value(resource.entry, cast(ClientContext, resource.context))
-
-    return Property(of_resource, in_allprop=False)
+def _property(value: Callable[[Entry, SyncedFiles], str | None]) -> Property:
+    return Property(lambda file, tree: value(file.entry, tree), in_allprop=False)
 
 
-def _share_types(entry: Entry, context: ClientContext) -> str:
-    types = context.share_types.get(entry.id, ())
+def _share_types(entry: Entry, tree: SyncedFiles) -> str:
+    types = (kind for kind, ids in tree.shared_ids.items() if entry.id in ids)
     return "".join(f"<oc:share-type>{each}</oc:share-type>" for each in types)
 
 
-def _owner(entry: Entry, context: ClientContext) -> str:
-    return escape(entry.owner or context.sharer or context.user)
+def _owner(file: File, tree: SyncedFiles) -> str:
+    return escape(file.entry.owner or file.sharer or tree.user)
 
 
-def _share_permissions(entry: Entry, _: ClientContext) -> str:
+def _share_permissions(entry: Entry, _: SyncedFiles) -> str:
     """Return the sum of the rights to read (1), change (2), add (4), delete (8) and share (16)."""
     edit = 0 if entry.is_read_only else 2 + 4 + 8 if entry.is_folder else 2
     return str(1 + edit + (0 if is_shared(entry) else 16))
 
 
-def _available(entry: Entry, context: ClientContext) -> str | None:
-    if context.usage is None or not entry.is_folder:
+def _available(file: File, _: SyncedFiles) -> str | None:
+    if file.usage is None:
         return None
-    return str(context.usage.free) if context.usage.quota else UNLIMITED
+    return str(file.usage.free) if file.usage.quota else UNLIMITED
 
 
 CLIENT_PROPERTIES: Final[Mapping[str, Property]] = {
     **PROPERTIES,
     # Nextcloud includes these among all properties, and libraries ask for the free space in that way.
-    QUOTA_AVAILABLE: evolve(_property(_available), in_allprop=True),
+    QUOTA_AVAILABLE: Property(_available),
     QUOTA_USED: evolve(PROPERTIES[QUOTA_USED], in_allprop=True),
-    f"{OC}id": _property(lambda entry, context: client_id(entry, context.user)),
-    f"{OC}fileid": _property(lambda entry, context: str(file_number(entry, context.user))),
+    f"{OC}id": _property(lambda entry, tree: client_id(entry, tree.user)),
+    f"{OC}fileid": _property(lambda entry, tree: str(file_number(entry, tree.user))),
     f"{OC}size": _property(lambda entry, _: str(entry.size)),
     f"{OC}permissions": _property(lambda entry, _: permissions(entry)),
-    OWNER_ID: _property(_owner),
-    OWNER_NAME: _property(_owner),
+    OWNER_ID: Property(_owner, in_allprop=False),
+    OWNER_NAME: Property(_owner, in_allprop=False),
     "{http://open-collaboration-services.org/ns}share-permissions": _property(_share_permissions),
     _SHARE_TYPES: _property(_share_types),
     # Changes when the server was restored from a backup, so that clients do not delete newer files.
-    _FINGERPRINT: _property(lambda _, context: context.restore_id),
+    _FINGERPRINT: _property(lambda _, tree: tree.restore_id),
     f"{NC}upload_time": _property(
         lambda entry, _: None if entry.uploaded is None else str(int(entry.uploaded))
     ),
@@ -126,48 +108,51 @@ CLIENT_PROPERTIES: Final[Mapping[str, Property]] = {
 }
 
 
-async def _create_folders(home: Home, path: Sequence[str]) -> None:
-    """Create the folders of a path that do not exist."""
-    folder = await home.root()
-    for depth, name in enumerate(path, 1):
-        try:
-            folder = await home.lookup(path[:depth])
-        except NoSuchEntry:
-            # NameTaken: another upload has just created it.
-            with suppress(NameTaken):
-                await home.create_folder(folder.id, name)
-            folder = await home.lookup(path[:depth])
-
-
-class SyncedFiles(WebDav):
+class SyncedFiles(DavFiles):
     """The files of a user for sync clients."""
 
-    def __init__(self, context: WebContext) -> None:
-        super().__init__(context, context.cloud.files, CLIENT_PROPERTIES)
-        self._table = context.table
+    properties = CLIENT_PROPERTIES
+    # These are empty unless they were requested. `shared_ids` has the files and folders by share type.
+    shared_ids: Mapping[int, Collection[str]] = {}
+    restore_id = ""
+    _is_prepared = False
 
-    def add_headers(self, request: WebRequest, entry: Entry) -> None:
-        super().add_headers(request, entry)
-        request.setHeader("oc-etag", f'"{entry.etag}"')
-        request.setHeader("oc-fileid", client_id(entry, request.login.name))
-        if entry.checksum:
-            request.setHeader("oc-checksum", entry.checksum)
+    def add_headers(self, resource: File) -> None:
+        super().add_headers(resource)
+        self.request.setHeader("oc-etag", f'"{resource.etag}"')
+        self.request.setHeader("oc-fileid", client_id(resource.entry, self.user))
+        if resource.entry.checksum:
+            self.request.setHeader("oc-checksum", resource.entry.checksum)
 
-    async def store(self, call: Call, create: Callable[..., Awaitable[Entry]]) -> bytes:
-        if call.request.getHeader("x-nc-webdav-auto-mkcol") == "1":
-            await _create_folders(call.home, call.path[:-1])
-        return await super().store(call, create)
+    async def prepare(self, resources: Sequence[File], names: Collection[str]) -> Sequence[File]:
+        if not self._is_prepared:
+            self._is_prepared = True
+            if _SHARE_TYPES in names:
+                shares = self.cloud.files.shares(self.user)
+                self.shared_ids = {
+                    WITH_USER: {grant.entry_id for grant in await shares.grants()},
+                    BY_LINK: {link.entry_id for link in await shares.links()},
+                }
+            if _FINGERPRINT in names:
+                self.restore_id = await get_restore_id(self.cloud.table)
+        return await super().prepare(resources, names)
 
-    async def context(self, call: Call, query: PropertyQuery) -> ClientContext:
-        basic = await super().context(call, query)
-        user = call.request.login.name
-        types: defaultdict[str, list[int]] = defaultdict(list)
-        if _SHARE_TYPES in query.names:
-            shares = self._files.shares(user)
-            for entry_id in {grant.entry_id for grant in await shares.grants()}:
-                types[entry_id].append(WITH_USER)
-            for entry_id in {link.entry_id for link in await shares.links()}:
-                types[entry_id].append(BY_LINK)
-        restore_id = await get_restore_id(self._table) if _FINGERPRINT in query.names else ""
-        fields = asdict(basic, recurse=False)
-        return ClientContext(**fields, share_types=types, restore_id=restore_id)
+    async def target(self, path: Path) -> Target[File] | None:
+        if self.request.method == b"PUT":
+            await self.create_parents(path)
+        return await super().target(path)
+
+    async def create_parents(self, path: Path) -> None:
+        """Create the missing folders above an uploaded file, if the client asks for that."""
+        if self.request.getHeader("x-nc-webdav-auto-mkcol") != "1":
+            return
+        folder_id = ROOT
+        for depth, name in enumerate(path[:-1], 1):
+            try:
+                folder = await self.home.lookup(path[:depth])
+            except NoSuchEntry:
+                # NameTaken: another upload has just created it.
+                with suppress(NameTaken):
+                    await self.home.create_folder(folder_id, name)
+                folder = await self.home.lookup(path[:depth])
+            folder_id = folder.id

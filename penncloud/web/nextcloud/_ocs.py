@@ -13,7 +13,7 @@ from penncloud.web.core.application import Access, Application, json_response
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav import CONTENT_TYPE, HEADER, escape
+from penncloud.web.dav.core.xml import CONTENT_TYPE, HEADER, escape
 
 _V1: Final = b"/ocs/v1.php/"
 # Status codes of successful responses, by version.

@@ -15,7 +15,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.rendering import initials, tone
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav import error_body
+from penncloud.web.dav.core.errors import error_body
 from penncloud.web.files import Previews, has_thumbnail
 from penncloud.web.nextcloud._ids import find_number
 

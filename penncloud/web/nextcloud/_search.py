@@ -10,48 +10,38 @@ import glob
 import heapq
 import operator
 import re
-from collections.abc import AsyncIterator, Callable, Mapping
-from datetime import UTC, datetime
-from typing import Any, Final
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, Final, cast
 from xml.etree.ElementTree import Element
 
-from attrs import frozen
-
-from penncloud.services.base.concurrency import gather
-from penncloud.services.files import Entry, Files, Folder, Home, NoSuchEntry, list_all
+from penncloud.services.base.locks import Path
+from penncloud.services.base.media_types import media_type
+from penncloud.services.files import Entry, Files, Folder
 from penncloud.services.files.favourites import FAVOURITE, Favourites, is_shared
 from penncloud.web.core.application import Application
-from penncloud.web.core.errors import ClientGone, WebError
+from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav import (
-    Call,
-    MultistatusStream,
-    PropertyQuery,
-    Root,
-    creation_time,
-    error_body,
-    parse,
-    property_names,
-)
-from penncloud.web.files import media_type
+from penncloud.web.dav.core.call import Call, run
+from penncloud.web.dav.core.propfind import Listing, below
+from penncloud.web.dav.core.server import WebDav
+from penncloud.web.dav.core.xml import PropertyQuery, parse, property_names
+from penncloud.web.dav.files.properties import File
+from penncloud.web.dav.files.times import creation_time, parse_any_time
 from penncloud.web.nextcloud._addresses import base_url
-from penncloud.web.nextcloud._files import NC, OC, SyncedFiles
+from penncloud.web.nextcloud._files import FILES_URL, NC, OC, SyncedFiles
 from penncloud.web.nextcloud._ids import file_number
 from penncloud.web.nextcloud._ocs import ocs_route
 
-_Path = tuple[str, ...]
 _Condition = Callable[[Entry], bool]
 
 _DAV: Final = "{DAV:}"
-_FILES: Final = "/remote.php/dav/files/"
 _MAX_RESULTS: Final = 5000
 # Results of a search for names in one response.
 _MAX_NAMES: Final = 100
 _MAX_CONDITIONS: Final = 100
 _MAX_LITERAL_CHARS: Final = 500
-# Folders that are read at the same time.
-_PARALLEL: Final = 8
 
 # How a time is read from an entry. If it is not known, the time of modification counts.
 _TIMES: Final[Mapping[str, Callable[[Entry], float | None]]] = {
@@ -71,69 +61,32 @@ _COMPARISONS: Final[Mapping[str, Callable[[float, float], bool]]] = {
 }
 
 
-class SearchRoutes:
-    def __init__(self, files: Files, synced: SyncedFiles) -> None:
-        self._files = files
-        self._synced = synced
-
-    def mount(self, app: Application) -> None:
-        for url, method, function in (
-            ("/remote.php/dav", "SEARCH", self.search),
-            (f"{_FILES}<user>", "REPORT", self.report),
-            (f"{_FILES}<user>/<path:path>", "REPORT", self.report),
-        ):
-            app.route(url, methods=[method], access="program", error_body=error_body)(function)
-        ocs_route(app, "/search/providers")(self.providers)
-        ocs_route(app, "/search/providers/files/search")(self.find_names)
-
-    async def search(self, request: WebRequest) -> bytes | None:
+def mount_search(app: Application, dav: WebDav[SyncedFiles], files: Files) -> None:
+    async def search(request: WebRequest) -> bytes | None:
         """Respond to a query for files below a folder."""
         query = parse(request, "searchrequest")
         query = None if query is None else query.find(f"{_DAV}basicsearch")
         where = None if query is None else query.find(f"{_DAV}where")
         if query is None or where is None or len(where) != 1:
             raise WebError(400, "The query has no condition.")
-        user = request.login.name
         scope = query.findtext(f"{_DAV}from/{_DAV}scope/{_DAV}href", "")
         names = [name for name in scope.partition("/files/")[2].split("/") if name]
-        if not names or not self._synced.is_own_name(request, names[0]):
+        if not names or not dav.is_own_name(request, names[0]):
             raise WebError(403, "Only your own files can be searched.")
-        limit = parse_number(query.findtext(f"{_DAV}limit/{_DAV}nresults", ""))
-        favourites = Favourites(self._files.tree(user))
-        condition = _Compiler(user, favourites).condition(where[0])
+        tree = dav.open(request, dav.root(request, FILES_URL, names[0]))
+        number = parse_number(query.findtext(f"{_DAV}limit/{_DAV}nresults", ""))
+        limit = _MAX_RESULTS if number is None else min(number, _MAX_RESULTS)
+        condition = _Compiler(tree.user, tree.favourites).condition(where[0])
         if where.find(f".//{FAVOURITE}") is not None:
-            await favourites.load_all()
-        return await self._respond(
-            request,
-            self._synced.root(request, f"{_FILES}<user>", names[0]),
-            query.find(f"{_DAV}select/{_DAV}prop"),
-            tuple(names[1:]),
-            condition,
-            limit=_MAX_RESULTS if limit is None else min(limit, _MAX_RESULTS),
-        )
+            await tree.favourites.load_all()
+        prop = query.find(f"{_DAV}select/{_DAV}prop")
+        return await run(partial(_list_latest, prop, condition, limit), tree, tuple(names[1:]))
 
-    async def report(self, request: WebRequest, user: str, **_: str) -> bytes | None:
-        """Respond to a request for the favourites of the user below a folder."""
-        rules = parse(request, "filter-files", OC.strip("{}"))
-        favourite = None if rules is None else rules.find(f"{OC}filter-rules/{FAVOURITE}")
-        if rules is None or favourite is None:
-            raise WebError(400, "Only favourites can be listed.")
-        favourites = Favourites(self._files.tree(request.login.name))
-        await favourites.load_all()
-        root = self._synced.root(request, f"{_FILES}<user>", user)
-        return await self._respond(
-            request, root, rules.find(f"{_DAV}prop"), root.path(request.path), favourites.includes
-        )
-
-    def providers(self, request: WebRequest) -> list[dict[str, Any]]:
-        """Return what the search field of the apps can find."""
-        return [{"id": "files", "name": "Files", "order": 0}]
-
-    async def find_names(self, request: WebRequest) -> dict[str, Any]:
+    async def find_names(request: WebRequest) -> dict[str, Any]:
         """Return files and folders whose names contain all words. `cursor` is the number of earlier ones."""
         start = request.query.integer("cursor", 0, 0, _MAX_RESULTS)
         stop = start + min(request.query.integer("limit", 5, 1, _MAX_RESULTS), _MAX_NAMES)
-        home = self._files.home(request.login.name)
+        home = files.home(request.login.name)
         # One more tells whether there is another page.
         found = await home.search(request.query.text("term", ""), stop + 1)
         return {
@@ -143,35 +96,33 @@ class SearchRoutes:
             "cursor": stop if len(found) > stop else None,
         }
 
-    async def _respond(
-        self,
-        request: WebRequest,
-        root: Root,
-        prop: Element | None,
-        scope: _Path,
-        condition: _Condition,
-        *,
-        limit: int = _MAX_RESULTS,
-    ) -> bytes | None:
-        """Return the latest entries below a folder that fulfil the condition."""
-        query = PropertyQuery("prop", [] if prop is None else property_names(prop))
+    dav.route("/remote.php/dav", ["SEARCH"], search)
+    # What the search field of the apps can find.
+    ocs_route(app, "/search/providers")(lambda _: [{"id": "files", "name": "Files", "order": 0}])
+    ocs_route(app, "/search/providers/files/search")(find_names)
 
-        async def respond(call: Call) -> None:
-            found: list[_Found] = []
-            async for path, entry in _walk(call.home, scope):
-                if request.is_gone:
-                    raise ClientGone("the client closed the connection")
-                if condition(entry):
-                    heapq.heappush(found, _Found(entry.modified, path, entry))
-                    if len(found) > limit:
-                        heapq.heappop(found)
-            describer = await self._synced.describer(call, query)
-            latest = [(each.path, each.entry) for each in sorted(found, reverse=True)]
-            stream = MultistatusStream(request)
-            await describer.describe(latest, stream)
-            await stream.finish()
 
-        return await self._synced.call(request, root, scope, respond)
+async def list_favourites(call: Call, rules: Element) -> None:
+    """Respond to a report of the favourites of the user below a folder."""
+    if rules.find(f"{OC}filter-rules/{FAVOURITE}") is None:
+        raise WebError(400, "Only favourites can be listed.")
+    favourites = cast(SyncedFiles, call.tree).favourites
+    await favourites.load_all()
+    await _list_latest(rules.find(f"{_DAV}prop"), favourites.includes, _MAX_RESULTS, call)
+
+
+async def _list_latest(prop: Element | None, condition: _Condition, limit: int, call: Call) -> None:
+    """Respond with the latest entries below a folder that fulfil the condition."""
+    listing = Listing(call, PropertyQuery("prop", [] if prop is None else property_names(prop)))
+    found: list[tuple[float, Path, File]] = []
+    async for page in below(call.tree, await call.tree.lookup(call.path), is_deep=True):
+        for file in page:
+            if condition(file.entry):
+                heapq.heappush(found, (file.modified, file.path, file))
+                if len(found) > limit:
+                    heapq.heappop(found)
+    await listing.add([file for _, _, file in sorted(found, reverse=True)])
+    await listing.stream.finish()
 
 
 def _describe(request: WebRequest, folder: Folder, entry: Entry) -> dict[str, Any]:
@@ -185,34 +136,6 @@ def _describe(request: WebRequest, folder: Folder, entry: Entry) -> dict[str, An
         "rounded": False,
         "attributes": {"fileId": str(number), "path": "/" + "/".join((*folder.names, entry.name))},
     }
-
-
-@frozen(order=True)
-class _Found:
-    modified: float
-    path: _Path
-    entry: Entry
-
-
-async def _walk(home: Home, scope: _Path) -> AsyncIterator[tuple[_Path, Entry]]:
-    """Yield everything below a folder, with its path."""
-    folders = [(scope, (await home.lookup(scope)).id)]
-    while folders:
-        batch = [folders.pop() for _ in range(min(_PARALLEL, len(folders)))]
-        contents = await gather(_read(home, folder_id) for _, folder_id in batch)
-        for (path, _), entries in zip(batch, contents, strict=True):
-            for entry in entries:
-                below = (*path, entry.name)
-                yield below, entry
-                if entry.is_folder:
-                    folders.append((below, entry.id))
-
-
-async def _read(home: Home, folder_id: str) -> list[Entry]:
-    try:
-        return [entry async for entry in list_all(home, folder_id)]
-    except NoSuchEntry:
-        return []  # It has just been deleted.
 
 
 class _Compiler:
@@ -268,7 +191,9 @@ class _Compiler:
             return lambda entry: not entry.is_folder and matches(media_type(entry.name)) is not None
         compare = _COMPARISONS.get(kind)
         if compare is not None and name in _TIMES:
-            time = _parse_time(literal)
+            time = parse_any_time(literal)
+            if time is None:
+                raise WebError(400, "The query has an invalid date.")
             return lambda entry: compare(_time(entry, name), time)
         if compare is not None and name in (f"{OC}size", f"{_DAV}getcontentlength"):
             size = parse_number(literal)
@@ -281,14 +206,3 @@ class _Compiler:
 def _time(entry: Entry, name: str) -> float:
     time = _TIMES[name](entry)
     return entry.modified if time is None else time
-
-
-def _parse_time(text: str) -> float:
-    """Return the Unix time for Unix seconds or a date in ISO format. Raises WebError."""
-    try:
-        if re.fullmatch(r"-?\d{1,12}(\.\d+)?", text):
-            return float(text)
-        time = datetime.fromisoformat(text)
-    except ValueError as error:
-        raise WebError(400, "The query has an invalid date.") from error
-    return (time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp()

@@ -11,167 +11,142 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from contextlib import aclosing
+from functools import partial
 from typing import Any, Final
-from urllib.parse import unquote
 
-from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.files import (
     AlreadyStored,
     ContinuedElsewhere,
     Destination,
     Entry,
-    FilesError,
     NoSuchEntry,
     NoSuchUpload,
     Part,
-    ReadOnly,
+    PartialUploads,
     UploadExists,
 )
-from penncloud.web.core.application import Application
-from penncloud.web.core.context import WebContext
-from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.application import ErrorStatuses
+from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav import Checksum, Root, Target, error_body
+from penncloud.web.dav.core.call import Call, respond, run
+from penncloud.web.dav.core.changes import store
+from penncloud.web.dav.core.server import WebDav
+from penncloud.web.dav.files.checksums import Checksum
 from penncloud.web.nextcloud._files import SyncedFiles
-from penncloud.web.nextcloud._listing import folder, list_entries
+from penncloud.web.nextcloud._listing import add_route, folder, list_entries
 
 _URL: Final = "/remote.php/dav/uploads/<user>/<upload_id>"
 # The client waits while the chunks are read for their checksum.
 _MAX_CHECKED_BYTES: Final = 1024**3
 _CHUNK_NAME: Final = re.compile(r"([0-9]{1,32})(-[0-9]{1,32})?")
+_ERRORS: Final[ErrorStatuses] = {
+    NoSuchUpload: 404,
+    AlreadyStored: 404,
+    UploadExists: 405,
+    ContinuedElsewhere: 409,
+    **SyncedFiles.errors,
+}
 
 
-class ChunkedUploads:
-    def __init__(self, context: WebContext, synced: SyncedFiles) -> None:
-        self._context = context
-        self._files = context.cloud.files
-        self._synced = synced
+def mount_uploads(dav: WebDav[SyncedFiles]) -> None:
+    route = partial(add_route, dav, _ERRORS)
+    route(_URL, ["MKCOL"], _start)
+    route(_URL, ["PROPFIND"], _list)
+    route(_URL, ["DELETE"], _cancel)
+    route(f"{_URL}/<chunk>", ["PUT"], _receive)
+    route(f"{_URL}/<chunk>", ["DELETE"], _delete_chunk)
+    route(f"{_URL}/.file", ["MOVE"], _finish)
 
-    def mount(self, app: Application) -> None:
-        def route(path: str, method: str, function: Callable[..., Awaitable[bytes | None]]) -> None:
-            async def respond(request: WebRequest, user: str, **values: str) -> bytes | None:
-                if not self._synced.is_own_name(request, user):
-                    raise WebError(403, "These are uploads of another user.")
-                try:
-                    return await function(request, **values)
-                except (FilesError, UploadExpired) as error:
-                    raise _web_error(error) from error
 
-            is_chunk = method == "PUT"
-            app.route(
-                _URL + path,
-                methods=[method],
-                access="program",
-                streamed=is_chunk,
-                max_body_bytes=self._context.config.max_upload_bytes if is_chunk else None,
-                error_body=error_body,
-            )(respond)
+async def _start(files: SyncedFiles, upload_id: str) -> bytes:
+    size = _total_length(files.request)
+    await _uploads(files).create(upload_id, size=size, destination=await _destination(files))
+    return respond(files.request, 201)
 
-        route("", "MKCOL", self._start)
-        route("", "PROPFIND", self._list)
-        route("", "DELETE", self._cancel)
-        route("/<chunk>", "PUT", self._receive)
-        route("/<chunk>", "DELETE", self._delete_chunk)
-        route("/.file", "MOVE", self._finish)
 
-    async def _start(self, request: WebRequest, upload_id: str) -> bytes:
-        size = _total_length(request)
-        uploads = self._files.partial_uploads(request.login.name)
-        await uploads.create(upload_id, size=size, destination=await self._destination(request))
-        request.setResponseCode(201)
-        return b""
+async def _destination(files: SyncedFiles) -> Destination | None:
+    """Return where the file will be stored, if the client has announced that."""
+    try:
+        path = files.root.destination(files.request)
+    except WebError:
+        return None  # Only the header of the final MOVE has to be valid.
+    try:
+        parent = await files.home.lookup(path[:-1])
+    except NoSuchEntry:
+        return None  # The client can create the folder later.
+    return await files.home.destination(parent.id, path[-1]) if path and parent.is_folder else None
 
-    async def _destination(self, request: WebRequest) -> Destination | None:
-        """Return where the file will be stored, if the client has announced that."""
+
+async def _list(files: SyncedFiles, upload_id: str) -> None:
+    uploads = _uploads(files)
+    upload = await uploads.find(upload_id)
+    chunks = map(_as_file, await uploads.parts(upload))
+    await list_entries(files, folder(upload_id, upload.active), chunks)
+
+
+async def _cancel(files: SyncedFiles, upload_id: str) -> bytes:
+    await _uploads(files).cancel(upload_id)
+    return respond(files.request, 204)
+
+
+async def _receive(files: SyncedFiles, upload_id: str, chunk: str) -> bytes:
+    body = files.request.body
+    part = await _uploads(files).write_part(upload_id, _number(chunk), body.length or 0, name=chunk)
+    try:
+        async for piece in body:
+            await part.write(piece)
+        await part.finish()
+    except BaseException:
+        await part.abort()
+        raise
+    return respond(files.request, 201)
+
+
+async def _delete_chunk(files: SyncedFiles, upload_id: str, chunk: str) -> bytes:
+    await _uploads(files).delete_part(upload_id, _number(chunk))
+    return respond(files.request, 204)
+
+
+async def _finish(files: SyncedFiles, upload_id: str) -> bytes | None:
+    """Create the file at the address in the header Destination."""
+    uploads = _uploads(files)
+    size = _total_length(files.request)
+    checksum = Checksum(files.request)
+
+    async def join(folder_id: str, name: str, **options: Any) -> Entry:
         try:
-            path = self._root(request).destination(request)
-        except WebError:
-            return None  # Only the header of the final MOVE has to be valid.
-        home = self._files.home(request.login.name)
-        try:
-            parent = await home.lookup(path[:-1])
-        except NoSuchEntry:
-            return None  # The client can create the folder later.
-        return await home.destination(parent.id, path[-1]) if path and parent.is_folder else None
+            upload = await uploads.find(upload_id)
+            parts = await uploads.parts(upload)
+            if not _is_complete(parts, upload.size if size is None else size):
+                raise WebError(400, "Some chunks are missing.")
+            await _check_checksum(files, checksum, parts)
+            return await uploads.finish(upload_id, folder_id, name, **options)
+        except AlreadyStored as error:
+            return error.entry
 
-    async def _list(self, request: WebRequest, upload_id: str) -> None:
-        uploads = self._files.partial_uploads(request.login.name)
-        upload = await uploads.find(upload_id)
-        chunks = map(_as_file, await uploads.parts(upload))
-        await list_entries(request, folder(upload_id, upload.active), chunks)
+    async def finish(call: Call) -> bytes:
+        await files.create_parents(call.path)
+        return await store(call, partial(files.write_with, join, checksum))
 
-    async def _cancel(self, request: WebRequest, upload_id: str) -> bytes:
-        await self._files.partial_uploads(request.login.name).cancel(upload_id)
-        request.setResponseCode(204)
-        return b""
+    return await run(finish, files, files.root.destination(files.request))
 
-    async def _receive(self, request: WebRequest, upload_id: str, chunk: str) -> bytes:
-        uploads = self._files.partial_uploads(request.login.name)
-        part = await uploads.write_part(
-            upload_id, _number(chunk), request.body.length or 0, name=chunk
-        )
-        is_finished = False
-        try:
-            async for piece in request.body:
-                await part.write(piece)
-            await part.finish()
-            is_finished = True
-        finally:
-            if not is_finished:
-                await part.abort()
-        request.setResponseCode(201)
-        return b""
 
-    async def _delete_chunk(self, request: WebRequest, upload_id: str, chunk: str) -> bytes:
-        uploads = self._files.partial_uploads(request.login.name)
-        await uploads.delete_part(upload_id, _number(chunk))
-        request.setResponseCode(204)
-        return b""
+async def _check_checksum(files: SyncedFiles, checksum: Checksum, parts: Sequence[Part]) -> None:
+    """Raise WebError if the chunks have another checksum than the client has sent."""
+    if not checksum.text or sum(part.blob.size for part in parts) > _MAX_CHECKED_BYTES:
+        return
+    for part in parts:
+        async with aclosing(files.home.read(_as_file(part))) as pieces:
+            async for piece in pieces:
+                checksum.update(piece)
+    checksum.check()
 
-    async def _finish(self, request: WebRequest, upload_id: str) -> bytes | None:
-        """Create the file at the address in the header Destination."""
-        uploads = self._files.partial_uploads(request.login.name)
-        size = _total_length(request)
 
-        async def join(target: Target, **options: Any) -> Entry:
-            try:
-                upload = await uploads.find(upload_id)
-                parts = await uploads.parts(upload)
-                if not _is_complete(parts, upload.size if size is None else size):
-                    raise WebError(400, "Some chunks are missing.")
-                await self._check_checksum(request, parts)
-                return await uploads.finish(upload_id, target.folder.id, target.name, **options)
-            except AlreadyStored as error:
-                return error.entry
-            except (ContinuedElsewhere, NoSuchUpload) as error:
-                raise _web_error(error) from error
-
-        root = self._root(request)
-        destination = root.destination(request)
-        return await self._synced.call(
-            request, root, destination, lambda call: self._synced.store(call, join)
-        )
-
-    async def _check_checksum(self, request: WebRequest, parts: Sequence[Part]) -> None:
-        """Raise WebError if the chunks have another checksum than the client has sent."""
-        checksum = Checksum(request)
-        if not checksum.text or sum(part.blob.size for part in parts) > _MAX_CHECKED_BYTES:
-            return
-        home = self._files.home(request.login.name)
-        for part in parts:
-            async with aclosing(home.read(_as_file(part))) as pieces:
-                async for piece in pieces:
-                    checksum.update(piece)
-        checksum.check()
-
-    def _root(self, request: WebRequest) -> Root:
-        """Return the user's root, with the name spelled as in the address of the upload."""
-        user = unquote(request.path.split(b"/")[4].decode(errors="replace"))
-        return self._synced.root(request, "/remote.php/dav/files/<user>", user)
+def _uploads(files: SyncedFiles) -> PartialUploads:
+    return files.cloud.files.partial_uploads(files.user)
 
 
 def _number(chunk: str) -> int:
@@ -201,16 +176,3 @@ def _is_complete(parts: Sequence[Part], size: int | None) -> bool:
 def _total_length(request: WebRequest) -> int | None:
     """Return the size of the complete file, if the client has sent it."""
     return parse_number(request.getHeader("oc-total-length") or "")
-
-
-def _web_error(error: PennCloudError) -> WebError:
-    match error:
-        case NoSuchUpload() | AlreadyStored():
-            return WebError(404, sentence(NoSuchUpload()))
-        case ReadOnly():
-            return WebError(403, sentence(error))
-        case UploadExists():
-            return WebError(405, sentence(error))
-        case ContinuedElsewhere() | UploadExpired():
-            return WebError(409, sentence(error))
-    return WebError(400, sentence(error))

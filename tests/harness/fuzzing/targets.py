@@ -218,9 +218,9 @@ def dav_xml(given):
         for name in xml.parse_propfind(request).names:
             xml.stored_text(xml.Tag.of(name).empty)
     with suppress(WebError):
-        for name, _, stored in xml.parse_proppatch(request):
-            xml.stored_text(xml.Tag.of(name).empty)
-            times.parse_time(xml.stored_text(stored))
+        for change in xml.parse_proppatch(request):
+            xml.stored_text(xml.Tag.of(change.name).empty)
+            times.parse_time(xml.stored_text(change.xml or ""))
     with suppress(WebError):
         root = xml.parse(request, "searchrequest")
         for element in () if root is None else root:

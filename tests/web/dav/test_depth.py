@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from penncloud.services.files import ROOT, Item
-from penncloud.web.dav.core import depth
+from penncloud.services.files import ROOT, Home, Item
+from penncloud.web.dav.core import propfind, xml
+from penncloud.web.dav.files import tree
 from tests.web.dav.client import DavCase
 
 
 class InfiniteDepthTests(DavCase):
     async def setUp(self):
         await super().setUp()
-        self.patch(depth, "_PAGE_ENTRIES", 2)
+        self.patch(tree, "_PAGE_ENTRIES", 2)
         self.paths = ["a/", "a/b/", "a/b/x", "a/c/", "a/d/", "a/d/y", "a/z", "top"]
         for path in self.paths:
             await self.check(201, "MKCOL" if path.endswith("/") else "PUT", f"/dav/{path}")
@@ -32,11 +33,51 @@ class InfiniteDepthTests(DavCase):
         found = await self.propfind("/dav/a/d", depth="Infinity")
         self.assertEqual(list(found), ["/dav/a/d/", "/dav/a/d/y"])
 
+    def record_listings(self, before=None):
+        """Return a list that gets the id of each folder when a page of it is read."""
+        listed, original = [], Home.list
+
+        async def record(home, folder_id, *args):
+            listed.append(folder_id)
+            if before:
+                await before(folder_id)
+            return await original(home, folder_id, *args)
+
+        self.patch(Home, "list", record)
+        return listed
+
     async def test_folder_that_is_deleted_meanwhile_does_not_end_the_listing(self):
-        home = self.files.home("ann")
-        paths = []
-        async for page in depth.covered(home, (), await home.lookup(()), "infinity"):
-            if not paths:
+        shared = await self.files.home("ann").lookup(["shared"])
+
+        async def delete(folder_id):
+            if folder_id == shared.id:
                 await self.bob.delete([Item(ROOT, "shared")])
-            paths += ["/".join(path) for path, _ in page]
-        self.assertCountEqual(paths, ["", "shared", *(path.rstrip("/") for path in self.paths)])
+
+        self.record_listings(delete)
+        found = await self.propfind("/dav/", "getetag", depth="infinity")
+        self.assertCountEqual(found, [f"/dav/{path}" for path in ("", "shared/", *self.paths)])
+
+    async def test_too_much_is_refused_before_the_response_begins(self):
+        """Below the root are 11 entries, of which 6 are folders."""
+        self.patch(xml, "_HELD_CHARS", 1000)
+        self.patch(propfind, "_KEPT_RESOURCES", 3)
+        for name, limit in (("MAX_DEEP_RESOURCES", 11), ("MAX_DEEP_COLLECTIONS", 6)):
+            self.patch(propfind, name, limit - 1)
+            answer = await self.check(403, "PROPFIND", "/dav/", depth="infinity")
+            self.assertIn("<d:propfind-finite-depth/>", answer.text)
+            self.assertIn(f" {limit - 1} ", answer.text)
+            self.patch(propfind, name, limit)
+            answer = await self.check(207, "PROPFIND", "/dav/", depth="infinity")
+            self.assertEqual(answer.text.count("<d:response>"), 12)
+
+    async def test_reading_ends_at_the_limit_which_does_not_apply_to_depth_1(self):
+        self.patch(propfind, "MAX_DEEP_RESOURCES", 1)
+        listed = self.record_listings()
+        await self.check(403, "PROPFIND", "/dav/", depth="infinity")
+        self.assertEqual(listed, [ROOT])
+        self.assertEqual(len(await self.propfind("/dav/", depth="1")), 4)
+
+    async def test_small_tree_is_read_once(self):
+        listed = self.record_listings()
+        await self.propfind("/dav/shared", depth="infinity")
+        self.assertEqual(len(listed), 2)

@@ -106,7 +106,7 @@ class ZipTests(ClientCase):
     async def members(self, *selected):
         home = self.frontend.context.cloud.files.home("ann")
         entries = [await home.lookup((name,)) for name in selected]
-        return [each.path for each in await _zip._find_members(home, entries)]
+        return [path for path, _ in await _zip._find_members(home, entries)]
 
     async def test_repeated_selection_is_packed_once(self):
         await self.put("folder/a", b"x", x_nc_webdav_auto_mkcol="1")

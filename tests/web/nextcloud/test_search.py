@@ -52,6 +52,13 @@ class SearchTests(ClientCase):
         media = _MEDIA.format(before=1_600_000_001)
         self.assertEqual(await self.search(media), ["a.jpg"])
 
+    async def test_range_can_be_wider_than_the_times_of_files(self) -> None:
+        date = "<d:literal>0001-01-01T00:00:00Z</d:literal>"
+        where = f"<d:gt><d:prop><d:getlastmodified/></d:prop>{date}</d:gt>"
+        self.assertEqual(
+            await self.search(where, scope="/files/ann/2026/trip"), ["2026/trip/c.JPEG"]
+        )
+
     async def test_recent_uploads_include_old_photos(self) -> None:
         self.now += 100
         await self.put("old.jpg", b"x", x_oc_mtime="1000")

@@ -1,4 +1,4 @@
-"""Paths of files in the addresses of WebDAV requests."""
+"""Paths of resources in the addresses of WebDAV requests."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from urllib.parse import quote, unquote_to_bytes
 
 from attrs import frozen
 
-from penncloud.services.files.locks import Path
+from penncloud.services.base.locks import Path
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import is_same_origin
@@ -19,12 +19,12 @@ _MAX_NAMES: Final = 512
 
 @frozen
 class Root:
-    """The address of a user's root folder, for example `/dav`, percent-encoded."""
+    """The address of a user's root collection, for example `/dav`, percent-encoded."""
 
     address: str
 
     def path(self, address: bytes) -> Path:
-        """Return the path of a file or folder, given its address without host. Raises WebError."""
+        """Return the path of a resource, given its address without host. Raises WebError."""
         if b"#" in address:
             raise WebError(400, "The address contains a fragment.")
         root = _names(self.address.encode())
@@ -33,12 +33,12 @@ class Root:
             raise WebError(404, "There is no file or folder at this address.")
         return names[len(root) :]
 
-    def href(self, path: Path, *, is_folder: bool) -> str:
-        """Return the address of a file or folder, percent-encoded. That of a folder ends with a slash."""
+    def href(self, path: Path, *, is_collection: bool) -> str:
+        """Return the address of a resource, percent-encoded. That of a collection ends with a slash."""
         if not path:
             return f"{self.address}/"
         name = quote(path[-1], safe="")
-        return f"{self.address}{_encode(path[:-1])}/{name}{'/' if is_folder else ''}"
+        return f"{self.address}{_encode(path[:-1])}/{name}{'/' if is_collection else ''}"
 
     def destination(self, request: WebRequest) -> Path:
         """Return the path in the header Destination. Raises WebError."""

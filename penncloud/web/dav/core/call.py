@@ -1,31 +1,28 @@
-"""A WebDAV request: the files that it is about, and its conditions and locks."""
+"""A WebDAV request: the resource that it is about, and its conditions and locks."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from typing import Any
 
-from attrs import define, field, frozen
+from attrs import define, field
 
-from penncloud.services.files import Entry, Folder, Home, Item, NoSuchEntry, ReadOnly
-from penncloud.services.files.locks import Lock, Locks, Path, check_locks, is_below
+from penncloud.services.base.locks import (
+    Lock,
+    Locked,
+    Locks,
+    Path,
+    ReadOnlyLocks,
+    check_locks,
+    is_below,
+)
+from penncloud.web.core.conditions import check_conditions
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
-from penncloud.web.dav.core.addresses import Root
+from penncloud.web.dav.core.errors import locked_error
 from penncloud.web.dav.core.if_header import ConditionList, IfHeader
-
-
-@frozen
-class Target:
-    """Path at which a file or folder is created. `existing` is the entry that it replaces, or None."""
-
-    path: Path
-    folder: Folder
-    existing: Entry | None
-
-    @property
-    def name(self) -> str:
-        return self.path[-1]
+from penncloud.web.dav.core.resources import Resource, ResourceTree, Target
 
 
 @define
@@ -33,16 +30,17 @@ class Call:
     """A request, and what all methods need."""
 
     request: WebRequest
-    root: Root
+    tree: ResourceTree[Any]
     path: Path
-    home: Home
     if_header: IfHeader
-    # By the first name of their path: everything below a shared folder has the locks of its owner.
+    # By the first name of their path: everything below a shared collection has the locks of its owner.
     _locks: dict[Path, tuple[Locks, Sequence[Lock]]] = field(factory=dict)
 
-    async def entry(self) -> Entry:
-        """Return the file or folder at the address."""
-        return await self.home.lookup(self.path)
+    async def resource(self) -> Resource:
+        """Return the resource at the address. Raises WebError if a condition on it is false."""
+        resource: Resource = await self.tree.lookup(self.path)
+        check_conditions(self.request, resource)
+        return resource
 
     def depth(self, default: str) -> str:
         """Return the header Depth: "0", "1" or "infinity". Raises WebError."""
@@ -51,32 +49,14 @@ class Call:
             raise WebError(400, "The header Depth must be 0, 1 or infinity.")
         return depth
 
-    def respond(self, status: int) -> bytes:
-        """Set the status of a response without a body."""
-        self.request.setResponseCode(status)
-        return b""
-
-    @property
-    def is_conditional(self) -> bool:
-        """Whether the client has checked in which state the file or folder is."""
-        names = ("if-match", "if-none-match", "if-unmodified-since", "if")
-        return any(self.request.getHeader(name) is not None for name in names)
-
-    def item(self, entry: Entry) -> Item:
-        """Return the entry for a change. Conditions have to be true until then."""
-        return Item(entry.folder, entry.name, entry.version if self.is_conditional else None)
-
-    async def target(self, path: Path) -> Target:
-        """Return where to create `path`. Raises WebError if its folder does not exist."""
+    async def target(self, path: Path) -> Target[Resource]:
+        """Return where to create `path`. Raises WebError if its collection does not exist."""
         if not path:
             raise WebError(403, "The root folder cannot be changed.")
-        try:
-            folder = await self.home.resolve(path[:-1])
-        except NoSuchEntry:
-            folder = None
-        if not isinstance(folder, Folder):
+        target = await self.tree.target(path)
+        if target is None:
             raise WebError(409, "The folder does not exist.")
-        return Target(path, folder, await self.home.find(folder.id, path[-1]))
+        return target
 
     async def locks_for(self, path: Path) -> Sequence[Lock]:
         """Return the locks that can cover a path, which are read once until `forget_locks`."""
@@ -85,7 +65,7 @@ class Call:
 
     async def _read_locks(self, path: Path) -> tuple[Locks, Sequence[Lock]]:
         if path[:1] not in self._locks:
-            stored = await self.home.locks(path)
+            stored = await self.tree.locks(path)
             self._locks[path[:1]] = stored, await stored.all()
         return self._locks[path[:1]]
 
@@ -96,9 +76,9 @@ class Call:
     async def own_locks(self, path: Path) -> Sequence[Lock]:
         """Return those of `locks_for` whose tokens the client has sent, and which the user has created.
 
-        Everybody who can read a file sees its tokens, so a token alone is not enough (RFC 4918, 6.4).
+        Everybody who can read a resource sees its tokens, so a token alone is not enough (RFC 4918, 6.4).
         """
-        tokens, users = self.if_header.tokens, ("", self.request.login.name)
+        tokens, users = self.if_header.tokens, ("", self.tree.user)
         locks = await self.locks_for(path)
         return [lock for lock in locks if lock.token in tokens and lock.user in users]
 
@@ -115,15 +95,15 @@ class Call:
     async def _is_true(self, conditions: ConditionList) -> bool:
         url = conditions.url.encode()
         try:
-            path = self.root.path_of_url(self.request, url) if url else self.path
+            path = self.tree.root.path_of_url(self.request, url) if url else self.path
         except WebError:
             # RFC 4918, 10.4.4: an address without a resource has no lock and no ETag.
             return all(each.negated for each in conditions.conditions)
         tokens = {lock.token for lock in await self.locks_for(path) if lock.covers(path)}
         etag = ""
         if any(each.etag for each in conditions.conditions):
-            with suppress(NoSuchEntry):
-                etag = f'"{(await self.home.lookup(path)).etag}"'
+            with suppress(self.tree.not_found):
+                etag = f'"{(await self.tree.lookup(path)).etag}"'
         return all(
             (each.token in tokens if each.token else each.etag == etag) != each.negated
             for each in conditions.conditions
@@ -138,9 +118,28 @@ class Call:
         check_locks(locks, tokens, path, changes_folder=changes_folder, is_tree=is_tree)
 
     async def remove_locks(self, path: Path) -> None:
-        """Remove the locks on a file or folder that was moved or deleted after `check_locks`."""
+        """Remove the locks on a resource that was moved or deleted after `check_locks`."""
         # As read before the change: now the path of something shared no longer leads to its owner.
         stored, locks = await self._read_locks(path)
         if any(lock.path == path or is_below(lock.path, path) for lock in locks):
-            with suppress(ReadOnly):
+            with suppress(ReadOnlyLocks):
                 await stored.remove_tree(path)
+
+
+Handler = Callable[[Call], Awaitable[bytes | None]]
+
+
+async def run(handler: Handler, tree: ResourceTree[Any], path: Path) -> bytes | None:
+    """Let a function respond to a request for `path`, if the header If is true. Raises WebError."""
+    call = Call(tree.request, tree, path, IfHeader.parse(tree.request.getHeader("if")))
+    try:
+        await call.check_if_header()
+        return await handler(call)
+    except Locked as error:
+        raise locked_error(error, tree.root, "lock-token-submitted") from error
+
+
+def respond(request: WebRequest, status: int) -> bytes:
+    """Set the status of a response without a body."""
+    request.setResponseCode(status)
+    return b""

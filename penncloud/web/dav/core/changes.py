@@ -1,80 +1,117 @@
-"""The methods COPY, MOVE and DELETE (RFC 4918, 9.6, 9.8 and 9.9)."""
+"""The methods PUT, MKCOL, DELETE, COPY and MOVE (RFC 4918, 9.3 and 9.6 to 9.9)."""
 
 from __future__ import annotations
 
-import math
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any
 
-from penncloud.services.files import Entry, Item
-from penncloud.services.files.locks import is_below
+from penncloud.services.base.blobs import INLINE_BYTES
+from penncloud.services.base.concurrency import both
+from penncloud.services.base.locks import is_below
 from penncloud.web.core.conditions import check_conditions
 from penncloud.web.core.errors import WebError
-from penncloud.web.dav.core.call import Call, Target
-from penncloud.web.dav.files.times import Times
+from penncloud.web.dav.core.call import Call, respond
+from penncloud.web.dav.core.errors import not_allowed
+from penncloud.web.dav.core.resources import Resource, Target
+
+
+async def put(call: Call) -> bytes:
+    request = call.request
+    if request.getHeader("content-range") is not None:
+        raise WebError(400, "Only whole files can be uploaded.")
+    # A small content is received first, so that everything has to be checked only once.
+    small = await request.load_small(INLINE_BYTES)
+    if small is not None:
+        # The resource or its locks can have changed while the content arrived.
+        await call.check_if_header()
+
+    async def pieces(target: Target[Resource]) -> AsyncIterator[bytes]:
+        async for piece in request.body:
+            yield piece
+        # Another client can have locked the resource in the meantime.
+        call.forget_locks()
+        await call.check_locks(call.path, changes_folder=target.existing is None)
+
+    def write(target: Target[Resource], overwrite: bool) -> Awaitable[Resource]:
+        content = pieces(target) if small is None else small
+        return call.tree.write(target, content, overwrite=overwrite)
+
+    return await store(call, write)
+
+
+async def store(call: Call, write: Callable[[Target[Any], bool], Awaitable[Resource]]) -> bytes:
+    """Check what PUT checks, and respond. `write` gets `target` and `overwrite` of `ResourceTree.write`."""
+    if not call.path:
+        raise not_allowed("A folder cannot be replaced by a file.")
+    target, _ = await both(call.target(call.path), call.locks_for(call.path))
+    if target.existing is not None and target.existing.is_collection:
+        raise not_allowed("A folder cannot be replaced by a file.")
+    check_conditions(call.request, target.existing)
+    await call.check_locks(call.path, changes_folder=target.existing is None)
+    # With a condition, replace only the version for which it was checked.
+    return _created(call, target, await write(target, not call.tree.is_conditional))
+
+
+async def mkcol(call: Call) -> bytes:
+    if call.request.data:
+        raise WebError(415, "A folder is created without a body.")
+    if not call.path:
+        raise not_allowed("The folder already exists.")
+    target = await call.target(call.path)
+    # Before rights and locks: clients create the collections of a path without looking whether they exist.
+    if target.existing is not None:
+        raise not_allowed(f"“{target.name}” already exists here.")
+    check_conditions(call.request, None)
+    await call.check_locks(call.path, changes_folder=True)
+    return _created(call, target, await call.tree.create_collection(target))
 
 
 async def delete(call: Call) -> bytes:
-    entry = await _movable(call)
-    # A client that sends another depth may not mean to delete the contents.
-    if entry.is_folder and call.depth("infinity") != "infinity":
+    resource = await _movable(call)
+    # A client that sends another depth may not mean to delete the members.
+    if resource.is_collection and call.depth("infinity") != "infinity":
         raise WebError(400, "A folder can only be deleted with its contents (Depth: infinity).")
     await call.check_locks(call.path, changes_folder=True, is_tree=True)
-    await call.home.delete_replaced(call.item(entry))
+    await call.tree.delete(resource)
     await call.remove_locks(call.path)
-    return call.respond(204)
+    return respond(call.request, 204)
 
 
-async def move(call: Call) -> tuple[Target, Entry]:
-    """Return the destination and the moved entry. The header Depth has no meaning (RFC 4918, 9.9.2)."""
+async def move(call: Call) -> bytes:
+    """The header Depth has no meaning here (RFC 4918, 9.9.2)."""
     source = await _movable(call)
-    target = await _destination(call, has_contents=source.is_folder)
+    target = await _destination(call, has_contents=source.is_collection)
     await call.check_locks(call.path, changes_folder=True, is_tree=True)
-    item, overwrite = call.item(source), _may_overwrite(call)
-    # rclone never moves onto a file: it deletes that one first.
-    is_rclone = (call.request.getHeader("user-agent") or "").startswith("rclone/")
-    if is_rclone and overwrite and target.existing is None:
-        await call.home.undelete_target(item, target.folder.id, target.name)
-    moved = await call.home.move([item], target.folder.id, target.name, overwrite=overwrite)
-    entry = moved.single()
+    moved = await call.tree.move(source, target, overwrite=_may_overwrite(call))
     await call.remove_locks(call.path)
-    if entry.owner:
-        # Only the name of something shared is stored with the user. Its ETag and times are the owner's.
-        entry = await call.home.lookup(target.path)
-    return target, await _set_times(call, target, entry)
+    return _created(call, target, moved)
 
 
-async def copy(call: Call) -> tuple[Target, Entry]:
-    """Return the destination and the copy."""
-    source = await call.entry()
-    check_conditions(call.request, source)
+async def copy(call: Call) -> bytes:
+    source = await call.resource()
     # The RFC has no depth 1 here. Libraries that send it expect a complete copy, as Nextcloud makes it.
-    is_shallow = source.is_folder and call.depth("infinity") == "0"
-    target = await _destination(call, has_contents=source.is_folder and not is_shallow)
-    if is_shallow:
-        item = Item(target.folder.id, target.name)
-        if target.existing:
-            (await call.home.delete([item])).single()
-        entry = await call.home.create_folder(target.folder.id, target.name)
-        if source.properties:
-            entry = await call.home.change(item, properties=source.properties)
-    else:
-        entry = await call.home.copy(
-            call.item(source), target.folder.id, target.name, overwrite=_may_overwrite(call)
-        )
-    return target, await _set_times(call, target, entry)
+    is_shallow = source.is_collection and call.depth("infinity") == "0"
+    target = await _destination(call, has_contents=source.is_collection and not is_shallow)
+    overwrite = _may_overwrite(call)
+    copied = await call.tree.copy(source, target, overwrite=overwrite, is_shallow=is_shallow)
+    return _created(call, target, copied)
 
 
-async def _movable(call: Call) -> Entry:
-    """Return the entry, which is to be moved or deleted. Raises WebError."""
+def _created(call: Call, target: Target[Resource], resource: Resource) -> bytes:
+    call.tree.add_headers(resource)
+    return respond(call.request, 204 if target.existing else 201)
+
+
+async def _movable(call: Call) -> Resource:
+    """Return the resource, which is to be moved or deleted. Raises WebError."""
     if not call.path:
         raise WebError(403, "The root folder cannot be moved or deleted.")
-    entry = await call.entry()
-    check_conditions(call.request, entry)
-    return entry
+    return await call.resource()
 
 
-async def _destination(call: Call, *, has_contents: bool) -> Target:
+async def _destination(call: Call, *, has_contents: bool) -> Target[Resource]:
     """Return the destination, if the client may write there. Raises WebError, Locked."""
-    path = call.root.destination(call.request)
+    path = call.tree.root.destination(call.request)
     may_overwrite = _may_overwrite(call)
     if path == call.path or is_below(call.path, path):
         raise WebError(403, "A folder cannot be replaced by itself or something in it.")
@@ -93,17 +130,3 @@ def _may_overwrite(call: Call) -> bool:
     if value not in ("T", "F"):
         raise WebError(400, "The header Overwrite must be T or F.")
     return value == "T"
-
-
-async def _set_times(call: Call, target: Target, entry: Entry) -> Entry:
-    """Give the entry at the destination the times in the headers of the request."""
-    times = Times.of(call.request)
-    # rclone sends the present time of the file with each move, in whole seconds.
-    is_same = times.modified in (None, entry.modified, math.floor(entry.modified))
-    if not is_same or times.created is not None:
-        if entry.is_read_only:
-            return entry  # Readers can rename what is shared with them, but not change it.
-        item = Item(target.folder.id, target.name)
-        entry = await call.home.change(item, modified=times.modified, created=times.created)
-    times.confirm(call.request)
-    return entry

@@ -2,22 +2,17 @@
 
 from __future__ import annotations
 
-from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.blobs import UploadExpired
-from penncloud.services.files import (
-    Changed,
-    IntoItself,
-    NameTaken,
-    NoSuchEntry,
-    ReadOnly,
-    SharedEntry,
-    TooManyProperties,
-)
-from penncloud.services.files.locks import Locked, TooManyLocks
+from typing import Final
+
+from penncloud.services.base.locks import Locked
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.addresses import Root
-from penncloud.web.dav.core.xml import CONTENT_TYPE, DECLARATIONS, HEADER, escape
+from penncloud.web.dav.core.xml import document, escape
+
+METHODS: Final = (
+    "OPTIONS, GET, HEAD, PUT, DELETE, PROPFIND, PROPPATCH, MKCOL, COPY, MOVE, LOCK, UNLOCK"
+)
 
 
 class DavError(WebError):
@@ -30,34 +25,16 @@ class DavError(WebError):
 
 def error_body(request: WebRequest, error: WebError) -> bytes:
     """Return the body of an error response. Clients based on SabreDAV show the message."""
-    request.setHeader("content-type", CONTENT_TYPE)
     condition = error.condition if isinstance(error, DavError) else ""
-    return (
-        f"{HEADER}<d:error{DECLARATIONS}>{condition}"
-        f"<s:message>{escape(error.message)}</s:message></d:error>\n"
-    ).encode()
+    return document(request, "error", f"{condition}<s:message>{escape(error.message)}</s:message>")
 
 
 def locked_error(error: Locked, root: Root, condition: str) -> DavError:
     """Return the response that names a lock which is in the way."""
-    href = escape(root.href(error.lock.path, is_folder=False))
+    href = escape(root.href(error.lock.path, is_collection=False))
     return DavError(423, sentence(error), f"<d:{condition}><d:href>{href}</d:href></d:{condition}>")
 
 
-def web_error(error: PennCloudError, root: Root) -> WebError:
-    """Return the response for an error of the file service."""
-    message = sentence(error)
-    match error:
-        case Locked():
-            return locked_error(error, root, "lock-token-submitted")
-        case NoSuchEntry():
-            return WebError(404, message)
-        case Changed() | NameTaken():
-            return WebError(412, message)
-        case IntoItself() | UploadExpired():
-            return WebError(409, message)
-        case ReadOnly() | SharedEntry():
-            return WebError(403, message)
-        case TooManyLocks() | TooManyProperties():
-            return WebError(507, message)
-    return WebError(400, message)
+def not_allowed(message: str) -> WebError:
+    """Return the error for an impossible MKCOL or PUT, with the other methods (RFC 9110, 15.5.6)."""
+    return WebError(405, message, {"allow": METHODS.replace(" PUT,", "").replace(" MKCOL,", "")})

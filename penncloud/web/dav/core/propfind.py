@@ -1,93 +1,104 @@
-"""The method PROPFIND (RFC 4918, 9.1)."""
+"""The method PROPFIND (RFC 4918, 9.1), and the listings that reports and searches share with it."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from contextlib import aclosing
+from collections.abc import AsyncIterator, Sequence
+from typing import Any, Final
 
-from attrs import evolve
-
-from penncloud.services.files import ROOT, Entry, NoSuchEntry
-from penncloud.services.files.favourites import FAVOURITE, is_shared
-from penncloud.services.files.locks import Path
-from penncloud.web.core.conditions import check_conditions
+from penncloud.services.base.concurrency import gather
+from penncloud.web.core.errors import ClientGone
 from penncloud.web.dav.core.call import Call
-from penncloud.web.dav.core.depth import covered
-from penncloud.web.dav.core.properties import (
-    LOCKDISCOVERY,
-    OWNER_ID,
-    OWNER_NAME,
-    QUOTA_AVAILABLE,
-    QUOTA_USED,
-    Context,
-    Property,
-    Responses,
-    requested_names,
-)
-from penncloud.web.dav.core.xml import MultistatusStream, PropertyQuery
+from penncloud.web.dav.core.errors import DavError
+from penncloud.web.dav.core.properties import LOCKDISCOVERY, Responses
+from penncloud.web.dav.core.resources import R, Resource, ResourceTree
+from penncloud.web.dav.core.xml import MultistatusStream, PropertyQuery, parse_propfind
+
+# What `Depth: infinity` can list. Each collection needs a read of its own.
+MAX_DEEP_RESOURCES: Final = 100_000
+MAX_DEEP_COLLECTIONS: Final = 10_000
+# They are counted before the response begins. Up to so many are kept meanwhile; more are read again.
+_KEPT_RESOURCES: Final = 5000
+# Collections that are read at the same time.
+_PARALLEL: Final = 8
 
 
-class Describer:
-    """Reads what the requested properties need besides the entries, and writes the `response` elements.
+class Listing:
+    """A multistatus response with the requested properties of resources."""
 
-    Owner, locks and free space are read once for the user's own files, and once for each shared folder.
-    """
-
-    def __init__(
-        self,
-        call: Call,
-        properties: Mapping[str, Property],
-        query: PropertyQuery,
-        context: Context,
-    ) -> None:
+    def __init__(self, call: Call, query: PropertyQuery) -> None:
         self._call = call
-        self._query = query
-        self._context = context
-        self._properties = properties
-        self._names = frozenset(requested_names(properties, query))
-        # By the name of the shared file or folder in the root; "" for the user's own files.
-        self._responses: dict[str, Responses] = {}
+        self._responses = Responses(call.tree, call.tree.properties, query)
+        self.stream = MultistatusStream(call.request)
 
-    async def describe(
-        self, found: Sequence[tuple[Path, Entry]], stream: MultistatusStream
-    ) -> None:
-        """Write the elements for files and folders with their paths."""
-        if FAVOURITE in self._names and self._context.favourites is not None:
-            await self._context.favourites.load([entry for _, entry in found])
-        for path, entry in found:
-            share = path[0] if is_shared(entry) else ""
-            if share not in self._responses:
+    async def add(self, resources: Sequence[Resource]) -> None:
+        call, names = self._call, self._responses.names
+        for resource in await call.tree.prepare(resources, names):
+            if LOCKDISCOVERY in names:
                 try:
-                    context = await self._load(share)
-                except NoSuchEntry:
+                    resource.locks = await call.locks_for(resource.share)
+                except call.tree.not_found:
                     continue  # The share has just ended.
-                self._responses[share] = Responses(self._properties, self._query, context)
-            await stream.add(self._responses[share].response(entry, path))
-
-    async def _load(self, share: str) -> Context:
-        home, context = self._call.home, self._context
-        needs_usage = not self._names.isdisjoint((QUOTA_AVAILABLE, QUOTA_USED))
-        needs_owner = not self._names.isdisjoint((OWNER_ID, OWNER_NAME))
-        folder_id: str | None = ROOT
-        if share and (needs_usage or needs_owner):
-            top = await home.lookup((share,))
-            context = evolve(context, sharer=top.owner)
-            folder_id = top.id if top.is_folder else None
-        if needs_usage and folder_id is not None:
-            context = evolve(context, usage=await home.usage(folder_id))
-        if LOCKDISCOVERY in self._names:
-            context = evolve(context, locks=await self._call.locks_for((share,) if share else ()))
-        return context
+            await self.stream.add(self._responses.response(resource))
 
 
-async def propfind(call: Call, describer: Describer) -> None:
-    request = call.request
+async def propfind(call: Call) -> None:
+    listing = Listing(call, parse_propfind(call.request))
     # Without the header, the RFC recommends infinity. Clients that omit it expect one level, as in Nextcloud.
     depth = call.depth("1")
-    entry = await call.entry()
-    check_conditions(request, entry)
-    stream = MultistatusStream(request)
-    async with aclosing(covered(call.home, call.path, entry, depth)) as pages:
-        async for found in pages:
-            await describer.describe(found, stream)
-    await stream.finish()
+    top = await call.resource()
+    await listing.add([top])
+    if top.is_collection and depth != "0":
+        pages = below(call.tree, top, is_deep=False) if depth == "1" else _counted(call.tree, top)
+        async for page in pages:
+            await listing.add(page)
+    await listing.stream.finish()
+
+
+async def below(tree: ResourceTree[R], top: R, *, is_deep: bool) -> AsyncIterator[Sequence[R]]:
+    """Yield the members of a collection in pages, and if `is_deep`, theirs after them.
+
+    Only the collections of a few pages for each level are held in memory.
+    """
+
+    async def read(collection: R, cursor: str | None) -> tuple[Sequence[R], str | None]:
+        try:
+            return await tree.members(collection, cursor)
+        except tree.not_found:
+            if collection is top:
+                raise
+            return (), None  # It has been deleted since it was listed, or its share has ended.
+
+    pending: list[tuple[R, str | None]] = [(top, None)]
+    while pending:
+        if tree.request.is_gone:
+            raise ClientGone("the client closed the connection")
+        batch = [pending.pop() for _ in range(min(_PARALLEL, len(pending)))]
+        pages = await gather(read(*each) for each in batch)
+        for (collection, _), (members, cursor) in zip(batch, pages, strict=True):
+            if cursor is not None:
+                pending.append((collection, cursor))
+            if is_deep:
+                pending += [(each, None) for each in reversed(members) if each.is_collection]
+            yield members
+
+
+async def _counted(tree: ResourceTree[Any], top: Resource) -> AsyncIterator[Sequence[Resource]]:
+    """Yield everything below a collection. If that is too much, raise DavError before the first page."""
+    kept: list[Resource] = []
+    resources = collections = 0
+    async for page in below(tree, top, is_deep=True):
+        resources += len(page)
+        collections += sum(each.is_collection for each in page)
+        if resources > MAX_DEEP_RESOURCES or collections > MAX_DEEP_COLLECTIONS:
+            text = (
+                f"Depth: infinity lists at most {MAX_DEEP_RESOURCES:,} entries and"
+                f" {MAX_DEEP_COLLECTIONS:,} folders. List the folders with Depth: 1."
+            )
+            raise DavError(403, text, "<d:propfind-finite-depth/>")
+        if resources <= _KEPT_RESOURCES:
+            kept += page
+    if resources <= _KEPT_RESOURCES:
+        yield kept
+        return
+    async for page in below(tree, top, is_deep=True):
+        yield page

@@ -24,11 +24,16 @@ MAX_ELEMENTS: Final = 5000
 MAX_DEPTH: Final = 100
 # A namespace is copied into each name that uses it, and `xml:lang` into each property.
 MAX_NAMESPACE_CHARS: Final = 500
-# Properties in one request. The response repeats their names for each file.
+# Properties in one request. The response repeats their names for each resource.
 MAX_PROPERTIES: Final = 256
 MAX_NAMES_CHARS: Final = 32 * 1024
 # Part of a multistatus response that is collected before it is sent.
 _HELD_CHARS: Final = 1024 * 1024
+
+# Statuses of properties (RFC 4918, 9.2.1).
+OK: Final = "200 OK"
+PROTECTED: Final = "403 Forbidden"
+BAD_VALUE: Final = "409 Conflict"
 
 # Prefixes that are declared in the root element of each response.
 _PREFIXES: Final = {
@@ -39,8 +44,6 @@ _PREFIXES: Final = {
 }
 _DECLARATIONS: Final = [f' xmlns:{prefix}="{namespace}"' for namespace, prefix in _PREFIXES.items()]
 DECLARATIONS: Final = "".join(_DECLARATIONS)
-MULTISTATUS_START: Final = f"{HEADER}<d:multistatus{DECLARATIONS}>\n"
-MULTISTATUS_END: Final = "</d:multistatus>\n"
 _LANGUAGE: Final = "{http://www.w3.org/XML/1998/namespace}lang"
 # So that the stored properties of clients have these prefixes, too.
 for _namespace, _prefix in _PREFIXES.items():
@@ -76,8 +79,8 @@ class Tag:
         return Tag(f"<{tag}{declaration}>", f"</{tag}>", f"<{tag}{declaration}/>")
 
 
-def parse(request: WebRequest, root: str, namespace: str = "DAV:") -> Element | None:
-    """Return the body, whose root element has to be `root`, or None if it is empty. Raises WebError."""
+def parse(request: WebRequest, root: str = "") -> Element | None:
+    """Return the body, or None if it is empty. Raises WebError, also if it is not the element `DAV:root`."""
     if not request.data.strip():
         return None
     # XML allows no space before its declaration, but templates in programs often begin with a new line.
@@ -87,7 +90,7 @@ def parse(request: WebRequest, root: str, namespace: str = "DAV:") -> Element | 
         element: Element = fromstring(data, forbid_dtd=True)
     except (ExpatError, ParseError, ValueError, LookupError) as error:
         raise WebError(400, f"The body is not valid XML: {error}.") from error
-    if element.tag != f"{{{namespace}}}{root}":
+    if root and element.tag != f"{{DAV:}}{root}":
         raise WebError(400, f"The body is not a {root} element.")
     return element
 
@@ -138,15 +141,10 @@ def stored_text(xml: str) -> str:
     return "".join(fromstring(f"<stored{DECLARATIONS}>{xml}</stored>").itertext())
 
 
-def start_multistatus(request: WebRequest) -> None:
-    request.setResponseCode(207, b"Multi-Status")
+def document(request: WebRequest, root: str, content: str) -> bytes:
+    """Set the content type, and return a body with the element `DAV:root`."""
     request.setHeader("content-type", CONTENT_TYPE)
-
-
-def multistatus(request: WebRequest, responses: str) -> bytes:
-    """Set the status 207 and return the body for some `response` elements."""
-    start_multistatus(request)
-    return f"{MULTISTATUS_START}{responses}{MULTISTATUS_END}".encode()
+    return f"{HEADER}<d:{root}{DECLARATIONS}>{content}</d:{root}>\n".encode()
 
 
 @define
@@ -154,7 +152,7 @@ class MultistatusStream:
     """A multistatus response of any length, which is sent while it is written. Methods raise ClientGone."""
 
     _request: WebRequest
-    _held: list[str] = field(factory=lambda: [MULTISTATUS_START], init=False)
+    _held: list[str] = field(factory=list, init=False)
     _held_chars: int = field(default=0, init=False)
 
     async def add(self, response: str) -> None:
@@ -165,13 +163,15 @@ class MultistatusStream:
 
     async def flush(self) -> None:
         if not self._request.startedWriting:
-            start_multistatus(self._request)
+            self._request.setResponseCode(207, b"Multi-Status")
+            self._request.setHeader("content-type", CONTENT_TYPE)
+            self._held.insert(0, f"{HEADER}<d:multistatus{DECLARATIONS}>\n")
         data = "".join(self._held).encode()
         self._held, self._held_chars = [], 0
         await self._request.send(data)
 
     async def finish(self) -> None:
-        self._held.append(MULTISTATUS_END)
+        self._held.append("</d:multistatus>\n")
         await self.flush()
         self._request.finish()
 
@@ -210,14 +210,20 @@ def property_names(elements: Iterable[Element]) -> list[str]:
     return names
 
 
-def parse_proppatch(request: WebRequest) -> list[tuple[str, Element | None, str]]:
-    """Return the name, new element and XML text of each changed property. A removed one has no element.
+@frozen
+class PropertyChange:
+    """The new element of a property as XML, or None to remove it, and the text in that element."""
 
-    Raises WebError.
-    """
+    name: str
+    xml: str | None = None
+    text: str = ""
+
+
+def parse_proppatch(request: WebRequest) -> list[PropertyChange]:
+    """Raises WebError."""
     root = parse(request, "propertyupdate")
     property_names(() if root is None else root.iterfind("*/{DAV:}prop/*"))
-    changes: list[tuple[str, Element | None, str]] = []
+    changes = []
     for action in () if root is None else root:
         if action.tag not in ("{DAV:}set", "{DAV:}remove"):
             continue
@@ -225,9 +231,10 @@ def parse_proppatch(request: WebRequest) -> list[tuple[str, Element | None, str]
             language = prop.get(_LANGUAGE) or action.get(_LANGUAGE)
             for element in prop:
                 if action.tag == "{DAV:}set":
-                    changes.append((element.tag, element, serialize(element, language)))
+                    text = " ".join(element.itertext()).strip()
+                    changes.append(PropertyChange(element.tag, serialize(element, language), text))
                 else:
-                    changes.append((element.tag, None, ""))
+                    changes.append(PropertyChange(element.tag))
     if not changes:
         raise WebError(400, "The body changes no properties.")
     return changes

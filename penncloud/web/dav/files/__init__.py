@@ -1,1 +1,1 @@
-"""Files in WebDAV."""
+"""Files and folders as resources of WebDAV, with their times, checksums and quotas."""

@@ -54,18 +54,20 @@ class Times:
 
 
 def parse_time(text: str) -> float | None:
-    """Return the Unix time for Unix seconds, a date of RFC 3339 or one of HTTP, or None if it is invalid."""
-    text = text.strip()
-    seconds: float | None
-    if _UNIX_TIME.fullmatch(text):
-        seconds = float(text)
-    else:
-        try:
-            date = datetime.fromisoformat(text.upper())
-            seconds = (date if date.tzinfo else date.replace(tzinfo=UTC)).timestamp()
-        except ValueError:
-            seconds = parse_http_date(text)
+    """Return the Unix time in a text, or None if it is invalid or a file cannot have it."""
+    seconds = parse_any_time(text.strip())
     return seconds if seconds is not None and _EARLIEST <= seconds <= _LATEST else None
+
+
+def parse_any_time(text: str) -> float | None:
+    """Return the Unix time for Unix seconds, a date of RFC 3339 or one of HTTP, or None if it is invalid."""
+    if _UNIX_TIME.fullmatch(text):
+        return float(text)
+    try:
+        date = datetime.fromisoformat(text.upper())
+    except ValueError:
+        return parse_http_date(text)
+    return (date if date.tzinfo else date.replace(tzinfo=UTC)).timestamp()
 
 
 def creation_time(entry: Entry) -> float | None:

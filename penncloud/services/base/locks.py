@@ -1,7 +1,6 @@
-"""Locks on files and folders, which WebDAV clients take while they edit (RFC 4918, 6).
+"""Locks that WebDAV clients take while they edit (RFC 4918, 6).
 
-Row `files/NAME`
-    locks    the locks of the user, a JSON list of `Lock`
+The locks of an owner are one cell, `locks`, in a row of the feature that has the locked things.
 
 A lock belongs to a path, not to an entry, so it does not move with the file. Only WebDAV clients obey locks:
 the web pages ignore them.
@@ -17,9 +16,8 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.files.entries import FilesError, ReadOnly
-from penncloud.services.files.tree import files_row
 from penncloud.store.table import Table
 
 MAX_LOCKS: Final = 500
@@ -44,7 +42,7 @@ class Lock(msgspec.Struct, frozen=True):
         return path == self.path or (self.is_deep and is_below(path, self.path))
 
 
-class Locked(FilesError):
+class Locked(PennCloudError):
     """Another client has locked the file or folder. `lock` is its lock."""
 
     def __init__(self, lock: Lock) -> None:
@@ -53,19 +51,23 @@ class Locked(FilesError):
         self.lock = lock
 
 
-class NoSuchLock(FilesError):
+class NoSuchLock(PennCloudError):
     """There is no lock with this token on the path, or it has expired."""
 
 
-class TooManyLocks(FilesError):
+class TooManyLocks(PennCloudError):
     """The user has `MAX_LOCKS` locks."""
+
+
+class ReadOnlyLocks(PennCloudError):
+    """The user may see the locks, but not change them."""
 
 
 class Locks:
     """The locks on the files of one owner, as a user sees them. Every method raises Unavailable.
 
     now: returns Unix seconds.
-    can_edit: whether the user may change the locks. Otherwise the methods that do so raise ReadOnly.
+    can_edit: whether the user may change the locks. Otherwise the methods that do so raise ReadOnlyLocks.
     root, seen_root: path of a shared file or folder for its owner and for the user. Only locks that cover it
         or something below it are included.
     """
@@ -73,7 +75,7 @@ class Locks:
     def __init__(
         self,
         table: Table,
-        owner: str,
+        row: bytes,
         now: Callable[[], float],
         root: Path = (),
         seen_root: Path = (),
@@ -81,7 +83,7 @@ class Locks:
         can_edit: bool = True,
     ) -> None:
         self._table = table
-        self._row = files_row(owner)
+        self._row = row
         self._now = now
         self._root = root
         self._seen_root = seen_root
@@ -134,24 +136,32 @@ class Locks:
         if len(kept) < len(locks):
             await self._write(kept, version)
 
+    @retry_on_conflict
+    async def remove_user(self, user: str) -> None:
+        """Remove the locks that a user has created, also those that have expired."""
+        locks, version = await self._read(with_expired=True)
+        kept = [lock for lock in locks if lock.user != user]
+        if len(kept) < len(locks):
+            await self._write(kept, version)
+
     def _original(self, path: Path) -> Path:
         return self._root + path[len(self._seen_root) :]
 
     def _seen(self, path: Path) -> Path:
         return self._seen_root + path[len(self._root) :]
 
-    async def _read(self) -> tuple[list[Lock], int]:
+    async def _read(self, *, with_expired: bool = False) -> tuple[list[Lock], int]:
         """Return the locks that have not expired, and the version of their cell."""
         cell = await self._table.get(self._row, _LOCKS)
         if cell is None:
             return [], 0
         now = self._now()
         locks = msgspec.json.decode(cell.value, type=list[Lock])
-        return [lock for lock in locks if lock.expires > now], cell.version
+        return [lock for lock in locks if with_expired or lock.expires > now], cell.version
 
     async def _write(self, locks: Sequence[Lock], version: int) -> None:
         if not self._can_edit:
-            raise ReadOnly
+            raise ReadOnlyLocks("this is shared with you to view, but not to change")
         await self._table.put_if_version(self._row, _LOCKS, version, msgspec.json.encode(locks))
 
 

@@ -1,0 +1,143 @@
+"""What a feature implements to be served by WebDAV: a tree of collections and the resources in them."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
+from typing import Any, ClassVar, Generic, TypeVar
+
+from attrs import define, field, frozen
+
+from penncloud.services.base.locks import Lock, Locks, Path
+from penncloud.services.cloud import Cloud
+from penncloud.web.core.application import ErrorStatuses
+from penncloud.web.core.request import WebRequest
+from penncloud.web.dav.core.addresses import Root
+from penncloud.web.dav.core.xml import OK, PROTECTED, PropertyChange
+
+
+@define
+class Resource:
+    """A collection or one of its members, as it was read. A tree adds its own fields in a subclass."""
+
+    path: Path
+    is_collection: bool
+    etag: str  # without quotes
+    modified: float  # Unix seconds
+    properties: Mapping[str, str]  # the dead ones: "{namespace}name" and the XML text
+    share: Path = ()  # if it belongs to another user: the first name of `path`
+    locks: Sequence[Lock] = field(default=(), init=False)  # the core adds them for listings
+
+
+R = TypeVar("R", bound=Resource)
+
+
+@frozen
+class Target(Generic[R]):
+    """Path at which a resource is created, the id of its collection, and the resource that it replaces."""
+
+    path: Path
+    parent_id: str
+    existing: R | None
+
+    @property
+    def name(self) -> str:
+        return self.path[-1]
+
+
+@frozen
+class Property:
+    """A live property: the server computes its value. All others are dead: clients set them with PROPPATCH.
+
+    value: is called with a resource and its tree. Returns the content of the element as XML, or None if the
+        resource does not have the property.
+    in_allprop: clients that want all properties get it, too.
+    needs_lock: it is a part of the resource, so a lock prevents changes of it.
+    """
+
+    value: Callable[[Any, Any], str | None]
+    in_allprop: bool = True
+    needs_lock: bool = True
+
+
+class ResourceTree(ABC, Generic[R]):
+    """The resources that a user sees below `root`, for one request.
+
+    The core checks headers, conditions and locks before it calls a method, and the tree checks the user's
+    rights. If `is_conditional`, a change has to fail unless its resource is still as it was read.
+    """
+
+    # Includes `properties.STANDARD`.
+    properties: ClassVar[Mapping[str, Property]]
+    # The status for each error of the methods, and the error for a resource that does not exist.
+    errors: ClassVar[ErrorStatuses]
+    not_found: ClassVar[type[Exception]]
+    # For the header DAV (RFC 4918, 10.1).
+    compliance: ClassVar[str] = "1, 2"
+
+    def __init__(self, cloud: Cloud, request: WebRequest, root: Root) -> None:
+        self.cloud = cloud
+        self.request = request
+        self.root = root
+        self.user = request.login.name
+
+    @property
+    def is_conditional(self) -> bool:
+        """Whether the client has checked in which state the resource is."""
+        names = ("if-match", "if-none-match", "if-unmodified-since", "if")
+        return any(self.request.getHeader(name) is not None for name in names)
+
+    @abstractmethod
+    async def lookup(self, path: Path) -> R:
+        """Return the resource at a path. Raises `not_found`."""
+
+    @abstractmethod
+    async def target(self, path: Path) -> Target[R] | None:
+        """Return where to create a path other than the root, or None if its collection does not exist."""
+
+    @abstractmethod
+    async def members(self, collection: R, cursor: str | None) -> tuple[Sequence[R], str | None]:
+        """Return a page of a collection, and the cursor of the next one. Raises `not_found`."""
+
+    @abstractmethod
+    async def locks(self, path: Path, *, is_new: bool = False) -> Locks:
+        """Return the locks for a path, which depend on its first name only. `is_new`: it will be created."""
+
+    async def prepare(self, resources: Sequence[R], names: Collection[str]) -> Sequence[R]:
+        """Read what the live properties with these names need. Return the resources that still exist."""
+        return resources
+
+    def add_headers(self, resource: R) -> None:
+        """Set the headers that describe a resource which is read or was created."""
+        self.request.setHeader("etag", f'"{resource.etag}"')
+
+    @abstractmethod
+    async def read(self, resource: R) -> bytes | None:
+        """Set the content type and return the content, or send the whole response and return None."""
+
+    @abstractmethod
+    async def write(
+        self, target: Target[R], content: bytes | AsyncIterator[bytes], *, overwrite: bool
+    ) -> R:
+        """Store a content. Without `overwrite`, it may only replace `target.existing` as that was read."""
+
+    @abstractmethod
+    async def create_collection(self, target: Target[R]) -> R: ...
+
+    @abstractmethod
+    async def delete(self, resource: R) -> None: ...
+
+    @abstractmethod
+    async def move(self, source: R, target: Target[R], *, overwrite: bool) -> R: ...
+
+    @abstractmethod
+    async def copy(self, source: R, target: Target[R], *, overwrite: bool, is_shallow: bool) -> R:
+        """Copy a resource. `is_shallow`: it is a collection, and its members are left out."""
+
+    def check_property(self, resource: R, change: PropertyChange) -> str:
+        """Return the status of a change (RFC 4918, 9.2.1), without making it."""
+        return PROTECTED if change.name in self.properties else OK
+
+    @abstractmethod
+    async def change_properties(self, resource: R, changes: Sequence[PropertyChange]) -> None:
+        """Make changes that `check_property` has accepted, in their order."""

@@ -1,0 +1,260 @@
+"""The files of a user, including those that others share, as a tree of resources."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from functools import cached_property
+from typing import Any, Final
+
+from penncloud.services.base.blobs import UploadExpired
+from penncloud.services.base.locks import Locks, Path
+from penncloud.services.cloud import Cloud
+from penncloud.services.files import (
+    ROOT,
+    Changed,
+    Entry,
+    FilesError,
+    Folder,
+    IntoItself,
+    Item,
+    NameTaken,
+    NoSuchEntry,
+    ReadOnly,
+    SharedEntry,
+    TooManyProperties,
+)
+from penncloud.services.files.favourites import FAVOURITE, Favourites
+from penncloud.services.identity.quotas import Usage
+from penncloud.web.core.errors import sentence
+from penncloud.web.core.request import WebRequest
+from penncloud.web.dav.core.addresses import Root
+from penncloud.web.dav.core.errors import not_allowed
+from penncloud.web.dav.core.resources import ResourceTree, Target
+from penncloud.web.dav.core.xml import BAD_VALUE, OK, PROTECTED, PropertyChange
+from penncloud.web.dav.files.checksums import Checksum
+from penncloud.web.dav.files.properties import (
+    CHECKSUMS,
+    OWNER_ID,
+    OWNER_NAME,
+    PROPERTIES,
+    QUOTA_AVAILABLE,
+    QUOTA_USED,
+    File,
+)
+from penncloud.web.dav.files.times import CREATED, MODIFIED, Times, parse_time
+from penncloud.web.files import aborted_on_error, send_content
+
+# Entries of a folder that are read at a time.
+_PAGE_ENTRIES: Final = 500
+_BOOLEANS: Final = {"1": True, "true": True, "0": False, "false": False, "": False}
+
+
+class DavFiles(ResourceTree[File]):
+    properties = PROPERTIES
+    not_found = NoSuchEntry
+    errors = {
+        NoSuchEntry: 404,
+        **dict.fromkeys((Changed, NameTaken), 412),
+        **dict.fromkeys((IntoItself, UploadExpired), 409),
+        **dict.fromkeys((ReadOnly, SharedEntry), 403),
+        TooManyProperties: 507,
+        FilesError: 400,
+    }
+
+    def __init__(self, cloud: Cloud, request: WebRequest, root: Root) -> None:
+        super().__init__(cloud, request, root)
+        self.home = cloud.files.home(self.user)
+        # Owner and space are read once for the user's own files, and once for each shared folder.
+        self._owners: dict[Path, tuple[str, Usage | None]] = {}
+
+    @cached_property
+    def favourites(self) -> Favourites:
+        return Favourites(self.cloud.files.tree(self.user))
+
+    # Reading
+
+    async def lookup(self, path: Path) -> File:
+        return File.at(path, await self.home.lookup(path))
+
+    async def target(self, path: Path) -> Target[File] | None:
+        try:
+            folder = await self.home.resolve(path[:-1])
+        except NoSuchEntry:
+            return None
+        if not isinstance(folder, Folder):
+            return None
+        existing = await self.home.find(folder.id, path[-1])
+        return Target(path, folder.id, None if existing is None else File.at(path, existing))
+
+    async def members(self, collection: File, cursor: str | None) -> tuple[list[File], str | None]:
+        page = await self.home.list(collection.entry.id, cursor, _PAGE_ENTRIES)
+        return [File.at((*collection.path, each.name), each) for each in page.entries], page.cursor
+
+    async def locks(self, path: Path, *, is_new: bool = False) -> Locks:
+        return await self.home.locks(path, is_new=is_new)
+
+    async def prepare(self, resources: Sequence[File], names: Collection[str]) -> Sequence[File]:
+        if FAVOURITE in names:
+            await self.favourites.load([file.entry for file in resources])
+            for file in resources:
+                file.is_favourite = self.favourites.includes(file.entry)
+        existing = []
+        for file in resources:
+            if file.share not in self._owners:
+                try:
+                    self._owners[file.share] = await self._read_owner(file.share, names)
+                except NoSuchEntry:
+                    continue  # The share has just ended.
+            file.sharer, usage = self._owners[file.share]
+            file.usage = usage if file.is_collection else None
+            existing.append(file)
+        return existing
+
+    async def _read_owner(self, share: Path, names: Collection[str]) -> tuple[str, Usage | None]:
+        needs_usage = QUOTA_AVAILABLE in names or QUOTA_USED in names
+        sharer, folder_id = "", ROOT
+        if share and (needs_usage or OWNER_ID in names or OWNER_NAME in names):
+            top = await self.home.lookup(share)
+            sharer, folder_id = top.owner, top.id
+            needs_usage = needs_usage and top.is_folder
+        return sharer, await self.home.usage(folder_id) if needs_usage else None
+
+    async def read(self, resource: File) -> None:
+        await send_content(self.request, self.home, resource.entry, view=False)
+
+    # Changing
+
+    async def write(
+        self, target: Target[File], content: bytes | AsyncIterator[bytes], *, overwrite: bool
+    ) -> File:
+        checksum = Checksum(self.request)
+
+        async def create(folder_id: str, name: str, **options: Any) -> Entry:
+            if isinstance(content, bytes):
+                checksum.update(content)
+                checksum.check()
+                return await self.home.create_file(folder_id, name, content, **options)
+            size_bytes = self.request.body.length or 0
+            upload = await self.home.upload(folder_id, name, size_bytes=size_bytes, **options)
+            with aborted_on_error(upload):
+                async for piece in content:
+                    checksum.update(piece)
+                    await upload.write(piece)
+                checksum.check()
+                return await upload.finish()
+
+        return await self.write_with(create, checksum, target, overwrite)
+
+    async def write_with(
+        self,
+        create: Callable[..., Awaitable[Entry]],
+        checksum: Checksum,
+        target: Target[File],
+        overwrite: bool,
+    ) -> File:
+        """Store a file with a function that takes the arguments of `Home.upload`."""
+        times = Times.of(self.request)
+        entry = await create(
+            target.parent_id,
+            target.name,
+            overwrite=overwrite,
+            replace=target.existing.entry.version if target.existing and not overwrite else None,
+            modified=times.modified,
+            created=times.created,
+            checksum=checksum.text,
+        )
+        times.confirm(self.request)
+        return File.at(target.path, entry)
+
+    async def create_collection(self, target: Target[File]) -> File:
+        times = Times.of(self.request)
+        try:
+            folder = await self.home.create_folder(
+                target.parent_id, target.name, modified=times.modified, created=times.created
+            )
+        except NameTaken as error:
+            raise not_allowed(sentence(error)) from error
+        times.confirm(self.request)
+        return File.at(target.path, folder)
+
+    async def delete(self, resource: File) -> None:
+        await self.home.delete_replaced(self._item(resource))
+
+    async def move(self, source: File, target: Target[File], *, overwrite: bool) -> File:
+        item = self._item(source)
+        # rclone never moves onto a file: it deletes that one first.
+        is_rclone = (self.request.getHeader("user-agent") or "").startswith("rclone/")
+        if is_rclone and overwrite and target.existing is None:
+            await self.home.undelete_target(item, target.parent_id, target.name)
+        moved = await self.home.move([item], target.parent_id, target.name, overwrite=overwrite)
+        entry = moved.single()
+        if entry.owner:
+            # Only the name of something shared is stored with the user. Its ETag and times are the owner's.
+            entry = await self.home.lookup(target.path)
+        return await self._set_times(target, entry)
+
+    async def copy(
+        self, source: File, target: Target[File], *, overwrite: bool, is_shallow: bool
+    ) -> File:
+        item = Item(target.parent_id, target.name)
+        if is_shallow:
+            if target.existing:
+                (await self.home.delete([item])).single()
+            entry = await self.home.create_folder(item.folder, item.name)
+            if source.properties:
+                entry = await self.home.change(item, properties=source.properties)
+        else:
+            original = self._item(source)
+            entry = await self.home.copy(original, item.folder, item.name, overwrite=overwrite)
+        return await self._set_times(target, entry)
+
+    async def _set_times(self, target: Target[File], entry: Entry) -> File:
+        """Give the entry at the destination the times in the headers of the request."""
+        times = Times.of(self.request)
+        # rclone sends the present time of the file with each move, in whole seconds.
+        is_same = times.modified in (None, entry.modified, math.floor(entry.modified))
+        if not is_same or times.created is not None:
+            # Readers can rename what is shared with them, but not change it.
+            if entry.is_read_only:
+                return File.at(target.path, entry)
+            item = Item(target.parent_id, target.name)
+            entry = await self.home.change(item, modified=times.modified, created=times.created)
+        times.confirm(self.request)
+        return File.at(target.path, entry)
+
+    def check_property(self, resource: File, change: PropertyChange) -> str:
+        if change.name == FAVOURITE:
+            return OK if change.text.lower() in _BOOLEANS else BAD_VALUE
+        if change.name == CHECKSUMS:
+            # rclone repeats the checksum with each new time, because ownCloud would forget it.
+            is_same = resource.entry.checksum.lower() in change.text.lower().split()
+            return OK if is_same else PROTECTED
+        if not resource.path:
+            return PROTECTED  # The root has no stored entry.
+        if change.xml is not None and change.name in (*MODIFIED, *CREATED):
+            return BAD_VALUE if parse_time(change.text) is None else OK
+        return super().check_property(resource, change)
+
+    async def change_properties(self, resource: File, changes: Sequence[PropertyChange]) -> None:
+        modified = created = is_favourite = None
+        dead = {}
+        for change in changes:
+            if change.name in MODIFIED:
+                modified = parse_time(change.text)
+            elif change.name in CREATED:
+                created = parse_time(change.text)
+            elif change.name == FAVOURITE:
+                is_favourite = _BOOLEANS[change.text.lower()]
+            elif change.name != CHECKSUMS:
+                dead[change.name] = change.xml
+        if dead or modified is not None or created is not None:
+            item = self._item(resource)
+            await self.home.change(item, modified=modified, created=created, properties=dead)
+        if is_favourite is not None:
+            await self.favourites.mark(resource.entry, is_favourite=is_favourite)
+
+    def _item(self, file: File) -> Item:
+        """Return the entry for a change. Conditions have to be true until then."""
+        entry = file.entry
+        return Item(entry.folder, entry.name, entry.version if self.is_conditional else None)
