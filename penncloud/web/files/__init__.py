@@ -13,6 +13,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from penncloud.services.files import files_row
@@ -22,7 +23,14 @@ from penncloud.web.core.topics import RowHint
 from penncloud.web.files._actions import Actions
 from penncloud.web.files._details import Details
 from penncloud.web.files._downloads import send_content
-from penncloud.web.files._entries import describe, has_thumbnail, icon, media_type, url_of
+from penncloud.web.files._entries import (
+    describe,
+    has_thumbnail,
+    icon,
+    media_type,
+    url_of,
+    with_error_responses,
+)
 from penncloud.web.files._previews import MAX_TEXT_BYTES, Previews
 from penncloud.web.files._search import SearchPages
 from penncloud.web.files._shares import LinkPages, ShareDialog, end_of_day, send_share_notice
@@ -53,22 +61,25 @@ def mount(app: Application, context: WebContext) -> None:
     # Pages reload the list of files after changes by other tabs and devices.
     context.events.add("files", RowHint(lambda session: files_row(session.name)))
 
+    def route(url: str, function: Callable[..., Awaitable[bytes | None]], **options: Any) -> None:
+        app.route(url, **options)(with_error_responses(function))
+
     actions = Actions(context, files)
-    app.route("/files/")(actions.root)
-    app.route("/files/<path:path>")(actions.path)
-    app.route("/file/list")(actions.listing)
-    app.route("/file/entry")(actions.entry)
+    route("/files/", actions.root)
+    route("/files/<path:path>", actions.path)
+    route("/file/list", actions.listing)
+    route("/file/entry", actions.entry)
     search = SearchPages(context, files)
-    app.route("/file/search")(search.search)
-    app.route("/file/recent")(search.recent)
+    route("/file/search", search.search)
+    route("/file/recent", search.recent)
     details = Details(context, files)
-    app.route("/file/details")(details.page)
-    app.route("/file/version")(details.version)
-    app.route("/file/storage")(details.storage)
+    route("/file/details", details.page)
+    route("/file/version", details.version)
+    route("/file/storage", details.storage)
     trash = TrashActions(context, files)
-    app.route("/file/trash")(trash.page)
+    route("/file/trash", trash.page)
     zips = ZipDownloads(files)
-    app.route("/file/zip")(zips.folder)
+    route("/file/zip", zips.folder)
     for name, action in (
         ("folder", actions.create_folder),
         ("rename", actions.rename),
@@ -84,7 +95,7 @@ def mount(app: Application, context: WebContext) -> None:
         ("trash/empty", trash.empty),
         ("zip", zips.selection),
     ):
-        app.route(f"/file/{name}", methods=["POST"])(action)
+        route(f"/file/{name}", action, methods=["POST"])
 
     dialog = ShareDialog(context, files)
     app.route("/file/share")(dialog.show)
@@ -96,23 +107,15 @@ def mount(app: Application, context: WebContext) -> None:
 
     uploads = Uploads(files)
     limit = context.config.max_upload_bytes
-    app.route("/file/content", methods=["PUT"], streamed=True, max_body_bytes=limit)(uploads.put)
-    app.route(
-        "/file/upload", methods=["POST"], streamed=True, max_body_bytes=limit, csrf_in_body=True
-    )(uploads.form)
-    app.route(
-        "/s/<token>/upload",
-        methods=["POST"],
-        access="public",
-        streamed=True,
-        max_body_bytes=limit,
-        csrf_in_body=True,
-    )(links.upload)
+    data: dict[str, Any] = {"streamed": True, "max_body_bytes": limit}
+    route("/file/content", uploads.put, methods=["PUT"], **data)
+    form: dict[str, Any] = {"methods": ["POST"], "csrf_in_body": True, **data}
+    route("/file/upload", uploads.form, **form)
+    app.route("/s/<token>/upload", access="public", **form)(links.upload)
 
     tus = Tus(files, actions, limit)
     app.route("/files/tus", methods=["OPTIONS"], programs=True)(tus.options)
-    app.route("/files/tus/<upload_id>", methods=["HEAD"], programs=True)(tus.status)
-    app.route("/files/tus/<upload_id>", methods=["DELETE"], programs=True)(tus.cancel)
-    data: dict[str, Any] = {"streamed": True, "max_body_bytes": limit, "programs": True}
-    app.route("/files/tus", methods=["POST"], **data)(tus.create)
-    app.route("/files/tus/<upload_id>", methods=["PATCH", "POST"], **data)(tus.append)
+    route("/files/tus/<upload_id>", tus.status, methods=["HEAD"], programs=True)
+    route("/files/tus/<upload_id>", tus.cancel, methods=["DELETE"], programs=True)
+    route("/files/tus", tus.create, methods=["POST"], programs=True, **data)
+    route("/files/tus/<upload_id>", tus.append, methods=["PATCH", "POST"], programs=True, **data)

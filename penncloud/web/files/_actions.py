@@ -27,7 +27,6 @@ from penncloud.web.files._entries import (
     breadcrumbs,
     describe,
     describe_error,
-    error_response,
     names_of,
     upload_id,
     url_of,
@@ -77,11 +76,8 @@ class Actions:
         order, is_descending = _order(request)
         # An id for each deleted entry, after a form without scripts.
         trashed = query.all("trashed")
-        try:
-            entries, next_cursor = await self._list(request, home, folder, cursor, PAGE_ENTRIES)
-            is_read_only = not await home.can_edit(folder.id)
-        except FilesError as error:
-            return error_response(request, error)
+        entries, next_cursor = await self._list(request, home, folder, cursor, PAGE_ENTRIES)
+        is_read_only = not await home.can_edit(folder.id)
         return self._context.page(
             request,
             "files/folder.html",
@@ -132,14 +128,9 @@ class Actions:
         home = self._home(request)
         query = request.query
         limit = query.integer("limit", 200, 1, 500)
-        try:
-            folder = await home.folder(query.text("folder"))
-            entries, cursor = await self._list(
-                request, home, folder, query.text("cursor", ""), limit
-            )
-            is_read_only = not await home.can_edit(folder.id)
-        except FilesError as error:
-            return error_response(request, error)
+        folder = await home.folder(query.text("folder"))
+        entries, cursor = await self._list(request, home, folder, query.text("cursor", ""), limit)
+        is_read_only = not await home.can_edit(folder.id)
         return json_response(
             request,
             {
@@ -163,23 +154,17 @@ class Actions:
         """
         home = self._home(request)
         upload = upload_id(request)
-        try:
-            folder = await home.folder(request.query.text("folder"))
-            entry = await home.find(folder.id, request.query.text("name"))
-            is_stored = bool(upload) and await home.uploaded(upload) is not None
-        except FilesError as error:
-            return error_response(request, error)
+        folder = await home.folder(request.query.text("folder"))
+        entry = await home.find(folder.id, request.query.text("name"))
+        is_stored = bool(upload) and await home.uploaded(upload) is not None
         described = entry and describe(entry, folder.names)
         return json_response(request, {"entry": described, "is_stored": is_stored})
 
     async def create_folder(self, request: WebRequest) -> bytes:
         arguments = read_arguments(request)
         home = self._home(request)
-        try:
-            folder = await home.folder(arguments.folder)
-            entry = await home.create_folder(arguments.folder, arguments.name)
-        except FilesError as error:
-            return error_response(request, error)
+        folder = await home.folder(arguments.folder)
+        entry = await home.create_folder(arguments.folder, arguments.name)
         if request.wants_page:
             return see_other(request, url_of(folder.names))
         request.setResponseCode(201)
@@ -188,11 +173,8 @@ class Actions:
     async def rename(self, request: WebRequest) -> bytes:
         arguments = read_arguments(request)
         home = self._home(request)
-        try:
-            folder = await home.folder(arguments.folder)
-            entry = await home.rename(arguments.single(), arguments.new_name)
-        except FilesError as error:
-            return error_response(request, error)
+        folder = await home.folder(arguments.folder)
+        entry = await home.rename(arguments.single(), arguments.new_name)
         if request.wants_page:
             return see_other(request, url_of(folder.names))
         return json_response(request, {"entry": describe(entry, folder.names)})
@@ -200,48 +182,36 @@ class Actions:
     async def move(self, request: WebRequest) -> bytes:
         arguments = read_arguments(request)
         home = self._home(request)
-        try:
-            target = await arguments.target_folder(home)
-            result = await home.move(arguments.selected(), target)
-            return await self._report(request, arguments, result)
-        except FilesError as error:
-            return error_response(request, error)
+        target = await arguments.target_folder(home)
+        result = await home.move(arguments.selected(), target)
+        return await self._report(request, arguments, result)
 
     async def copy(self, request: WebRequest) -> bytes:
         """Copy files and folders. Copies get a number if their names are taken."""
         arguments = read_arguments(request)
         home = self._home(request)
         result = BatchResult()
-        try:
-            target = await arguments.target_folder(home)
-            for item in arguments.selected():
-                try:
-                    name = await home.free_name(target, item.name)
-                    result.done.append(await home.copy(item, target, name))
-                except FilesError as error:
-                    result.failed.append((item, error))
-            return await self._report(request, arguments, result)
-        except FilesError as error:
-            return error_response(request, error)
+        target = await arguments.target_folder(home)
+        for item in arguments.selected():
+            try:
+                name = await home.free_name(target, item.name)
+                result.done.append(await home.copy(item, target, name))
+            except FilesError as error:
+                result.failed.append((item, error))
+        return await self._report(request, arguments, result)
 
     async def delete(self, request: WebRequest) -> bytes:
         """Move files and folders to the trash."""
         arguments = read_arguments(request)
-        try:
-            result = await self._home(request).delete(arguments.selected())
-            return await self._report(request, arguments, result)
-        except FilesError as error:
-            return error_response(request, error)
+        result = await self._home(request).delete(arguments.selected())
+        return await self._report(request, arguments, result)
 
     async def selection(self, request: WebRequest) -> bytes:
         """Return the page that asks for the details of an action, for browsers without scripts."""
         arguments = read_arguments(request)
         home = self._home(request)
-        try:
-            folder = await home.folder(arguments.folder)
-            inside = await list_sorted(home, arguments.folder, "name", limit=PAGE_ENTRIES)
-        except FilesError as error:
-            return error_response(request, error)
+        folder = await home.folder(arguments.folder)
+        inside = await list_sorted(home, arguments.folder, "name", limit=PAGE_ENTRIES)
         if not arguments.items:
             raise WebError(400, "Select files or folders first.")
         action = request.form().text("do", "")

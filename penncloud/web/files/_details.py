@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from urllib.parse import urlencode
 
-from penncloud.services.files import Entry, Files, FilesError, Folder, Home, NoSuchEntry
+from penncloud.services.files import Entry, Files, Folder, Home, NoSuchEntry
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
 from penncloud.web.files._downloads import send_content
-from penncloud.web.files._entries import describe, error_response, kind_text, url_of
+from penncloud.web.files._entries import describe, kind_text, url_of
 
 
 class Details:
@@ -23,12 +23,9 @@ class Details:
     async def page(self, request: WebRequest) -> bytes:
         """Return the page of the entry `name` in `folder`."""
         home = self._files.home(request.login.name)
-        try:
-            folder, entry = await _find(request, home)
-            versions = await home.versions(entry)
-            owner = (await home.lookup(folder.names[:1])).owner or entry.owner
-        except FilesError as error:
-            return error_response(request, error)
+        folder, entry = await _find(request, home)
+        versions = await home.versions(entry)
+        owner = (await home.lookup(folder.names[:1])).owner or entry.owner
         return self._context.page(
             request,
             "files/details.html",
@@ -49,26 +46,20 @@ class Details:
         """Send an earlier version of a file."""
         home = self._files.home(request.login.name)
         number = request.query.integer("number", 0, 1, 2**63 - 1)
-        try:
-            _, entry = await _find(request, home)
-            for version in await home.versions(entry):
-                if version.number == number:
-                    is_shown = bool(request.query.text("view", ""))
-                    await send_content(request, home, version.of(entry), is_shown)
-                    return None
-            raise NoSuchEntry("this version has been deleted")
-        except FilesError as error:
-            return error_response(request, error)
+        _, entry = await _find(request, home)
+        for version in await home.versions(entry):
+            if version.number == number:
+                is_shown = bool(request.query.text("view", ""))
+                await send_content(request, home, version.of(entry), is_shown)
+                return None
+        raise NoSuchEntry("this version has been deleted")
 
     async def restore(self, request: WebRequest) -> bytes:
         """Restore an earlier version, and return to the page."""
         arguments = read_arguments(request)
         number = request.form().integer("number", 0, 1, 2**63 - 1)
         home = self._files.home(request.login.name)
-        try:
-            await home.restore_version(arguments.single(), number)
-        except FilesError as error:
-            return error_response(request, error)
+        await home.restore_version(arguments.single(), number)
         query = {"folder": arguments.folder, "name": arguments.name, "restored": "1"}
         return see_other(request, f"/file/details?{urlencode(query)}")
 
@@ -77,10 +68,7 @@ class Details:
         arguments = read_arguments(request)
         form = request.form()
         number = None if form.text("number") == "all" else form.integer("number", 0, 1, 2**63 - 1)
-        try:
-            await self._files.home(request.login.name).delete_versions(arguments.single(), number)
-        except FilesError as error:
-            return error_response(request, error)
+        await self._files.home(request.login.name).delete_versions(arguments.single(), number)
         query = {"folder": arguments.folder, "name": arguments.name, "deleted": "1"}
         return see_other(request, f"/file/details?{urlencode(query)}")
 

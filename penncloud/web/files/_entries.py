@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
+from functools import wraps
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
@@ -28,6 +29,8 @@ from penncloud.web.core.application import json_response
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.rendering import iso_time, time_text
 from penncloud.web.core.request import WebRequest
+
+_Route = Callable[..., Awaitable[bytes | None]]
 
 _UPLOAD_ID: Final = re.compile(r"[0-9A-Za-z]{16,64}")
 
@@ -201,10 +204,18 @@ def describe_error(error: PennCloudError) -> dict[str, Any]:
     return described
 
 
-def error_response(request: WebRequest, error: FilesError | UploadExpired) -> bytes:
-    """Return the error as JSON for scripts. Raises WebError for pages."""
-    status, _ = _ERRORS.get(type(error), (400, "failed"))
-    if request.wants_page:
-        raise WebError(status, sentence(error)) from error
-    request.setResponseCode(status)
-    return json_response(request, describe_error(error))
+def with_error_responses(function: _Route) -> _Route:
+    """Return a route that responds to errors of the service with JSON for scripts, or else with a page."""
+
+    @wraps(function)
+    async def respond(request: WebRequest, **values: str) -> bytes | None:
+        try:
+            return await function(request, **values)
+        except (FilesError, UploadExpired) as error:
+            status, _ = _ERRORS.get(type(error), (400, "failed"))
+            if request.wants_page or request.startedWriting:
+                raise WebError(status, sentence(error)) from error
+            request.setResponseCode(status)
+            return json_response(request, describe_error(error))
+
+    return respond

@@ -11,7 +11,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
-from penncloud.web.files._entries import describe_error, error_response, icon, url_of
+from penncloud.web.files._entries import describe_error, icon, url_of
 
 _PAGE_ENTRIES: Final = 100
 
@@ -26,10 +26,7 @@ class TrashActions:
     async def page(self, request: WebRequest) -> bytes:
         home = self._files.home(request.login.name)
         cursor = request.query.text("from", "")
-        try:
-            listing = await home.trashed(cursor or None, _PAGE_ENTRIES)
-        except FilesError as error:
-            return error_response(request, error)
+        listing = await home.trashed(cursor or None, _PAGE_ENTRIES)
         return self._context.page(
             request,
             "files/trash.html",
@@ -70,7 +67,7 @@ class TrashActions:
             refused = [describe_error(error) for error in errors]
             return json_response(request, {"done": len(restored), "refused": refused})
         if errors:
-            return error_response(request, errors[0])
+            raise errors[0]
         if not restored:
             raise WebError(400, "Select files or folders first.")
         if request.form().text("undo", ""):
@@ -83,10 +80,7 @@ class TrashActions:
         arguments = read_arguments(request)
         if not arguments.ids:
             raise WebError(400, "Select files or folders first.")
-        try:
-            await self._files.home(request.login.name).trash.delete_forever(arguments.ids)
-        except FilesError as error:
-            return error_response(request, error)
+        await self._files.home(request.login.name).trash.delete_forever(arguments.ids)
         return see_other(request, f"/file/trash?{urlencode({'deleted': len(arguments.ids)})}")
 
     async def empty(self, request: WebRequest) -> bytes:

@@ -24,13 +24,11 @@ from base64 import b64decode
 from typing import Final
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.base.http_dates import http_date
 from penncloud.services.files import (
     AlreadyStored,
     Changed,
     Files,
-    FilesError,
     Home,
     NameTaken,
     NewFile,
@@ -44,7 +42,6 @@ from penncloud.web.core.forms import Form, parse_number
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._actions import Actions
 from penncloud.web.files._arguments import folder_at
-from penncloud.web.files._entries import error_response
 from penncloud.web.files._uploads import in_background, modified_time
 
 _VERSION: Final = "1.0.0"
@@ -76,21 +73,18 @@ class Tus:
             raise WebError(413, f"The maximum is {self._max_upload_bytes:,} bytes.")
         uploads = self._uploads(request)
         metadata = request.getHeader("upload-metadata") or ""
+        home = self._home(request)
+        file = await _new_file(home, metadata)
+        destination = await home.destination(file.folder_id, file.name if file.replace else "")
+        upload = await uploads.create(size=size, metadata=metadata, destination=destination)
+        has_data = request.getHeader("content-type") == _CONTENT_TYPE
         try:
-            home = self._home(request)
-            file = await _new_file(home, metadata)
-            destination = await home.destination(file.folder_id, file.name if file.replace else "")
-            upload = await uploads.create(size=size, metadata=metadata, destination=destination)
-            has_data = request.getHeader("content-type") == _CONTENT_TYPE
-            try:
-                if has_data or size == 0:
-                    await self._receive(request, upload, 0)
-            except BaseException:
-                # The client does not know the address of the upload, so it cannot continue.
-                in_background(uploads.cancel(upload.id))
-                raise
-        except (FilesError, UploadExpired) as error:
-            return error_response(request, error)
+            if has_data or size == 0:
+                await self._receive(request, upload, 0)
+        except BaseException:
+            # The client does not know the address of the upload, so it cannot continue.
+            in_background(uploads.cancel(upload.id))
+            raise
         request.setResponseCode(201)
         request.setHeader("location", f"/files/tus/{upload.id}")
         return b""
@@ -110,8 +104,6 @@ class Tus:
             request.setHeader("upload-metadata", upload.metadata)
         except AlreadyStored as error:
             offset = length = error.entry.size
-        except FilesError as error:
-            return error_response(request, error)
         except PennCloudError as error:
             if error.retryable:
                 # After other errors, clients start again from the beginning.
@@ -133,19 +125,14 @@ class Tus:
             await self._receive(request, await self._uploads(request).find(upload_id), offset)
         except AlreadyStored as error:
             if offset != error.entry.size:
-                return error_response(request, error)
+                raise
             request.setHeader("upload-offset", str(offset))
-        except (FilesError, UploadExpired) as error:
-            return error_response(request, error)
         request.setResponseCode(204)
         return b""
 
     async def cancel(self, request: WebRequest, upload_id: str) -> bytes:
         _check_version(request)
-        try:
-            await self._uploads(request).cancel(upload_id)
-        except FilesError as error:
-            return error_response(request, error)
+        await self._uploads(request).cancel(upload_id)
         request.setResponseCode(204)
         return b""
 

@@ -31,7 +31,7 @@ from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form, MultipartFormParser, PartBegins, PartData, PartEvent
 from penncloud.web.core.request import WebRequest
-from penncloud.web.files._entries import describe, error_response, upload_id, url_of
+from penncloud.web.files._entries import describe, upload_id, url_of
 
 # Limits for the fields of a form, except files.
 _MAX_FIELDS: Final = 20
@@ -77,30 +77,18 @@ class Uploads:
         content = await request.load_small(INLINE_BYTES)
         if content is not None:
             _check_size(len(content), expected)
-            try:
-                entry = await home.create_file(folder_id, name, content, **options)
-            except FilesError as error:
-                return error_response(request, error)
+            entry = await home.create_file(folder_id, name, content, **options)
             return await self._stored(request, home, entry)
         try:
             size_bytes = max(expected, request.body.length or 0)
             upload = await home.upload(folder_id, name, size_bytes=size_bytes, **options)
         except AlreadyStored as error:
             return await self._stored(request, home, error.entry)
-        except FilesError as error:
-            return error_response(request, error)
-        is_finished = False
-        try:
+        with aborted_on_error(upload):
             async for piece in request.body:
                 await upload.write(piece)
             _check_size(upload.size, expected)
             entry = await upload.finish()
-            is_finished = True
-        except (FilesError, UploadExpired) as error:
-            return error_response(request, error)
-        finally:
-            if not is_finished:
-                in_background(upload.abort())
         return await self._stored(request, home, entry)
 
     async def form(self, request: WebRequest) -> bytes:
@@ -112,10 +100,7 @@ class Uploads:
         return see_other(request, url_of(folder.names))
 
     async def _stored(self, request: WebRequest, home: Home, entry: Entry) -> bytes:
-        try:
-            folder = await home.folder(entry.folder)
-        except FilesError as error:
-            return error_response(request, error)
+        folder = await home.folder(entry.folder)
         request.setResponseCode(201)
         return json_response(request, {"entry": describe(entry, folder.names)})
 

@@ -10,12 +10,11 @@ from contextlib import aclosing
 from typing import Final
 
 from penncloud.services.base.zip_format import MAX_PATH_BYTES, Member, zip_pieces
-from penncloud.services.files import Entry, Files, FilesError, FileTree, Home, NoSuchEntry, list_all
+from penncloud.services.files import Entry, Files, FileTree, Home, NoSuchEntry, list_all
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
 from penncloud.web.files._downloads import disposition
-from penncloud.web.files._entries import error_response
 
 # The members of a zip file are kept in memory, with about 1 kB each.
 MAX_MEMBERS: Final = 20_000
@@ -34,33 +33,27 @@ class ZipDownloads:
     async def folder(self, request: WebRequest) -> bytes | None:
         """Send the folder with the id `folder`."""
         home = self._files.home(request.login.name)
-        try:
-            folder = await home.folder(request.query.text("folder"))
-            name = folder.names[-1] if folder.names else "Files"
-            root = Entry(folder.id, name, "folder", (await home.lookup(folder.names)).modified)
-            await send_zip(request, home, name, [root])
-        except FilesError as error:
-            return error_response(request, error)
+        folder = await home.folder(request.query.text("folder"))
+        name = folder.names[-1] if folder.names else "Files"
+        root = Entry(folder.id, name, "folder", (await home.lookup(folder.names)).modified)
+        await send_zip(request, home, name, [root])
         return None
 
     async def selection(self, request: WebRequest) -> bytes | None:
         """Send the selected files and folders of a folder."""
         home = self._files.home(request.login.name)
         arguments = read_arguments(request, _MAX_SELECTED)
-        try:
-            folder = await home.folder(arguments.folder)
-            selected = []
-            for item in arguments.selected():
-                entry = await home.find(folder.id, item.name)
-                if entry is None:
-                    raise NoSuchEntry(f"“{item.name}” does not exist")
-                selected.append(entry)
-            name = folder.names[-1] if folder.names else "Files"
-            if len(selected) == 1:
-                name = selected[0].name
-            await send_zip(request, home, name, selected)
-        except FilesError as error:
-            return error_response(request, error)
+        folder = await home.folder(arguments.folder)
+        selected = []
+        for item in arguments.selected():
+            entry = await home.find(folder.id, item.name)
+            if entry is None:
+                raise NoSuchEntry(f"“{item.name}” does not exist")
+            selected.append(entry)
+        name = folder.names[-1] if folder.names else "Files"
+        if len(selected) == 1:
+            name = selected[0].name
+        await send_zip(request, home, name, selected)
         return None
 
 
