@@ -79,6 +79,10 @@ class ApiToken(msgspec.Struct, frozen=True):
     expires: datetime | None
     last_used: datetime | None
 
+    def position(self) -> str:
+        """Return a text by which tokens are sorted, the oldest first."""
+        return f"{self.created} {self.id}"
+
 
 @frozen
 class Rights:
@@ -126,7 +130,7 @@ class ApiTokens:
         token = f"{_BEGINNING}{name}_{self._environment.entropy(24).hex()}"
         record = _Record(
             _hash(token),
-            " ".join(label.split())[:MAX_LABEL_CHARACTERS],
+            " ".join(label.split())[:MAX_LABEL_CHARACTERS] or "Script",
             tuple(each for each in self.scopes if each in scopes),
             now,
             min((each for each in ends if each is not None), default=None),
@@ -166,7 +170,7 @@ class ApiTokens:
         await self._account(name)
         cells = scan_all(self._table, user_row(name), API_TOKEN_PREFIX)
         found = [_describe(_record(cell)) async for cell in cells]
-        return sorted(found, key=lambda each: (each.created, each.id))
+        return sorted(found, key=ApiToken.position)
 
     async def revoke(self, name: str, id_: str, *, actor: str) -> None:
         """Delete a token. Raises NoSuchAccount, NoSuchToken."""

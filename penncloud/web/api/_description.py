@@ -66,7 +66,7 @@ def _operation(endpoint: Endpoint, schemas: Mapping[Any, Any]) -> dict[str, Any]
         "operationId": endpoint.function.__name__,
         "summary": summary,
         "description": f"{details}\n\nScope: `{endpoint.scope}`.".lstrip(),
-        "tags": [endpoint.path.split("/")[1]],
+        "tags": [endpoint.subject],
         "security": [{"token": [endpoint.scope]}],
         "parameters": _parameters(endpoint),
         "responses": _success(endpoint, schemas) | _errors(endpoint, schemas[Error]),

@@ -40,7 +40,7 @@ class CreatedToken(ApiToken, frozen=True):
 async def list_tokens(call: Call, paging: Paging) -> Page[ApiToken]:
     """List your tokens, the oldest first."""
     tokens = await call.cloud.api_tokens.all(call.user)
-    return paging.cut(tokens, lambda each: f"{each.created} {each.id}")
+    return paging.cut(tokens, ApiToken.position)
 
 
 @api.route(

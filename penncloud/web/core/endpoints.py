@@ -46,7 +46,10 @@ def matching(pattern: str, **constraints: Any) -> Meta:
 
 
 # A name, an address or an id. Services decide whether it exists.
-Name = Annotated[str, Meta(min_length=1, max_length=320)]
+Name = Annotated[str, Meta(min_length=1, max_length=254)]
+# Programs that generate requests do not know the keyword `contentEncoding`.
+_BASE64: Final = "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$"
+Base64 = Annotated[bytes, Meta(extra_json_schema={"pattern": _BASE64})]
 _Cursor = Annotated[
     str,
     matching("([0-9a-f]{2})*", max_length=1000, description="`next_cursor` of the previous page"),
@@ -110,6 +113,11 @@ class Endpoint:
     items: str
     max_body_bytes: Callable[[Cluster], int] | None
 
+    @property
+    def subject(self) -> str:
+        """The first word of the path."""
+        return self.path.split("/")[1]
+
     @cached_property
     def types(self) -> Mapping[str, Any]:
         """The types of the parameters by name, and that of the result under "return"."""
@@ -147,7 +155,7 @@ class Endpoint:
         """Return the arguments in a query. Raises msgspec.ValidationError."""
         arguments = msgspec.structs.asdict(msgspec.convert(query, self.query_type, strict=False))
         if "paging" in self.types:
-            after = bytes.fromhex(arguments.pop("cursor")).decode("utf-8", "replace")
+            after = bytes.fromhex(arguments.pop("cursor")).decode("utf-8", "ignore")
             arguments["paging"] = Paging(after, arguments.pop("limit"))
         return arguments
 
