@@ -166,8 +166,7 @@ class Balancer(Resource):
             self.count("unavailable")
             request.setHeader(b"retry-after", b"%d" % RETRY_AFTER_S)
             reason = self._frontends.unavailable_reason()
-            text = f"{reason} This page reloads every {RETRY_AFTER_S} seconds."
-            return _page(request, 503, "PennCloud is not available", text, RETRY_AFTER_S)
+            return _page(request, 503, "PennCloud is not available", reason, RETRY_AFTER_S)
         self.count("redirect")
         return _redirect(request, 307, url_at(frontend, host, target))
 
@@ -261,11 +260,18 @@ def _redirect(request: Request, status: int, url: bytes) -> bytes:
 def _page(
     request: Request, status: int, title: str, text: str, refresh_s: int | None = None
 ) -> bytes:
+    """Return an error as a page that reloads after `refresh_s`, or in the form of the JSON API."""
     request.setResponseCode(status)
+    text = text[0].upper() + text[1:]
+    if request.uri.startswith(b"/api/"):
+        request.setHeader(b"content-type", b"application/json")
+        code = "invalid_request" if status == 400 else "unavailable"
+        return msgspec.json.encode({"error": {"code": code, "message": text}})
     request.setHeader(b"content-type", b"text/html; charset=utf-8")
     request.setHeader(
         b"content-security-policy", b"default-src 'none'; base-uri 'none'; frame-ancestors 'none'"
     )
     refresh = f'<meta http-equiv="refresh" content="{refresh_s}">\n' if refresh_s else ""
-    text = text[0].upper() + text[1:]
+    if refresh_s:
+        text += f" This page reloads every {refresh_s} seconds."
     return _PAGE.format(title=title, text=text, refresh=refresh).encode()

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import json
 from email.parser import BytesParser
 from email.policy import HTTP
 from urllib.parse import urlsplit
@@ -105,6 +106,12 @@ class SiteTests(SynchronousTestCase):
         page = answer.body.decode()
         self.assertIn(f'<meta http-equiv="refresh" content="{RETRY_AFTER_S}">', page)
         self.assertIn("No web server has started yet", page)
+
+    def test_api_gets_its_own_form_of_errors(self) -> None:
+        answer = self.get(b"/api/v1/users")
+        self.assertEqual((answer.code, answer.headers["content-type"]), (503, "application/json"))
+        error = {"code": "unavailable", "message": "No web server has started yet."}
+        self.assertEqual(json.loads(answer.body), {"error": error})
 
     def test_waiting_page_says_why(self) -> None:
         """The waiting page distinguishes dead frontends from disabled ones."""
