@@ -12,8 +12,10 @@ from typing import Final, Literal, Protocol
 
 import msgspec
 from attrs import define, field, frozen
-from twisted.internet.defer import Deferred
+from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
+from twisted.logger import Logger
+from twisted.python.failure import Failure
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
@@ -53,6 +55,14 @@ class ServerControl(Protocol):
 
 class NotApplicable(PennCloudError):
     """The action is not possible for this server in its state. The message is shown to the user."""
+
+
+class NotConfirmed(PennCloudError):
+    """The action is destructive, and the administrator has not repeated the server's id."""
+
+
+class ActionFailed(PennCloudError):
+    """The agent or the coordinators have not executed the action."""
 
 
 class Server(NodeInfo, frozen=True, kw_only=True):
@@ -279,6 +289,7 @@ class Administration:
     _viewed_at_s: float = 0.0
     _retry_at_s: float = 0.0
     _busy: set[str] = field(factory=set)
+    _log = Logger()
 
     async def overview(self) -> Overview:
         """Return the current or the last known state. Raises Unavailable if no state is known yet."""
@@ -305,6 +316,36 @@ class Administration:
         """Describe what an action will cause. Raises NoSuchNode, NotApplicable, Unavailable."""
         view, stale = await self._current_view()
         return describe_effect(view, node_id, action, self.own_id, stale)
+
+    async def request(self, actor: str, node_id: str, action: Action, confirmation: str) -> bool:
+        """Execute an action as `execute` does. If it is destructive, `confirmation` has to be `node_id`.
+
+        Return False without waiting if the action ends this frontend, so that it can still respond.
+        Raises NoSuchNode, NotApplicable, NotConfirmed, ActionFailed, Unavailable.
+        """
+        effect = await self.describe_effect(node_id, action)
+        if effect.destructive and confirmation.strip() != node_id:
+            raise NotConfirmed(" ".join([*effect.lines, f"Confirm this with the id {node_id}."]))
+        if node_id == self.own_id and action in ("stop", "restart"):
+            self._leave(actor, action)
+            return False
+        try:
+            await self.execute(actor, node_id, action)
+        except NotApplicable:
+            raise
+        except PennCloudError as error:
+            raise ActionFailed(f"{node_id} could not be reached to {action} it: {error}") from error
+        return True
+
+    def _leave(self, actor: str, action: Action) -> None:
+        def log_failure(failure: Failure) -> None:
+            if not failure.check(CancelledError):
+                self._log.failure("{action} {node_id}", failure, action=action, node_id=self.own_id)
+
+        doing = Deferred.fromCoroutine(self.execute(actor, self.own_id, action))
+        doing.addErrback(log_failure)
+        # The agent responds after the end of this process, so the lost connection is not a failure.
+        self.environment.reactor.addSystemEventTrigger("before", "shutdown", doing.cancel)
 
     async def execute(self, actor: str, node_id: str, action: Action) -> None:
         """Execute an action and record it in the audit log. `actor` is the administrator's account.

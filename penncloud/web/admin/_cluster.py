@@ -11,17 +11,15 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from attrs import define
-from twisted.internet.defer import CancelledError, Deferred
-from twisted.logger import Logger
-from twisted.python.failure import Failure
 
-from penncloud.platform.errors import PennCloudError
 from penncloud.services.cloud import find_row_kind
 from penncloud.services.cluster.admin import (
     ACTIONS,
     Action,
+    ActionFailed,
     Administration,
     NotApplicable,
+    NotConfirmed,
     Overview,
     hash_range,
 )
@@ -75,8 +73,9 @@ def mount(app: Application, context: WebContext) -> None:
     pages = AdminPages(context, context.administration, browser)
     context.navigation.add("Admin", "/admin", icon="admin", admin_only=True)
     app.route("/admin", access="admin")(pages.servers)
-    app.route("/admin/servers/<node_id>/<action>", access="admin")(pages.ask)
-    app.route("/admin/servers/<node_id>/<action>", methods=["POST"], access="admin")(pages.act)
+    path, errors = "/admin/servers/<node_id>/<action>", {NoSuchNode: 404, NotApplicable: 409}
+    app.route(path, access="admin", errors=errors)(pages.ask)
+    app.route(path, methods=["POST"], access="admin", errors=errors)(pages.act)
     app.route("/admin/tablets", access="admin")(pages.tablets)
     app.route("/admin/cells", access="admin")(pages.cells)
     app.route("/admin/cells/value", access="admin")(pages.value)
@@ -90,7 +89,6 @@ class AdminPages:
     context: WebContext
     administration: Administration
     browser: CellBrowser
-    _log = Logger()
 
     async def servers(self, request: WebRequest) -> bytes:
         overview = await self.administration.overview()
@@ -175,54 +173,26 @@ class AdminPages:
 
     async def act(self, request: WebRequest, node_id: str, action: str) -> bytes:
         """Execute an action that was confirmed."""
-        wanted = _action(action)
-        effect = await self._effect(node_id, wanted)
-        if effect.destructive and request.form().text("confirm", "").strip() != node_id:
+        wanted, confirmation = _action(action), request.form().text("confirm", "")
+        try:
+            if await self.administration.request(request.login.name, node_id, wanted, confirmation):
+                return see_other(request, f"/admin?done={wanted}&server={node_id}")
+        except NotConfirmed:
             request.setResponseCode(422)
             return await self._confirmation(
                 request, node_id, wanted, "The name does not match. Nothing was changed."
             )
-        actor = request.login.name
-        if node_id == self.administration.own_id and wanted in ("stop", "restart"):
-            return self._leave(request, actor, node_id, wanted)
-        try:
-            await self.administration.execute(actor, node_id, wanted)
-        except NotApplicable as error:
-            raise WebError(409, str(error)) from error
-        except PennCloudError as error:
-            raise WebError(
-                502, f"{node_id} could not be reached to {wanted} it: {error}"
-            ) from error
-        return see_other(request, f"/admin?done={wanted}&server={node_id}")
-
-    def _leave(self, request: WebRequest, actor: str, node_id: str, action: Action) -> bytes:
-        """Stop this frontend after the response, which leads to another one."""
-
-        def log_failure(failure: Failure) -> None:
-            if not failure.check(CancelledError):
-                self._log.failure("{action} {node_id}", failure, action=action, node_id=node_id)
-
-        doing = Deferred.fromCoroutine(self.administration.execute(actor, node_id, action))
-        doing.addErrback(log_failure)
-        # The agent responds after the end of this process, so the lost connection is not a failure.
-        reactor = self.context.environment.reactor
-        reactor.addSystemEventTrigger("before", "shutdown", doing.cancel)
+        except ActionFailed as error:
+            raise WebError(502, str(error)) from error
+        # This frontend stops, so the response leads to another one.
         # The policy `form-action` forbids redirects of forms to other sites.
         request.setHeader(b"refresh", f"1; url={self.context.config.lb_url}".encode("ascii"))
         return self._page(request, "leaving", tab="servers", server=node_id, action=action)
 
-    async def _effect(self, node_id: str, action: Action) -> Any:
-        try:
-            return await self.administration.describe_effect(node_id, action)
-        except NoSuchNode as error:
-            raise WebError(404, str(error)) from error
-        except NotApplicable as error:
-            raise WebError(409, str(error)) from error
-
     async def _confirmation(
         self, request: WebRequest, node_id: str, action: Action, problem: str = ""
     ) -> bytes:
-        effect = await self._effect(node_id, action)
+        effect = await self.administration.describe_effect(node_id, action)
         return self._page(
             request,
             "confirm",

@@ -9,8 +9,14 @@ from attrs import define, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
+from penncloud.services.mail.administration import (
+    QUEUE_ACTIONS,
+    MailAdministration,
+    QueueAction,
+    queue_position,
+)
 from penncloud.services.mail.headers import parse_headers
-from penncloud.services.mail.queue import Item, NotChanged, Queue, Recipient
+from penncloud.services.mail.queue import Item, NotChanged, Recipient
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
@@ -57,13 +63,13 @@ class _Row:
 @define
 class MailQueuePages:
     context: WebContext
-    queue: Queue
+    admin: MailAdministration
 
     async def change(self, request: WebRequest, action: str) -> bytes:
         """Execute an action in `_DONE` on the selected messages."""
         form = request.form()
         ids = form.all("id")
-        if action not in _DONE:
+        if action not in QUEUE_ACTIONS:
             raise WebError(404, "There is no page at this address.")
         if not all(map(_ITEM_ID.fullmatch, ids)):
             raise WebError(400, "Invalid message.")
@@ -82,40 +88,21 @@ class MailQueuePages:
             return await self.show(request, text)
         return see_other(request, f"/admin/mail-queue?done={action}&count={len(ids)}")
 
-    async def _change(self, item_id: str, action: str, user: str, *, notify: bool) -> str:
-        """Execute an action, and record it in the audit log. Return the reason if it is not possible."""
-        item = await self.queue.find(item_id)
-        if item is None:
-            return "The message is not in the queue."
-        entry = await self.context.cloud.audit.start(
-            user, f"{action} queued mail", item.envelope_text
-        )
+    async def _change(self, item_id: str, action: QueueAction, user: str, *, notify: bool) -> str:
+        """Execute an action. Return the reason if it is not possible."""
         try:
-            match action:
-                case "retry":
-                    await self.queue.retry(item_id)
-                case "hold":
-                    await self.queue.hold(item_id)
-                case "release":
-                    await self.queue.release(item_id)
-                case "delete":
-                    await self.queue.delete(item_id, notify=notify)
-        except PennCloudError as error:
-            await self.context.cloud.audit.finish(entry, f"failed: {error}")
-            if isinstance(error, NotChanged):
-                return sentence(error)
-            raise
-        await self.context.cloud.audit.finish(entry, "done")
+            await self.admin.change_queued(user, item_id, action, notify=notify)
+        except NotChanged as error:
+            return sentence(error)
         return ""
 
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
-        """Return the table of messages, oldest first. The argument `after` is a `_cursor`."""
+        """Return the table of messages, oldest first. The argument `after` is a `queue_position`."""
         if problem:
             request.setResponseCode(409)
-        items = [item async for item in self.queue.all() if item.domain and not item.is_deleted]
-        items.sort(key=_cursor)
+        items = await self.admin.waiting()
         after = request.query.text("after", "")
-        following = [item for item in items if _cursor(item) > after]
+        following = [item for item in items if queue_position(item) > after]
         shown = following[:PER_PAGE]
         count = request.query.integer("count", 0, 0, 10_000)
         done = _DONE.get(request.query.text("done", ""), "")
@@ -125,7 +112,7 @@ class MailQueuePages:
             rows=await gather(self._row(item) for item in shown),
             total=len(items),
             now=self.context.environment.now(),
-            next=_cursor(shown[-1]) if len(following) > len(shown) else "",
+            next=queue_position(shown[-1]) if len(following) > len(shown) else "",
             done=f"{count} {'message' if count == 1 else 'messages'} {done}" if done else "",
             problem=problem,
         )
@@ -159,13 +146,7 @@ def explain_delay(recipient: Recipient) -> str:
     return f"{recipient.remote or 'The other server'} {reason}"
 
 
-def _cursor(item: Item) -> str:
-    """Return the position of an item in the table, as a text that can be compared."""
-    return f"{int(item.created * 1000):013}-{item.id}"
-
-
 def mount(app: Application, context: WebContext) -> None:
-    # This queue only changes items that no server is working on. It needs no name for leases.
-    pages = MailQueuePages(context, context.cloud.mail.queue)
+    pages = MailQueuePages(context, context.cloud.mail_admin)
     app.route("/admin/mail-queue", access="admin")(pages.show)
     app.route("/admin/mail-queue/<action>", methods=["POST"], access="admin")(pages.change)
