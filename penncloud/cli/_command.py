@@ -7,6 +7,7 @@ import contextlib
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
 
+import msgspec
 from twisted.internet.defer import Deferred
 from twisted.internet.task import deferLater, react
 
@@ -49,6 +50,15 @@ def add_group(commands: Any, name: str, summary: str, **options: Any) -> Any:
     """Add a command that has subcommands, and return the subparsers."""
     parser = add_command(commands, name, summary)
     return parser.add_subparsers(metavar="COMMAND", required=True, **options)
+
+
+def add_json_option(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--json", action="store_true", help="print JSON")
+
+
+def format_json(**document: object) -> str:
+    """Return the output of `--json`: an object, so that later releases can add keys."""
+    return msgspec.json.format(msgspec.json.encode(document), indent=2).decode()
 
 
 def format_table(header: Sequence[str], rows: Sequence[Sequence[object]]) -> str:

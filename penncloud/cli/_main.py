@@ -43,6 +43,7 @@ _MODULES: Final = (
     "agent",
     "lsm",
     "raft",
+    "completion",
 )
 # What a word processor or web page makes of the hyphens of an option, of quotes and of spaces.
 _PASTED: Final = re.compile(
@@ -55,6 +56,7 @@ def parser(command: str = "") -> argparse.ArgumentParser:
     """Return a parser, which sets `run` to a function that takes the arguments and returns the exit code.
 
     If `command` is the name of a module, only this module is imported, because all of them take long.
+    Only `completion` needs all, without the names of earlier releases.
     """
     top = argparse.ArgumentParser(
         prog="penncloud",
@@ -64,9 +66,12 @@ def parser(command: str = "") -> argparse.ArgumentParser:
     )
     top.add_argument("--version", action="version", version=f"PennCloud {version()}")
     commands = top.add_subparsers(metavar="COMMAND", required=True)
-    for name in [command] if command in _MODULES else _MODULES:
+    top.set_defaults(top_parser=top)
+    is_completion = command == "completion"
+    for name in [command] if command in _MODULES and not is_completion else _MODULES:
         import_module(f"penncloud.cli.{name}").add_to(commands)
-    _old_names.add_to(commands)
+    if not is_completion:
+        _old_names.add_to(commands)
     return top
 
 

@@ -7,7 +7,14 @@ import time
 from pathlib import Path
 from typing import Any, Final
 
-from penncloud.cli._command import DONE, add_command, add_group, format_table
+from penncloud.cli._command import (
+    DONE,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
 from penncloud.deploy.certificates import SERVER_DAYS, CertificateAuthority, all_issued
 from penncloud.deploy.layout import Layout
 from penncloud.platform.errors import ConfigurationError
@@ -70,7 +77,7 @@ def add_to(commands: Any) -> None:
     )
     rotate.add_argument("step", nargs="?", choices=_STEPS, metavar="STEP", help=", ".join(_STEPS))
     rotate.add_argument("--out", metavar="DIR", help="directory of the certificates to replace")
-    add("show", "list certificates and their expiry", _show)
+    add_json_option(add("show", "list certificates and their expiry", _show))
 
 
 def _authority(arguments: argparse.Namespace) -> tuple[CertificateAuthority, Path]:
@@ -116,13 +123,23 @@ def _show(arguments: argparse.Namespace) -> int:
     authority, out = _authority(arguments)
     signing = authority.signing
     rows = []
+    authorities, certificates = [], []
     for number in authority.numbers:
         use = "issues certificates" if number == signing else "trusted"
         rows.append(("authority", f"ca-{number}", _days(authority.certificate(number)), use))
+        expires = authority.certificate(number).not_valid_after_utc
+        authorities.append({"id": f"ca-{number}", "expires": expires, "issues": number == signing})
     for issued in all_issued(out) if out.is_dir() else []:
         name = issued.name
         rows.append((name.role, name.id, _days(issued.certificate), " ".join(issued.hosts)))
-    print(format_table(("ROLE", "ID", "DAYS LEFT", "HOSTS"), rows))
+        expires = issued.certificate.not_valid_after_utc
+        certificates.append(
+            {"role": name.role, "id": name.id, "expires": expires, "hosts": issued.hosts}
+        )
+    if arguments.json:
+        print(format_json(authorities=authorities, certificates=certificates))
+    else:
+        print(format_table(("ROLE", "ID", "DAYS LEFT", "HOSTS"), rows))
     return DONE
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 import os
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 from urllib.parse import unquote_to_bytes
@@ -17,11 +17,21 @@ from urllib.parse import unquote_to_bytes
 from attrs import frozen
 
 from penncloud.cli._cluster import add_cluster_options, with_table
-from penncloud.cli._command import DONE, FAILED, UNAVAILABLE, USAGE, add_command, add_group
+from penncloud.cli._command import (
+    DONE,
+    FAILED,
+    UNAVAILABLE,
+    USAGE,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+)
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.store.table import (
     AddToCell,
+    Cell,
     Conflict,
     InvalidRequest,
     LimitExceeded,
@@ -147,6 +157,7 @@ def add_to(commands: Any) -> None:
     )
     scan.add_argument("--reverse", action="store_true", help="list the last column first")
     scan.add_argument("--bytes", type=int, metavar="N", help="print only N bytes of each value")
+    add_json_option(scan)
 
 
 def _run(arguments: argparse.Namespace, command: KvCommand) -> int:
@@ -243,6 +254,19 @@ async def delete_cell(table: Table, arguments: argparse.Namespace, streams: Stre
 
 
 async def scan_row(table: Table, arguments: argparse.Namespace, streams: Streams) -> int:
+    cells = []
+    async for cell in _scan(table, arguments):
+        col, value = quote(cell.col).decode(), quote(cell.value).decode()
+        if arguments.json:
+            cells.append({"col": col, "version": cell.version, "size": cell.size, "value": value})
+        else:
+            streams.stdout.write(f"{col}\t{cell.version}\t{cell.size}\t{value}\n".encode())
+    if arguments.json:
+        streams.stdout.write(f"{format_json(cells=cells)}\n".encode())
+    return DONE
+
+
+async def _scan(table: Table, arguments: argparse.Namespace) -> AsyncIterator[Cell]:
     start, stop = _bytes(arguments, arguments.start), _bytes(arguments, arguments.stop)
     if arguments.prefix is not None:
         start = _bytes(arguments, arguments.prefix)
@@ -259,8 +283,7 @@ async def scan_row(table: Table, arguments: argparse.Namespace, streams: Streams
             deadline_s=arguments.timeout,
         )
         for cell in page.cells:
-            fields = (quote(cell.col), b"%d" % cell.version, b"%d" % cell.size, quote(cell.value))
-            streams.stdout.write(b"\t".join(fields) + b"\n")
+            yield cell
         remaining -= len(page.cells)
         if not page.more or not page.cells:
             break
@@ -268,7 +291,6 @@ async def scan_row(table: Table, arguments: argparse.Namespace, streams: Streams
             stop = page.cells[-1].col
         else:
             start = after(page.cells[-1].col)
-    return DONE
 
 
 def _names(arguments: argparse.Namespace) -> tuple[bytes, bytes]:

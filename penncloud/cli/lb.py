@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from penncloud.cli._cluster import add_cluster_options, with_directory
-from penncloud.cli._command import DONE, add_command, add_group, format_table
+from penncloud.cli._command import DONE, add_command, add_group, add_json_option, format_table
 from penncloud.rpc.endpoints import address_text
 from penncloud.store.client.directory import NoSuchNode, ServerDirectory
 
@@ -23,7 +23,7 @@ def add_to(commands: Any) -> None:
             arguments, lambda directory, _: list_frontends(directory, arguments)
         ),
     )
-    list_.add_argument("--json", action="store_true", help="print JSON")
+    add_json_option(list_)
     add_cluster_options(list_)
     for name, enabled, summary in (
         ("enable", True, "send new clients to a web frontend again"),

@@ -10,7 +10,15 @@ from typing import Any
 
 import msgspec
 
-from penncloud.cli._command import DONE, FAILED, add_command, add_group, format_table
+from penncloud.cli._command import (
+    DONE,
+    FAILED,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
 from penncloud.platform.disk import Disk
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.lockfile import DirectoryLock
@@ -40,7 +48,7 @@ def add_to(commands: Any) -> None:
         parser.add_argument("path", metavar="DIR", help="data directory of a storage server")
         return parser
 
-    add("inspect", "list tablets, their files and the log", inspect)
+    add_json_option(add("inspect", "list tablets, their files and the log", inspect))
     add("verify", "verify all checksums; the exit code is 1 if a file is damaged", verify)
     dump_ = add("dump", "print all cells as JSON, one per line", dump)
     dump_.add_argument("--tablet", type=int, metavar="N", help="print only the cells of a tablet")
@@ -52,6 +60,7 @@ def add_to(commands: Any) -> None:
         details="They may not have been committed.",
     )
     quarantine_.add_argument("file", metavar="FILE", nargs="?", help="print the entries of a file")
+    add_json_option(quarantine_)
     for parser in (dump_, quarantine_):
         parser.add_argument("--values", action="store_true", help="include values, in base64")
 
@@ -70,8 +79,27 @@ def _run(command: _Command, arguments: argparse.Namespace, lock: bool) -> int:
         directory_lock.release()
 
 
-def inspect(disk: Disk, _arguments: argparse.Namespace) -> int:
+def inspect(disk: Disk, arguments: argparse.Namespace) -> int:
     found = tool.inspect(disk)
+    if arguments.json:
+        tablets = [
+            {
+                "tablet": tablet.tablet,
+                "lo": tablet.lo,
+                "hi": tablet.hi,
+                "checkpoint": tablet.checkpoint_no,
+                "version": tablet.version,
+                "log_entries": tablet.tail,
+                "tables": len(tablet.tables),
+                "cells": sum(ref.cells for ref in tablet.tables),
+                "bytes": sum(ref.bytes for ref in tablet.tables),
+                "damaged": tablet.damaged or None,
+            }
+            for tablet in found.tablets
+        ]
+        log = {"segments": len(found.segments), "bytes": found.log_bytes}
+        print(format_json(tablets=tablets, log=log, unused_files=found.unused_files))
+        return DONE
     rows = [
         (
             tablet.tablet,
@@ -133,7 +161,10 @@ def quarantine(disk: Disk, arguments: argparse.Namespace) -> int:
         time = datetime.fromtimestamp(header.at, UTC).isoformat(" ", "seconds")
         versions = f"{header.first}-{header.last}"
         rows.append((file.name, str(header.tablet), versions, time, file.size_bytes, header.why))
-    print(format_table(("FILE", "TABLET", "VERSIONS", "TIME", "BYTES", "REASON"), rows))
+    if arguments.json:
+        print(format_json(files=files))
+    else:
+        print(format_table(("FILE", "TABLET", "VERSIONS", "TIME", "BYTES", "REASON"), rows))
     return FAILED if any(file.header is None for file in files) else DONE
 
 

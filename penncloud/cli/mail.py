@@ -9,7 +9,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-import msgspec
 from attrs import frozen
 
 from penncloud.cli._cloud import record_action, with_cloud
@@ -19,7 +18,15 @@ from penncloud.cli._cluster import (
     get_user_name,
     with_table,
 )
-from penncloud.cli._command import DONE, FAILED, add_command, add_group, format_table
+from penncloud.cli._command import (
+    DONE,
+    FAILED,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
 from penncloud.deploy.layout import Layout
 from penncloud.platform.config import Http, Smtp, parse_address, read_file, section
 from penncloud.platform.dns import DnsClient, configured_resolver
@@ -66,7 +73,7 @@ def add_to(commands: Any) -> None:
     queue = add_command(
         actions, "queue", "list queued messages and the reasons of failures", _run_queue
     )
-    queue.add_argument("--json", action="store_true", help="print JSON")
+    add_json_option(queue)
     add_cluster_options(queue)
     for name, change in _CHANGES.items():
         command = add_command(actions, name, change.summary, _run_change, details=change.details)
@@ -102,6 +109,7 @@ def add_to(commands: Any) -> None:
         metavar="NAME",
         help="name of the mail server (default: hostname in [smtp], otherwise the domain)",
     )
+    add_json_option(dns)
     _add_domain_options(dns)
     dkim = add_group(actions, "dkim", "manage the keys that sign outgoing mail")
     rotate = add_command(
@@ -202,7 +210,11 @@ def _run_dns(arguments: argparse.Namespace) -> int:
     async def show(table: Table, environment: Environment) -> int:
         checker = record_checker(table, environment, arguments, domain, hostname)
         checks = await checker.check()
-        print(records_as_text(checks, await checker.advice()))
+        advice = await checker.advice()
+        if arguments.json:
+            print(format_json(records=checks, advice=advice))
+        else:
+            print(records_as_text(checks, advice))
         return DONE if all(each.status == "ok" for each in checks) else FAILED
 
     return with_table(arguments, show)
@@ -281,7 +293,7 @@ async def queued(queue: Queue) -> list[Item]:
 
 
 def as_json(items: list[Item]) -> str:
-    return msgspec.json.format(msgspec.json.encode({"queue": items}), indent=2).decode()
+    return format_json(queue=items)
 
 
 def as_text(items: list[Item]) -> str:

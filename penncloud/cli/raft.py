@@ -7,7 +7,15 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from penncloud.cli._command import DONE, FAILED, add_command, add_group, format_table
+from penncloud.cli._command import (
+    DONE,
+    FAILED,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.real_disk import RealDisk
 from penncloud.store.coordinator.raft_driver import describe
@@ -26,6 +34,7 @@ def add_to(commands: Any) -> None:
         example="penncloud raft inspect penncloud-data/coordinator-1",
     )
     parser.add_argument("path", metavar="DIR", help="data directory of a coordinator")
+    add_json_option(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -35,10 +44,25 @@ def run(arguments: argparse.Namespace) -> int:
     kept, damages = inspect(RealDisk(arguments.path, None))
     if kept is None:
         raise ConfigurationError(f"{arguments.path}: not the data directory of a coordinator")
-    print(as_text(kept))
+    print(as_json(kept) if arguments.json else as_text(kept))
     for damage in damages:
         print(f"penncloud: damaged: {damage}", file=sys.stderr)
     return FAILED if damages else DONE
+
+
+def as_json(kept: PersistentState) -> str:
+    snapshot = kept.snapshot
+    return format_json(
+        term=kept.hard_state.term,
+        vote=kept.hard_state.vote or None,
+        snapshot={"index": snapshot.index, "term": snapshot.term, "bytes": len(snapshot.data)},
+        voters=sorted(snapshot.membership.voters),
+        learners=sorted(snapshot.membership.learners),
+        entries=[
+            {"index": each.index, "term": each.term, "kind": each.kind, "content": describe(each)}
+            for each in kept.entries
+        ],
+    )
 
 
 def as_text(kept: PersistentState) -> str:

@@ -7,10 +7,8 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
-import msgspec
-
 from penncloud.cli._cluster import add_cluster_options, with_directory
-from penncloud.cli._command import DONE, add_command, format_table
+from penncloud.cli._command import DONE, add_command, add_json_option, format_json, format_table
 from penncloud.rpc.endpoints import address_text
 from penncloud.store.client.directory import (
     ClusterView,
@@ -30,14 +28,14 @@ def add_to(commands: Any) -> None:
             arguments, lambda directory, _: show(directory, arguments)
         ),
     )
-    parser.add_argument("--json", action="store_true", help="print JSON")
+    add_json_option(parser)
     add_cluster_options(parser)
 
 
 async def show(directory: ServerDirectory, arguments: argparse.Namespace) -> int:
     view = await directory.view()
     if arguments.json:
-        print(msgspec.json.format(msgspec.json.encode(as_document(view)), indent=2).decode())
+        print(format_json(**as_document(view)))
     else:
         print(as_text(view))
     return DONE

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import json
 from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
@@ -33,6 +34,9 @@ class CaTests(SynchronousTestCase):
         self.assertEqual(code, 0)
         self.assertRegex(shown, r"storage +storage-1 +36\d +storage-1 10.0.0.5")
         self.assertRegex(shown, r"admin +admin +[23] ")
+        found = json.loads(self.penncloud("show", directory, "--json")[1])
+        self.assertEqual([each["issues"] for each in found["authorities"]], [True])
+        self.assertEqual(found["certificates"][-1]["hosts"], ["storage-1", "10.0.0.5"])
         for step in ("begin", "switch", "finish"):
             self.assertEqual(self.penncloud("rotate", directory, step)[0], 0)
         code, shown = self.penncloud("show", directory)

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import io
+import json
 from pathlib import Path
 
 from twisted.internet.defer import Deferred
@@ -42,6 +43,11 @@ class KvTests(SynchronousTestCase):
         code, version, _ = self.kv("put", "row", "col", "value")
         self.assertEqual((code, version), (0, b"1\n"))
         self.assertEqual(self.kv("get", "row", "col"), (0, b"value", ""))
+
+    def test_scan_as_json(self) -> None:
+        self.kv("put", "row", "col", stdin=b"a\xff")
+        cell = {"col": "col", "version": 1, "size": 2, "value": "a%FF"}
+        self.assertEqual(json.loads(self.kv("scan", "row", "--json")[1]), {"cells": [cell]})
 
     def test_binary_values(self) -> None:
         """Values from stdin and files can have any bytes, and are not changed."""

@@ -54,6 +54,8 @@ class LsmCommandTests(TestCase):
         self.assertEqual(code, 0)
         self.assertIn("00000000-100000000", out)
         self.assertIn("ok", out)
+        (tablet,) = json.loads(self._call("inspect", self.path, "--json")[1])["tablets"]
+        self.assertEqual((tablet["hi"], tablet["cells"], tablet["damaged"]), (HASH_SPACE, 1, None))
 
     def test_verify(self) -> None:
         """The exit code is 1 if a file is damaged."""
@@ -98,6 +100,8 @@ class LsmCommandTests(TestCase):
         name = "00000001-00000001.entries"
         for shown in (name, "7-7", "1970-01-01 00:00:00", "diverged"):
             self.assertIn(shown, out)
+        (listed,) = json.loads(self._call("quarantine", self.path, "--json")[1])["files"]
+        self.assertEqual((listed["name"], listed["damaged"]), (name, ""))
         code, out, _err = self._call("quarantine", self.path, name, "--values")
         line = json.loads(out)
         self.assertEqual((line["version"], line["effects"][0]["value"]), (7, "dmFsdWU="))

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import json
 from pathlib import Path
 from typing import Any
 
@@ -36,11 +37,16 @@ class InspectTests(TestCase):
         await disk.close()
         return directory
 
-    def _inspect(self, path: Path) -> tuple[int, str, str]:
+    def _inspect(self, path: Path, *options: str) -> tuple[int, str, str]:
         out, error = io.StringIO(), io.StringIO()
         with contextlib.redirect_stdout(out), contextlib.redirect_stderr(error):
-            code = _main.run(["raft", "inspect", str(path)])
+            code = _main.run(["raft", "inspect", str(path), *options])
         return code, out.getvalue(), error.getvalue()
+
+    async def test_json(self) -> None:
+        found = json.loads(self._inspect(await ensureDeferred(self._fill()), "--json")[1])
+        self.assertEqual((found["term"], found["vote"]), (4, "coordinator-2"))
+        self.assertEqual([each["kind"] for each in found["entries"]], ["noop", "membership"])
 
     async def test_inspect(self) -> None:
         """Prints term, vote, snapshot and entries, and changes no files."""
