@@ -18,18 +18,19 @@ from collections.abc import Sequence
 from itertools import accumulate
 from pathlib import Path
 from statistics import median
-from typing import Any
+from typing import Any, cast
 
 from penncloud.cli._cluster import with_table
 from penncloud.cli._main import parser as commands
+from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import TaskPool, gather
+from penncloud.services.cloud import Cloud
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import Bodies
-from penncloud.services.mail.mailbox import Mailbox, NewEntry
+from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import SEEN
-from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.query import parse_query
-from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.search.substrings import find_texts
 from penncloud.services.mail.summary import summarize
 from penncloud.store.table import Table, scan_all
@@ -110,12 +111,12 @@ def main() -> None:
 
 async def _measure(table: Table, environment: Environment, messages: int) -> None:
     texts, counting = Texts(), CountingTable(table)
-    bodies = Bodies(table, environment)
-    mailbox = Mailbox(table, bodies, environment, USER)
-    await _fill(mailbox, bodies, texts, messages)
-    counted: Any = counting
-    index = MailIndex(table, bodies, environment, mailbox)
-    search = MailSearch(counted, bodies, environment, Mailbox(counted, bodies, environment, USER))
+    mail = Cloud(table, environment, Cluster()).mail
+    mailbox = mail.mailbox(USER)
+    await _fill(mailbox, mail.bodies, texts, messages)
+    index = mail.index(mailbox)
+    counted = Cloud(cast(Table, counting), environment, Cluster()).mail
+    search = counted.search(counted.mailbox(USER))
     started = time.monotonic()
     await index.rebuild()
     seconds = time.monotonic() - started
@@ -168,7 +169,7 @@ async def _fill(mailbox: Mailbox, bodies: Bodies, texts: Texts, messages: int) -
                 str(number), writer.message_id, summary, "x@example.org", flags=flags, date=date
             )
 
-        await mailbox.add_imported("inbox", await gather(map(store, numbers)))
+        await mailbox.additions.add_imported("inbox", await gather(map(store, numbers)))
 
     pool = TaskPool(CONCURRENT_BATCHES)
     for start in range(0, messages, BATCH):

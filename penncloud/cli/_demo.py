@@ -16,8 +16,9 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.cloud import Cloud
 from penncloud.services.files import ROOT
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.compose import OutgoingMessage, compose
-from penncloud.services.mail.mailbox import NewEntry, mailbox_reference
+from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 
 PEOPLE: Final = ("ada", "grace", "linus", "margaret")

@@ -21,7 +21,6 @@ from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.mail.imports import (
     Counts,
     ImapAccount,
-    Importer,
     MailFiles,
     Skipped,
     Source,
@@ -112,15 +111,7 @@ def _import(arguments: argparse.Namespace, source: Source, path: Path | None = N
     async def run(cloud: Cloud) -> int:
         if not await cloud.accounts.exists(user):
             raise NoSuchAccount(f"There is no account {user}.")
-        importer = Importer(
-            cloud.table,
-            cloud.environment,
-            user,
-            cloud.quotas,
-            max_message_bytes=cloud.cluster.max_message_bytes,
-            observer=_Progress(),
-        )
-        counts = await importer.run(source)
+        counts = await cloud.mail.importer(user, _Progress()).run(source)
         if path is not None and counts == Counts():
             print(_printable(f"{path} contains no messages"))
             return FAILED

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import nullcontext
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.imap.binary import encode_binary_parts
 from penncloud.imap.command import Command
@@ -15,8 +15,7 @@ from penncloud.imap.context import ImapContext, find_folder_by_name
 from penncloud.imap.keywords import check_added_messages, check_keywords
 from penncloud.imap.syntax import Arguments, BadCommand, Refused
 from penncloud.services.mail.line_ends import LineEnds
-from penncloud.services.mail.mailbox import Mailbox, NewEntry, mailbox_reference
-from penncloud.services.mail.summary import HEAD_BYTES, summarize
+from penncloud.services.mail.mailbox import Mailbox
 
 # Time for the client to send more of a message.
 _UPLOAD_TIMEOUT_S: Final = 120.0
@@ -44,10 +43,14 @@ class AppendCommand:
             raise Refused(f"[TOOBIG] The message is larger than {limit} bytes")
         if not literal.remaining:
             raise Refused("[CANNOT] The message is empty")
-        await self._context.local_delivery.quotas.check(self._mailbox.name, literal.remaining)
+        await self._context.quotas.check(self._mailbox.name, literal.remaining)
         holding = self._context.reader.holding(self._mailbox.name)
-        async with holding if _needs_encoding(literal) else nullcontext():
-            uid = await self._store(status.folder.id, flags, date, self._receive(literal))
+        async with (
+            holding if _needs_encoding(literal) else nullcontext(),
+            self._mailbox.storing(self._receive(literal)) as stored,
+        ):
+            new_entry = evolve(stored, flags=flags, date=date)
+            uid = await self._mailbox.additions.add(status.folder.id, new_entry)
         return f"[APPENDUID {status.folder.created} {uid}] Done"
 
     async def _receive(self, literal: Literal) -> AsyncIterator[bytes]:
@@ -62,30 +65,6 @@ class AppendCommand:
         line_ends = LineEnds(keeps_bare_cr=True)  # Scripts upload files with LF.
         async for piece in pieces:
             yield piece if literal.is_binary else line_ends.convert(piece)
-
-    async def _store(
-        self,
-        folder_id: str,
-        flags: frozenset[str],
-        date: float | None,
-        content: AsyncIterator[bytes],
-    ) -> int | None:
-        writer = await self._context.local_delivery.bodies.open()
-        head = bytearray()
-        try:
-            async for piece in content:
-                head += piece[: HEAD_BYTES - len(head)]
-                await writer.write(piece)
-        except BaseException:
-            await writer.abort()
-            raise
-        reference = mailbox_reference("inbox", self._mailbox.name)
-        await writer.finish([reference])
-        summary = await self._context.environment.run_in_thread(summarize, bytes(head), writer.size)
-        new_entry = NewEntry(writer.message_id, writer.message_id, summary, flags=flags, date=date)
-        uid = await self._mailbox.add(folder_id, new_entry)
-        await writer.settle()
-        return uid
 
 
 def _needs_encoding(literal: Literal) -> bool:

@@ -2,33 +2,29 @@
 
 from __future__ import annotations
 
-from attrs import frozen
 from twisted.internet.interfaces import IOpenSSLServerConnectionCreator
 
 from penncloud.imap.fetch import MessageReader
 from penncloud.imap.syntax import Refused
 from penncloud.platform.config import Imap
-from penncloud.platform.environment import Environment
-from penncloud.services.identity.authentication import Authenticator
-from penncloud.services.mail.bodies import Bodies
+from penncloud.services.cloud import Cloud
 from penncloud.services.mail.folders import same_name
-from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_reader import FolderStatus
-from penncloud.store.table import Table
 
 
-@frozen
 class ImapContext:
-    table: Table
-    bodies: Bodies
-    environment: Environment
-    authenticator: Authenticator
-    local_delivery: LocalDelivery
-    reader: MessageReader
-    config: Imap
-    max_message_bytes: int
-    certificate: IOpenSSLServerConnectionCreator | None
+    def __init__(
+        self, cloud: Cloud, config: Imap, certificate: IOpenSSLServerConnectionCreator | None
+    ) -> None:
+        self.environment = cloud.environment
+        self.authenticator = cloud.authenticator
+        self.quotas = cloud.quotas
+        self.mail = cloud.mail
+        self.reader = MessageReader(cloud.environment, cloud.mail.bodies)
+        self.max_message_bytes = cloud.cluster.max_message_bytes
+        self.config = config
+        self.certificate = certificate
 
 
 async def find_folder_by_name(

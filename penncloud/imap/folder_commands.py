@@ -24,7 +24,6 @@ from penncloud.imap.syntax import Arguments, Refused, format_mailbox
 from penncloud.services.mail.folders import INBOX, MAX_NAME_CHARS, SEPARATOR, Folder, normal_name
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_reader import FolderStatus
-from penncloud.services.mail.subscriptions import Subscriptions
 
 
 @frozen
@@ -53,14 +52,10 @@ class FolderCommands:
 
     # -- changes ------------------------------------------------------------------------------------
 
-    @property
-    def _subscriptions(self) -> Subscriptions:
-        return Subscriptions(self._context.table, self.mailbox.name)
-
     async def _create(self, command: Command) -> None:
         name = _parse_folder_name(command.arguments)
         command.arguments.end()
-        folder = await self.mailbox.create_folder(normal_name(name), is_subscribed=False)
+        folder = await self.mailbox.folder_list.create(normal_name(name), is_subscribed=False)
         await self._report_spelling(name, folder)
 
     async def _report_spelling(self, name: str, folder: Folder) -> None:
@@ -73,7 +68,7 @@ class FolderCommands:
         command.arguments.end()
         folder = await self._find(name)
         await self.mailbox.delete_folder(folder.id)
-        await self._subscriptions.keep(folder)
+        await self.mailbox.subscriptions.keep(folder)
 
     async def _rename(self, command: Command) -> None:
         name = _parse_folder_name(command.arguments)
@@ -82,27 +77,29 @@ class FolderCommands:
         folder = await self._find(name)
         if folder.id == INBOX:
             # The inbox stays with the folders in it, and its messages move (RFC 9051, 6.3.6).
-            folder = await self.mailbox.create_folder(normal_name(new_name))
+            folder = await self.mailbox.folder_list.create(normal_name(new_name))
             uids = [each.uid async for each in self.mailbox.flags(INBOX)]
             await self.mailbox.move(INBOX, uids, folder.id)
         else:
-            await self.mailbox.rename_folder(folder.id, normal_name(new_name))
+            await self.mailbox.folder_list.rename(folder.id, normal_name(new_name))
             folder = replace(folder, name=normal_name(new_name))
         await self._report_spelling(new_name, folder)
 
     async def _subscribe(self, command: Command) -> None:
         name = _parse_folder_name(command.arguments)
         command.arguments.end()
-        await self.mailbox.subscribe((await self._find(name)).id, is_subscribed=True)
+        await self.mailbox.folder_list.subscribe((await self._find(name)).id, is_subscribed=True)
 
     async def _unsubscribe(self, command: Command) -> None:
         """This succeeds for any name, because programs send it after DELETE and RENAME."""
         name = _parse_folder_name(command.arguments)
         command.arguments.end()
         if len(name) <= MAX_NAME_CHARS:
-            await self._subscriptions.forget(name)
+            await self.mailbox.subscriptions.forget(name)
         with suppress(Refused):
-            await self.mailbox.subscribe((await self._find(name)).id, is_subscribed=False)
+            await self.mailbox.folder_list.subscribe(
+                (await self._find(name)).id, is_subscribed=False
+            )
 
     async def _find(self, name: str) -> Folder:
         return (await find_folder_by_name(self.mailbox, name, is_selectable=False)).folder
@@ -141,7 +138,9 @@ class FolderCommands:
         self, statuses: Iterable[FolderStatus], request: ListRequest
     ) -> list[ListedName]:
         folders = [status.folder for status in statuses]
-        subscribed = await self._subscriptions.names(folders) if request.needs_subscriptions else ()
+        subscribed = (
+            await self.mailbox.subscriptions.names(folders) if request.needs_subscriptions else ()
+        )
         return await self._context.environment.run_in_thread(
             list_names, folders, subscribed, request
         )
@@ -219,7 +218,7 @@ class FolderCommands:
         await self._send_quota()
 
     async def _send_quota(self) -> None:
-        usage = await self._context.local_delivery.quotas.usage(self.mailbox.name)
+        usage = await self._context.quotas.usage(self.mailbox.name)
         limit = f"STORAGE {_kibibytes(usage.total)} {usage.quota // 1024}" if usage.quota else ""
         await self._connection.say(f'* QUOTA "" ({limit})')
 

@@ -241,7 +241,7 @@ class MessageCommands:
         size = 0
         async for _, entry in selected.mailbox.messages(selected.id, uids):
             size += entry.size
-        await self._context.local_delivery.quotas.check(selected.mailbox.name, size)
+        await self._context.quotas.check(selected.mailbox.name, size)
         new_uids = await selected.mailbox.copy(selected.id, uids, target.id)
         return f"{_copy_code(target, new_uids)} Done" if new_uids else None
 

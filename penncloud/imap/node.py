@@ -9,7 +9,6 @@ from twisted.internet.defer import maybeDeferred
 from twisted.internet.interfaces import IListeningPort
 
 from penncloud.imap.context import ImapContext
-from penncloud.imap.fetch import MessageReader
 from penncloud.imap.open_connections import ImapConnections
 from penncloud.imap.server import ImapServer
 from penncloud.platform.config import Cluster, Imap, Role
@@ -54,17 +53,7 @@ class ImapNode:
         self._certificate_updates = CertificateUpdates(
             environment, certificate, lambda: read_certificate(table)
         )
-        self._context = ImapContext(
-            table,
-            cloud.mail.bodies,
-            environment,
-            cloud.authenticator,
-            cloud.mail.delivery,
-            MessageReader(environment, cloud.mail.bodies),
-            role,
-            cluster.max_message_bytes,
-            certificate,
-        )
+        self._context = ImapContext(cloud, role, certificate)
         self._connections = ImapConnections(environment.reactor, registry, role)
         self._listening: list[IListeningPort] = []
         self._directory = directory

@@ -23,7 +23,6 @@ from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.headers import Headers, parse_headers
 from penncloud.services.mail.mailbox_cells import Entry
 from penncloud.services.mail.mailbox_reader import MessageFlags, batches
-from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.summary import LISTED_FIELDS
 
 _T = TypeVar("_T")
@@ -113,11 +112,10 @@ class SearchCommands:
         if search.has_modseq:
             self._connection.enabled.add("CONDSTORE")  # RFC 7162, 3.1
         context, mailbox = self._context, self._selected.mailbox
-        index = MailIndex(context.table, context.bodies, context.environment, mailbox)
         searcher = Searcher(
             context.environment,
             context.reader,
-            index,
+            context.mail.index(mailbox),
             self._selected,
             lambda: self._connection.is_lost,
         )

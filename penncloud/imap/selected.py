@@ -107,7 +107,7 @@ class SelectedFolder:
         if self.is_read_only:
             listed = (await self.mailbox.folder(self.id)).listed_uid
         else:
-            listed = await self.mailbox.set_listed(self.id, last)
+            listed = await self.mailbox.folder_list.set_listed(self.id, last)
         if listed < last:
             self._recent.append((max(first, listed + 1), last))
 

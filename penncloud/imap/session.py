@@ -328,7 +328,7 @@ class ImapSession(Connection):
             raise Refused("[PRIVACYREQUIRED] Use TLS to log in")
 
     async def _log_in(self, user: str, password: str) -> str:
-        delivery = self._context.local_delivery
+        delivery = self._context.mail.delivery
         name = delivery.user_name(user)
         account = await self._context.authenticator.log_in_program(name, password, self.client)
         if account is None:

@@ -12,12 +12,13 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base.addresses import NamedAddress
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.compose import OutgoingMessage
 from penncloud.services.mail.compose import headers as compose_headers
 from penncloud.services.mail.headers import parse_headers
 from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.mail.mailbox import NewEntry, mailbox_reference
+from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.queue import Item, Recipient
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 

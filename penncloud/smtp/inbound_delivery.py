@@ -19,10 +19,11 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import Address
 from penncloud.services.base.concurrency import both, gather
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import BodyWriter
 from penncloud.services.mail.folders import INBOX, JUNK
 from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.mail.mailbox import NewEntry, mailbox_reference
+from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 from penncloud.smtp.commands import Refusal, qualified
@@ -337,7 +338,7 @@ class ConfirmedDeliveries:
             await gather(self._forget_in_mailbox(user, each) for user, each in tokens.items())
 
     async def _forget_in_mailbox(self, user: str, tokens: Sequence[str]) -> None:
-        await self._local_delivery.mailbox(user).forget_deliveries(tokens)
+        await self._local_delivery.mailbox(user).additions.delivered.delete(tokens)
         self._deliveries.difference_update((user, token) for token in tokens)
 
     async def _forget_all(self) -> None:

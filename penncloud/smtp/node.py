@@ -31,7 +31,6 @@ from penncloud.services.cluster.certificates import (
     create_server_certificate,
     read_certificate,
 )
-from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.smtp.dsn import StatusNotifier
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.queue_runner import QueueRunner
@@ -124,13 +123,7 @@ class SmtpNode:
             mail.queue,
             mail.bodies,
             outbox,
-            Signer(
-                environment,
-                [
-                    DkimKeys(table, environment, self._dns, domain)
-                    for domain in (cluster.domain, *cluster.other_domains)
-                ],
-            ),
+            Signer(environment, [mail.dkim_keys(self._dns, each) for each in cluster.domains]),
             self._relay,
             StatusNotifier(environment, local_delivery, config.hostname),
             mail.garbage_collector,

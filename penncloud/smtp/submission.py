@@ -28,10 +28,9 @@ from penncloud.services.mail.outbox import (
     Outbox,
     SubmittedMessage,
     TooLarge,
-    TooManyRecipients,
-    TooManyToday,
     UnknownRecipients,
 )
+from penncloud.services.mail.sending_limits import TooManyRecipients, TooManyToday
 from penncloud.smtp.commands import Refusal, qualified
 from penncloud.smtp.inbound_delivery import Envelope, HeaderFilter
 from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd

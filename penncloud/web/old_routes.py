@@ -16,7 +16,7 @@ from penncloud.services.cluster.admin import Administration
 from penncloud.services.mail.folders import INBOX, TRASH
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import MAX_UID, SEEN
-from penncloud.services.mail.mailbox_reader import NoSuchEntry, mailbox_row
+from penncloud.services.mail.mailbox_reader import NoSuchEntry
 from penncloud.services.mail.mailbox_upgrade import find_converted
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
@@ -108,13 +108,13 @@ class _OldPages:
 
     async def _find(self, request: WebRequest, box: str, message: str) -> tuple[str, int] | None:
         """Return the folder and UID of a message. A script that reads today's pages sends a UID."""
+        mailbox = self._mailbox(request)
+        await mailbox.row.open()
         if re.fullmatch(_POSITION, message):
-            row, now = mailbox_row(request.login.name), self._context.environment.now()
             kind: Final = "sent" if box == "sent" else "inbox"
-            return await find_converted(self._context.table, row, kind, message, now)
+            return await find_converted(mailbox.row.table, mailbox.row.key, kind, message)
         try:
-            await self._mailbox(request).folder(box)  # Converts an old mailbox.
-            await self._mailbox(request).get(box, int(message))
+            await mailbox.get(box, int(message))
         except NoSuchEntry:
             return None
         return box, int(message)

@@ -12,7 +12,6 @@ from penncloud.cli import mail
 from penncloud.cli._cluster import TableCommand
 from penncloud.cli._main import parser
 from penncloud.services.base.audit import AuditLog
-from penncloud.services.identity.accounts import Accounts
 from penncloud.services.mail.queue import Item
 from tests.services.mail_world import MailWorld
 
@@ -84,6 +83,4 @@ class QueueTests(SynchronousTestCase):
     def test_reindex(self) -> None:
         sending = self.world.outbox.send("u", self.world.submission("bob@penncloud"))
         self.successResultOf(Deferred.fromCoroutine(sending))
-        accounts = Accounts(self.world.table, self.world.environment)
-        self.successResultOf(Deferred.fromCoroutine(accounts.create("bob", "correct horse")))
         self.assertEqual(self.mail("reindex", "bob"), (0, ["1 message indexed"]))

@@ -60,7 +60,7 @@ class Utf8Tests(SessionTestCase):
         self.assertEqual(await self.stored("Sent"), MESSAGE)
 
     async def test_ampersand_is_an_ordinary_character(self):
-        await self.world.mailbox().create_folder("Bills & Taxes")
+        await self.world.mailbox().folder_list.create("Bills & Taxes")
         old = await self.world.client()
         for extension, name, encoded in (
             ("UTF8=ACCEPT", "R&D", "R&-D"),

@@ -113,7 +113,7 @@ class ProgramTests(TestCase):
 
     async def test_isync(self) -> None:
         """Changes on both sides are exchanged."""
-        await self.world.mailbox().create_folder("Wörk/2026")
+        await self.world.mailbox().folder_list.create("Wörk/2026")
         file = self.write("mbsyncrc", _MBSYNC)
         await self.run_program("mbsync", "--config", file, "mail")
         inbox = self.directory / "INBOX"

@@ -15,10 +15,7 @@ from penncloud.imap.fetch import MessageReader
 from penncloud.imap.search import Searcher, parse_search
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import Arguments, BadCommand, literal
-from penncloud.services.mail.mailbox import invalidate_uids
-from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.search import terms
-from penncloud.services.mail.search.index import MailIndex
 from tests.imap.conversation import dovecot, penncloud
 from tests.imap.conversation import literal as with_literal
 from tests.imap.world import HELLO, SessionTestCase
@@ -152,8 +149,7 @@ class IndexTests(SessionTestCase):
         )
         expected = [await search(key) for key in keys]
         mail = self.world.mail
-        mailbox = MailboxReader(mail.table, mail.environment, "bob")
-        await MailIndex(mail.table, mail.bodies, mail.environment, mailbox).update()
+        await mail.cloud.mail.index(self.world.mailbox()).update()
         self.assertEqual([await search(key) for key in keys], expected)
         mail.table.is_row_unavailable = lambda row: row.startswith(b"message/")
         self.assertEqual(await search("TEXT wicht"), expected[0])
@@ -380,7 +376,7 @@ class ContentTests(SearchCase):
             await self.world.table.delete(b"mail/bob", column)
         for column, (_, value) in row.items():
             await self.world.table.put(b"mail/bob", column, value)
-        await invalidate_uids(self.world.table, b"mail/bob", self.world.environment.now())
+        await self.world.mail.cloud.mail.repair_restored(b"mail/bob")
         await self.deliver(message("new"))
         self.assertEqual(await self.uids("TEXT new", with_index=True), [2])
 

@@ -14,6 +14,7 @@ from penncloud.platform.config import Imap
 from penncloud.services.base.throttle import Limit
 from penncloud.services.identity import authentication
 from penncloud.services.identity.app_passwords import AppPasswords
+from penncloud.services.mail.mailbox_cleanup import clean_up
 from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.store.table import Unavailable
 from tests.harness.clouds import cloud_on
@@ -474,7 +475,7 @@ class ResynchronisationTests(SessionTestCase):
 
         # Later, the server does not know which messages were deleted, and reports all missing UIDs.
         self.world.mail.offset_s += 31 * 86400
-        await self.world.mailbox().clean_up()
+        await clean_up(self.world.mailbox())
         lines = await client.command(f"SELECT INBOX (QRESYNC ({validity} {modseq}))")
         self.assertIn("* VANISHED (EARLIER) 2,5", lines)
 
@@ -507,7 +508,7 @@ class ResynchronisationTests(SessionTestCase):
         await mailbox.copy("inbox", [1], "archive")
         await mailbox.mark("archive", [1], unread=False)
         self.world.mail.offset_s += 31 * 86400
-        await mailbox.clean_up()
+        await clean_up(mailbox)
         for command in (
             "SELECT INBOX",
             f"SELECT INBOX (QRESYNC ({validity} {modseq}))",

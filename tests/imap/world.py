@@ -15,18 +15,15 @@ from twisted.python.failure import Failure
 from twisted.trial.unittest import TestCase
 
 from penncloud.imap.context import ImapContext
-from penncloud.imap.fetch import MessageReader
 from penncloud.imap.open_connections import ImapConnections
 from penncloud.imap.server import ImapServer
 from penncloud.platform.config import Imap
 from penncloud.platform.listening import listen, port_of
-from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.authentication import Authenticator
-from penncloud.services.mail.mailbox import Mailbox, NewEntry
+from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.summary import summarize
-from tests.services.mail_world import MailWorld
+from tests.services.mail_world import PASSWORD, MailWorld
 
-PASSWORD = "correct horse"
 HELLO = b"From: a@example.org\r\nSubject: Hello\r\n\r\ntext\r\n"
 
 
@@ -80,22 +77,8 @@ class ImapWorld:
     @classmethod
     async def start(cls, reactor: Any, config: Imap | None = None) -> ImapWorld:
         mail = MailWorld(reactor)
-        environment = mail.environment
-        accounts = Accounts(mail.table, environment)
-        for name in ("alice", "bob"):
-            await accounts.create(name, PASSWORD)
         config = config or Imap(id="imap-1")
-        context = ImapContext(
-            mail.table,
-            mail.bodies,
-            environment,
-            Authenticator(mail.table, environment, accounts),
-            mail.local_delivery,
-            MessageReader(environment, mail.bodies),
-            config,
-            35_000_000,
-            None,
-        )
+        context = ImapContext(mail.cloud, config, None)
         connections = ImapConnections(reactor, CollectorRegistry(), config)
         server = ImapServer(context, connections, is_encrypted=False)
         listening = await listen(reactor, "127.0.0.1", 0, server)
@@ -123,7 +106,7 @@ class ImapWorld:
         await writer.finish([f"inbox/{name}"])
         summary = summarize(raw, len(raw))
         entry = NewEntry(writer.message_id, writer.message_id, summary, return_path)
-        await self.mailbox(name).add("inbox", entry)
+        await self.mailbox(name).additions.add("inbox", entry)
 
 
 class SessionTestCase(TestCase):

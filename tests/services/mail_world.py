@@ -3,45 +3,28 @@
 from __future__ import annotations
 
 import random
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
+from argon2 import PasswordHasher
 from twisted.internet.defer import Deferred, maybeDeferred
 from twisted.internet.task import Clock
 
+from penncloud.platform.config import Cluster, Role
 from penncloud.platform.environment import Environment
 from penncloud.services.base.addresses import NamedAddress, parse_address
-from penncloud.services.identity.accounts import Account, Accounts
-from penncloud.services.mail.bodies import Bodies
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import Account
 from penncloud.services.mail.compose import OutgoingMessage, compose
-from penncloud.services.mail.garbage_collector import GarbageCollector
-from penncloud.services.mail.local_delivery import LocalDelivery
+from penncloud.services.mail.mailbox_storage import UPKEEP
 from penncloud.services.mail.outbox import Outbox, Submission
 from penncloud.services.mail.queue import Queue
-from tests.harness.clouds import cloud_on
-from tests.harness.memory_table import MemoryTable
+from tests.harness.jobs import run_due_jobs
 from tests.services.unreliable_table import UnreliableTable
 
 START_S = 1_700_000_000.0
-
-
-class Users(Accounts):
-    """Accounts with these names, without passwords. Reading them fails when the table is unavailable."""
-
-    def __init__(self, table: MemoryTable, environment: Environment, *names: str) -> None:
-        super().__init__(table, environment)
-        self.table = table
-        self.existing = set(names)
-        self.disabled: set[str] = set()
-
-    async def get(self, name: str) -> Account | None:
-        await self.table.get(b"user/" + name.encode(), b"account")
-        if name not in self.existing:
-            return None
-        return Account("", START_S, disabled=name in self.disabled, name=name)
-
-    async def administrators(self) -> list[Account]:
-        return [Account("", START_S, administrator=True, name="admin")]
+PASSWORD = "correct horse"
+USERS = ("alice", "bob", "carol", "admin")
 
 
 def same_thread(f: Callable[..., Any], *args: Any, **kwargs: Any) -> Deferred[Any]:
@@ -56,6 +39,7 @@ class MailWorld:
         reactor: Any = None,
         domain: str = "penncloud",
         table: UnreliableTable | None = None,
+        users: Sequence[str] = USERS,
     ) -> None:
         self.clock = Clock() if reactor is None else reactor
         self.offset_s = START_S
@@ -68,18 +52,19 @@ class MailWorld:
             entropy=seeded.randbytes,
             run_in_thread=same_thread,
         )
-        self.bodies = Bodies(self.table, self.environment)
-        self.users = Users(self.table, self.environment, "alice", "bob", "carol", "admin")
-        self.local_delivery = LocalDelivery(
-            self.table,
-            self.bodies,
-            self.environment,
-            self.users,
-            domain,
-            cloud_on(self.table).quotas,
-        )
-        self.queue = self.queue_of("http-1")
-        self.outbox = self.outbox_of(self.queue)
+        self._cluster = Cluster(domain=domain)
+        self.cloud = self.server("http-1")
+        self.mail, self.accounts = self.cloud.mail, self.cloud.accounts
+        self.bodies, self.local_delivery = self.mail.bodies, self.mail.delivery
+        self.queue, self.outbox = self.mail.queue, self.mail.outbox
+        for name in users:
+            creating = self.accounts.create(name, PASSWORD, reserved_names=True)
+            assert isinstance(Deferred.fromCoroutine(creating).result, Account)
+
+    def server(self, node: str) -> Cloud:
+        """Return the services of another server, or of one that was restarted."""
+        hasher = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
+        return Cloud(self.table, self.environment, self._cluster, Role(id=node), hasher=hasher)
 
     def queue_of(self, node: str, incarnation: int = 1) -> Queue:
         return Queue(self.table, self.environment, node, incarnation)
@@ -87,10 +72,10 @@ class MailWorld:
     def outbox_of(self, queue: Queue) -> Outbox:
         return Outbox(self.environment, self.bodies, self.local_delivery, queue)
 
-    def garbage_collector(self) -> GarbageCollector:
-        return GarbageCollector(
-            self.table, self.environment, self.bodies, self.local_delivery, self.queue
-        )
+    async def run_jobs(self, after_s: float = UPKEEP.delay_s) -> list[tuple[str, str]]:
+        """Let time pass, and run the jobs that are due then."""
+        self.offset_s += after_s
+        return await run_due_jobs(self.cloud.jobs, self.table, self.environment)
 
     def rows(self, prefix: bytes) -> list[bytes]:
         """Return the rows that contain cells."""

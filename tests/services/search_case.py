@@ -6,7 +6,7 @@ from typing import Any
 
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.mail.mailbox import NewEntry
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.query import Circumstances, parse_query
 from penncloud.services.mail.search.searcher import MailSearch
@@ -43,7 +43,7 @@ class SearchCase(TestCase):
         await writer.finish(["inbox/bob"])
         summary = summarize(raw, len(raw))
         new_entry = NewEntry(str(self.count), writer.message_id, summary, "x@y", **more)
-        await self.box.add(folder, new_entry)
+        await self.box.additions.add(folder, new_entry)
 
     async def find(self, query: str, circumstances: Circumstances | None = None) -> list[str]:
         """Return the subjects of the messages that are found, on all pages."""

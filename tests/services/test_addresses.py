@@ -8,8 +8,6 @@ from penncloud.services.base.addresses import parse_address
 from penncloud.services.identity.accounts import Accounts, NameTaken
 from penncloud.services.identity.groups import Groups
 from penncloud.services.mail.aliases import Aliases, BadAlias
-from penncloud.services.mail.local_delivery import LocalDelivery
-from tests.harness.clouds import cloud_on
 from tests.services.mail_world import MailWorld
 
 
@@ -19,8 +17,6 @@ class AddressTests(TestCase):
         self.world.local_delivery.other_domains = ["example.net"]
         self.aliases = Aliases(self.world.table)
         accounts = Accounts(self.world.table, self.world.environment)
-        for name in ("alice", "bob", "carol"):
-            await accounts.create(name, "a long password")
         groups = Groups(self.world.table, accounts)
         await groups.create("sales")
         for name in ("bob", "carol"):
@@ -65,17 +61,9 @@ class AddressTests(TestCase):
 
     async def test_administrator_with_another_name(self) -> None:
         """Mail to `admin` goes to the administrators if there is no such account."""
-        accounts = Accounts(self.world.table, self.world.environment)
-        await accounts.create("chair", "a long password", administrator=True)
-        delivery = LocalDelivery(
-            self.world.table,
-            self.world.bodies,
-            self.world.environment,
-            accounts,
-            "penncloud",
-            cloud_on(self.world.table).quotas,
-        )
-        found = await delivery.find_users(parse_address("admin@penncloud"))
+        world = MailWorld(users=())
+        await world.accounts.create("chair", "a long password", administrator=True)
+        found = await world.local_delivery.find_users(parse_address("admin@penncloud"))
         self.assertEqual([each.user for each in found], ["chair"])
 
     async def test_aliases(self) -> None:

@@ -6,9 +6,9 @@ from typing import Any
 
 from twisted.trial.unittest import TestCase
 
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bulk_changes import BulkChange, BulkChanges
 from penncloud.services.mail.folders import NoSuchFolder
-from penncloud.services.mail.mailbox import NewEntry
 from penncloud.services.mail.mailbox_cells import MAX_UID, SEEN
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
@@ -25,7 +25,7 @@ class BulkChangesTests(TestCase):
         self.world = world = MailWorld()
         self.box = world.local_delivery.mailbox("bob")
         search = MailSearch(world.table, world.bodies, world.environment, self.box)
-        self.changes = BulkChanges(world.table, world.environment, self.box, search)
+        self.changes = BulkChanges(self.box, search)
 
     async def deliver(self, count: int, folder: str = "inbox", subject: str = "news") -> None:
         for _ in range(count):
@@ -34,7 +34,9 @@ class BulkChangesTests(TestCase):
             await writer.write(raw)
             await writer.finish(["inbox/bob"])
             id_ = writer.message_id
-            await self.box.add(folder, NewEntry(id_, id_, summarize(raw, len(raw)), "x@y"))
+            await self.box.additions.add(
+                folder, NewEntry(id_, id_, summarize(raw, len(raw)), "x@y")
+            )
 
     async def complete(self, change: BulkChange) -> BulkChange:
         """Continue a change by one step at a time."""

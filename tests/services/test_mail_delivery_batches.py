@@ -8,8 +8,8 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.base.concurrency import gather
-from penncloud.services.mail.mailbox import NewEntry
-from penncloud.services.mail.settings import Filter, MailSettings, change_settings
+from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.settings import Filter, MailSettings
 from penncloud.services.mail.summary import summarize
 from penncloud.services.mail.tombstones import MessageExpired
 from tests.harness.memory_table import MemoryTable
@@ -67,7 +67,7 @@ class ConcurrentDeliveriesTests(TestCase):
 
     async def test_filters(self) -> None:
         rule = Filter("subject", "news", "archive")
-        await change_settings(self.world.table, "bob", lambda _: MailSettings([rule]))
+        await self.world.mail.mailbox("bob").settings.change(lambda _: MailSettings([rule]))
         await self.deliver(*[await self.new_entry(each) for each in ("a", "news", "b", "news 2")])
         self.assertEqual(await self.subjects(), ["a", "b"])
         self.assertEqual(await self.subjects("archive"), ["news", "news 2"])
@@ -79,7 +79,7 @@ class ConcurrentDeliveriesTests(TestCase):
 
     async def test_expired_message_does_not_affect_others(self) -> None:
         new_entries = [await self.new_entry(each) for each in "abcd"]
-        await self.box.put_tombstone(new_entries[2].id)
+        await self.box.references.put_tombstone(new_entries[2].id)
         results = await self.deliver(*new_entries)
         self.assertEqual([type(each) for each in results], [dict, dict, MessageExpired, dict])
         self.assertEqual(await self.subjects(), ["a", "b", "d"])

@@ -27,6 +27,7 @@ from penncloud.services.mail.imports import (
 )
 from penncloud.services.mail.imports.folder_names import target_name
 from penncloud.services.mail.imports.source import PIECE_BYTES
+from penncloud.services.mail.mailbox_cleanup import clean_up
 from penncloud.store.table import Unavailable
 from tests.certificates import TestAuthority
 from tests.harness.clouds import cloud_on
@@ -70,14 +71,8 @@ class ImportTestCase(TestCase):
 
     async def run_import(self, source: Source) -> tuple[int, int, int]:
         """Return the numbers of added, present and failed messages."""
-        importer = Importer(
-            self.world.table,
-            self.world.environment,
-            "bob",
-            self.quotas,
-            max_message_bytes=self.max_bytes,
-            observer=self,
-        )
+        self.world.local_delivery.quotas = self.quotas
+        importer = Importer(self.world.local_delivery, "bob", self.max_bytes, self)
         counts = await importer.run(source)
         return counts.added, counts.present, counts.failed
 
@@ -312,7 +307,7 @@ class RepeatedImportTests(ImportTestCase):
         self.assertEqual(added + present, 400)
         self.assertGreater(present, 0)
         self.world.clock.advance(2 * DAY_S)
-        await self.world.garbage_collector().collect()
+        await self.world.mail.garbage_collector.collect()
         self.assertEqual(len(self.world.rows(b"message/")), 400)
         self.assertEqual(await self.subjects(), [str(number) for number in range(400)])
 
@@ -321,7 +316,7 @@ class RepeatedImportTests(ImportTestCase):
         await self.box.delete("inbox", range(1, 151))
         await self.box.move("inbox", [151], "archive")
         self.world.clock.advance(30 * DAY_S)
-        await self.box.clean_up()
+        await clean_up(self.box)
         self.path.write_bytes(self.path.read_bytes() + mbox_of(*numbered(1, 200)))
         self.assertEqual(await self.run_import(self.source), (1, 200, 0))
         self.assertEqual(await self.subjects(), [str(number) for number in range(151, 201)])

@@ -9,8 +9,8 @@ from typing import Any
 from attrs import define
 from twisted.internet.defer import Deferred
 
-from penncloud.services.mail.mailbox import invalidate_uids
 from penncloud.services.mail.mailbox_cells import SEEN
+from penncloud.services.mail.mailbox_cleanup import clean_up
 from penncloud.services.mail.search import index, searcher, segments
 from penncloud.services.mail.search.query import BadQuery, parse_query
 from penncloud.store.table import Conflict, Page, Unavailable
@@ -97,7 +97,7 @@ class MailSearchTests(SearchCase):
 
     async def test_folders_and_flags(self) -> None:
         """Junk and Trash are searched only on request."""
-        folder = await self.box.create_folder("Work/Old Projects")
+        folder = await self.box.folder_list.create("Work/Old Projects")
         await self.deliver(message("read"), flags=frozenset({SEEN}))
         await self.deliver(message("starred"), flags=frozenset({SEEN, "\\Flagged"}))
         await self.deliver(message("junk"), "junk")
@@ -131,7 +131,7 @@ class MailSearchTests(SearchCase):
         self.world.clock.advance(40 * 86400)
         await self.box.mark("inbox", [3], unread=False)
         self.world.clock.advance(40 * 86400)
-        await self.box.clean_up()  # deletes the old changes
+        await clean_up(self.box)  # deletes the old changes
         self.assertEqual(await self.find("is:unread"), list("geda"))
 
     async def test_invalid_values(self) -> None:
@@ -229,7 +229,7 @@ class MailSearchTests(SearchCase):
             await self.world.table.delete(b"mail/bob", column)
         for column, value in row.items():
             await self.world.table.put(b"mail/bob", column, value)
-        await invalidate_uids(self.world.table, b"mail/bob", self.world.environment.now())
+        await self.world.mail.repair_restored(b"mail/bob")
         await self.deliver(message("new"))
         await self.index.update()
         self.assertEqual(await self.find("anna"), ["new", "old"])

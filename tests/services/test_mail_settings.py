@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.mail.mailbox import NewEntry
-from penncloud.services.mail.settings import Filter, MailSettings, Vacation, change_settings
+from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.settings import Filter, MailSettings, Vacation
 from penncloud.services.mail.summary import summarize
 from tests.services.mail_world import START_S, MailWorld
 
@@ -16,7 +16,7 @@ class SettingsTests(TestCase):
         self.bob = self.world.local_delivery.mailbox("bob")
 
     async def set_up(self, settings: MailSettings) -> None:
-        await change_settings(self.world.table, "bob", lambda _: settings)
+        await self.world.mail.mailbox("bob").settings.change(lambda _: settings)
 
     async def receive(self, fields: str, return_path: str = "ann@x.org") -> None:
         """Receive a message for bob, and answer it if he is away."""

@@ -8,6 +8,7 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.base.addresses import parse_address
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import INLINE_BYTES, BodyWriter, NoSuchMessage
 from penncloud.services.mail.compose import (
     Attachment,
@@ -17,17 +18,17 @@ from penncloud.services.mail.compose import (
     headers,
 )
 from penncloud.services.mail.garbage_collector import STALE_S
-from penncloud.services.mail.mailbox import NewEntry
+from penncloud.services.mail.mailbox_cleanup import clean_up
 from penncloud.services.mail.mime import content, parse, text
 from penncloud.services.mail.outbox import (
     Outbox,
     Submission,
     TooLarge,
-    TooManyToday,
     UnknownRecipients,
     max_attachment_bytes,
 )
 from penncloud.services.mail.queue import row_of, submission_id
+from penncloud.services.mail.sending_limits import TooManyRecipients, TooManyToday
 from penncloud.services.mail.summary import summarize
 from penncloud.services.mail.tombstones import KEEP_S, MessageExpired
 from penncloud.store.table import MutationResult, PutCell, Unavailable
@@ -96,7 +97,7 @@ class BodiesTests(TestCase):
         patch.restore()
         self.assertEqual(len(world.rows(b"mail-intents/")), 1)
         self.assertNotEqual(world.rows(b"blob/"), [])
-        garbage_collector = world.garbage_collector()
+        garbage_collector = world.mail.garbage_collector
         world.clock.advance(STALE_S + 3 * 86400)
         await garbage_collector.collect()
         left = world.rows(b"message/") + world.rows(b"blob/") + world.rows(b"mail-intents/")
@@ -167,7 +168,7 @@ class OutboxTests(TestCase):
         self.assertEqual(await self.inbox("bob"), [])
 
     async def test_disabled_recipient_is_refused(self) -> None:
-        self.world.users.disabled.add("bob")
+        await self.world.accounts.set_enabled("bob", False)
         with self.assertRaises(UnknownRecipients):
             await self.world.outbox.send("t", self.world.submission("bob@penncloud"))
         self.assertEqual(await self.inbox("bob"), [])
@@ -244,14 +245,15 @@ class OutboxTests(TestCase):
         assert claimed is not None
         # The user has sent more messages, and the administrator has set a lower limit.
         mailbox = world.local_delivery.mailbox("alice")
-        await mailbox.add_recipients(await mailbox.recipients_today(), 7)
+        await mailbox.limits.count_recipients(7, 9)
         world.outbox.max_recipients_per_day = 1
         await world.outbox.cancel(claimed)
-        self.assertEqual((await mailbox.recipients_today()).count, 7)
+        with self.assertRaisesRegex(TooManyRecipients, "you have 2 left"):
+            await mailbox.limits.check_recipients(3, 9)
         world.outbox.max_recipients_per_day = 0
         self.assertFalse(await world.outbox.send("t", delayed))
         world.clock.advance(STALE_S + 3 * 86400)
-        await world.garbage_collector().collect()
+        await world.mail.garbage_collector.collect()
         self.assertEqual(world.rows(b"message/") + world.rows(b"mail-intents/"), [])
         self.assertEqual(await self.inbox("bob"), [])
 
@@ -341,7 +343,7 @@ class OutboxTests(TestCase):
         await writer.finish(["sent/alice", "queue/none"])
         half = await world.bodies.open()
         await half.write(b"x" * 700_000)
-        garbage_collector = world.garbage_collector()
+        garbage_collector = world.mail.garbage_collector
         self.assertEqual(await garbage_collector.collect(), 0)
         world.clock.advance(STALE_S + 3 * 86400)
         self.assertEqual(await garbage_collector.collect(), 1)
@@ -361,7 +363,7 @@ class OutboxTests(TestCase):
         with self.assertRaises(Unavailable):
             await world.outbox.send("t", world.submission("bob@penncloud", "x@a.org"))
         world.clock.advance(STALE_S + 3600)
-        await self.world.garbage_collector().collect()
+        await self.world.mail.garbage_collector.collect()
         patched.restore()
         other = world.queue_of("smtp-1")
         world.outbox = world.outbox_of(other)
@@ -380,7 +382,7 @@ class OutboxTests(TestCase):
         for n in range(250):
             await world.table.put(b"queue/00", b"done/000001/%03d" % n, b'{"message_id":"00"}')
             await world.table.put(b"mail-intents/0", b"0000000001/%04x" % n, b"[]")
-        await self.world.garbage_collector().collect()
+        await self.world.mail.garbage_collector.collect()
         self.assertEqual(world.rows(b"queue/") + world.rows(b"mail-intents/"), [])
 
     async def test_unavailable_row_does_not_prevent_the_collection_of_others(self) -> None:
@@ -397,12 +399,12 @@ class OutboxTests(TestCase):
             rows = [row for row in world.rows(b"") if row.startswith(away.encode())]
             unlucky = rows[len(rows) // 2]
             world.table.is_row_unavailable = {unlucky}.__contains__
-            await self.world.garbage_collector().collect()
+            await self.world.mail.garbage_collector.collect()
             world.table.is_row_unavailable = lambda row: False
             with self.subTest(away=unlucky):
                 left = [cell.col for row in rows for cell in await self.cells(row, unlucky)]
                 self.assertEqual(left, [])
-                await self.world.garbage_collector().collect()
+                await self.world.mail.garbage_collector.collect()
                 for prefix in (b"message/", b"queue/", b"mail-intents/"):
                     self.assertEqual(world.rows(prefix), [])
 
@@ -471,10 +473,10 @@ class SlowWriterTests(TestCase):
         await self.collect_garbage()
         tombstone = b"given-up/" + writer.message_id.encode()
         box = world.local_delivery.mailbox("bob")
-        await box.clean_up()
+        await clean_up(box)
         self.assertIn(tombstone, world.table.columns(b"mail/bob"))
         world.clock.advance(KEEP_S)
-        await box.clean_up()
+        await clean_up(box)
         self.assertNotIn(tombstone, world.table.columns(b"mail/bob"))
 
     async def receive(self) -> None:
@@ -488,7 +490,7 @@ class SlowWriterTests(TestCase):
         await writer.settle()
 
     async def collect_garbage(self) -> None:
-        await self.world.garbage_collector().collect()
+        await self.world.mail.garbage_collector.collect()
 
     async def interleave(
         self, write: Callable[[], Coroutine[Any, Any, Any]], written: int, collected: int

@@ -8,12 +8,13 @@ from typing import Any
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.base.concurrency import gather
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.drafts import Drafts
 from penncloud.services.mail.folders import BadFolder, FolderExists, NoSuchFolder
-from penncloud.services.mail.image_senders import MAX_SENDERS, ImageSenders
-from penncloud.services.mail.mailbox import NewEntry
+from penncloud.services.mail.image_senders import MAX_SENDERS
 from penncloud.services.mail.mailbox_cells import SEEN
+from penncloud.services.mail.mailbox_cleanup import clean_up
 from penncloud.services.mail.mailbox_reader import NoSuchEntry
 from penncloud.services.mail.outbox import TooLarge
 from penncloud.services.mail.summary import summarize
@@ -38,7 +39,7 @@ class MailboxTests(TestCase):
         await writer.finish([f"{reference}/bob"])
         summary = summarize(raw, len(raw))
         new_entry = NewEntry(token, writer.message_id, summary, "x@y", reference=reference, **more)
-        await self.box.add(folder, new_entry)
+        await self.box.additions.add(folder, new_entry)
         return writer.message_id
 
     async def subjects(self, folder: str = "inbox") -> list[str]:
@@ -99,7 +100,7 @@ class MailboxTests(TestCase):
         await self.deliver("t")
         self.world.offset_s -= DAY_S
         await self.deliver("t")
-        self.assertTrue(await self.box.was_added("t"))
+        self.assertIsNotNone(await self.box.additions.delivered.find("t"))
         self.assertEqual(await self.uids(), [1])
 
     async def test_expired_marks_are_deleted_by_the_cleanup(self) -> None:
@@ -107,7 +108,7 @@ class MailboxTests(TestCase):
             await self.deliver(f"old{n}")
         self.world.clock.advance(5 * DAY_S)
         await self.deliver("new")
-        await self.box.clean_up()
+        await clean_up(self.box)
         page = await self.world.table.scan(b"mail/bob", b"delivered/", b"delivered0")
         self.assertEqual(len(page.cells), 1)
 
@@ -197,7 +198,7 @@ class MailboxTests(TestCase):
         self.assertEqual((again.changed, again.deleted, again.is_complete), (set(), set(), True))
 
         self.world.clock.advance(31 * DAY_S)
-        await self.box.clean_up()
+        await clean_up(self.box)
         self.assertFalse((await self.box.changes("inbox", before)).is_complete)
         self.assertTrue((await self.box.changes("inbox", found.modseq)).is_complete)
 
@@ -208,7 +209,7 @@ class MailboxTests(TestCase):
         await self.deliver("2", folder="archive")
         await self.box.mark("archive", [1], unread=False)
         self.world.clock.advance(31 * DAY_S)
-        await self.box.clean_up()
+        await clean_up(self.box)
         found = await self.box.changes("inbox", since)
         self.assertFalse(found.is_complete)
         self.assertTrue((await self.box.changes("inbox", found.modseq)).is_complete)
@@ -217,7 +218,7 @@ class MailboxTests(TestCase):
         """Otherwise mail programs would look for changes after each visit."""
         await self.deliver("1")
         before = await self.box.folder("inbox")
-        await self.box.set_listed(before.folder.id, before.last_uid)
+        await self.box.folder_list.set_listed(before.folder.id, before.last_uid)
         after = await self.box.folder("inbox")
         self.assertEqual((after.listed_uid, after.modseq), (1, before.modseq))
 
@@ -226,39 +227,39 @@ class MailboxTests(TestCase):
     async def test_folders(self) -> None:
         names = ["INBOX", "Drafts", "Sent", "Archive", "Junk", "Trash"]
         self.assertEqual([each.folder.name for each in await self.box.folders()], names)
-        work = await self.box.create_folder("Work")
-        await self.box.create_folder("Work/2026")
-        await self.box.rename_folder(work.id, "Job")
+        work = await self.box.folder_list.create("Work")
+        await self.box.folder_list.create("Work/2026")
+        await self.box.folder_list.rename(work.id, "Job")
         self.assertEqual(
             [each.folder.name for each in await self.box.folders()], [*names, "Job", "Job/2026"]
         )
 
     async def test_missing_parents(self) -> None:
         """Missing parent folders are added, because mail programs may list only one level at a time."""
-        work = await self.box.create_folder("Old/Work")
+        work = await self.box.folder_list.create("Old/Work")
         for name, parents in (
             ("New/Work", {"New"}),
             ("A/B/Work", {"A", "A/B"}),
             ("Old/Work", {"Old"}),
         ):
-            await self.box.rename_folder(work.id, name)
+            await self.box.folder_list.rename(work.id, name)
             folders = [each.folder for each in await self.box.folders()]
             self.assertEqual(len({each.id for each in folders}), len(folders))
             self.assertLessEqual({name, *parents}, {each.name for each in folders})
 
     async def test_refused_folders(self) -> None:
-        work = await self.box.create_folder("Work")
-        await self.box.create_folder("Other")
+        work = await self.box.folder_list.create("Work")
+        await self.box.folder_list.create("Other")
         for name in ("", "/", "a//b", "a/", "a\r\nb", "x" * 300):
             with self.assertRaises(BadFolder, msg=name):
-                await self.box.create_folder(name)
+                await self.box.folder_list.create(name)
         for name in ("Work", "inbox", "Trash"):
             with self.assertRaises(FolderExists, msg=name):
-                await self.box.create_folder(name)
+                await self.box.folder_list.create(name)
         for name in ("Work/inside", "Other"):
             with self.assertRaises(BadFolder):
-                await self.box.rename_folder(work.id, name)
-        for refused in (self.box.delete_folder("sent"), self.box.rename_folder("sent", "x")):
+                await self.box.folder_list.rename(work.id, name)
+        for refused in (self.box.delete_folder("sent"), self.box.folder_list.rename("sent", "x")):
             with self.assertRaises(BadFolder):
                 await refused
         with self.assertRaises(NoSuchFolder):
@@ -269,14 +270,14 @@ class MailboxTests(TestCase):
         for n in range(60):
             await self.deliver(str(n), b"Subject: %d\r\n\r\n" % n)
         await self.box.mark("inbox", [3], unread=False)
-        work = await self.box.create_folder("Work")
+        work = await self.box.folder_list.create("Work")
         moved = await self.box.move("inbox", [*range(1, 51), 99], work.id)
         self.assertEqual(moved, {uid: uid for uid in range(1, 51)})
         self.assertEqual(await self.counts(work.id), (50, 50, 49))
         self.assertEqual(await self.counts("inbox"), (60, 10, 10))
         self.assertEqual((await self.subjects(work.id))[:2], ["49", "48"])
         self.assertEqual((await self.box.get(work.id, 3)).flags, {SEEN})
-        await self.box.clean_up()
+        await clean_up(self.box)
         moved_message = await self.box.get(work.id, 1)
         self.assertIn(b"Subject: 0", await self.world.bodies.read_all(moved_message.entry.id, 99))
 
@@ -319,10 +320,10 @@ class MailboxTests(TestCase):
         await self.deliver("t")
         await self.box.move("inbox", [1], "junk")
         self.world.clock.advance(7 * DAY_S)
-        await self.box.clean_up()
+        await clean_up(self.box)
         self.assertEqual(len(await self.training()), 1)
         self.world.clock.advance(DAY_S)
-        await self.box.clean_up()
+        await clean_up(self.box)
         self.assertEqual(await self.training(), [])
 
     async def test_messages_in_junk_and_trash_expire(self) -> None:
@@ -333,21 +334,21 @@ class MailboxTests(TestCase):
         spam = await self.deliver("spam", folder="junk")
         self.world.clock.advance(29 * DAY_S)
         await self.box.move("inbox", range(1, 50), "trash")
-        await self.box.clean_up()
+        await clean_up(self.box)
         self.assertEqual((await self.counts("junk"))[1:], (2, 2))
         self.world.clock.advance(2 * DAY_S)
-        await self.box.clean_up()
+        await clean_up(self.box)
         self.assertEqual((await self.counts("junk"))[1:], (0, 0))
         self.assertFalse(await self.world.bodies.exists(spam))
         self.assertEqual((await self.counts("trash"))[1:], (49, 49))
         self.world.clock.advance(29 * DAY_S)
-        await self.box.clean_up()
+        await clean_up(self.box)
         self.assertEqual((await self.counts("trash"))[1:], (0, 0))
         self.assertEqual(await self.uids("inbox"), [50])
 
     async def test_deleted_folder(self) -> None:
         """A deleted folder accepts no messages, and is emptied even after an interruption."""
-        work = await self.box.create_folder("Work")
+        work = await self.box.folder_list.create("Work")
         message_id = await self.deliver("1", folder=work.id)
         delete = self.box.delete
 
@@ -363,7 +364,7 @@ class MailboxTests(TestCase):
         await self.deliver("3")
         with self.assertRaises(NoSuchFolder):
             await self.box.move("inbox", [1], work.id)
-        await self.box.clean_up()
+        await clean_up(self.box)
         with self.assertRaises(NoSuchMessage):
             await self.world.bodies.find(message_id)
         cells = (await self.world.table.scan(b"mail/bob", limit=1000)).cells
@@ -393,7 +394,7 @@ class MailboxTests(TestCase):
         await self.box.delete("inbox", [1])
         patched.restore()
         self.assertEqual(await self.uids(), [])
-        await self.box.clean_up()
+        await clean_up(self.box)
         with self.assertRaises(NoSuchMessage):
             await self.world.bodies.find(message_id)
 
@@ -405,10 +406,10 @@ class MailboxTests(TestCase):
         unavailable = {b"message/" + each.encode() for each in ids[:30]}
         world.table.is_row_unavailable = lambda row: row in unavailable
         with self.assertRaises(Unavailable):
-            await self.box.clean_up()
+            await clean_up(self.box)
         self.assertEqual(set(world.rows(b"message/")), unavailable)
         world.table.is_row_unavailable = lambda row: False
-        await self.box.clean_up()
+        await clean_up(self.box)
         self.assertEqual(world.rows(b"message/"), [])
 
 
@@ -446,7 +447,7 @@ class UpgradeTests(TestCase):
         subjects = [entry.subject async for _, entry in self.box.entries("inbox")]
         self.assertEqual(subjects, [str(n) for n in range(1, 31)])
         self.assertEqual(len(await self.box.thread(await self.box.get("inbox", 1))), 32)
-        self.assertTrue(await self.box.has_reference("sent", "m31"))
+        self.assertTrue(await self.box.references.has("sent", "m31"))
         usage = await self.world.local_delivery.quotas.usage("bob")
         self.assertEqual(usage.parts["mail"], 320)
 
@@ -481,7 +482,7 @@ class UpgradeTests(TestCase):
 
 class ImageSendersTests(TestCase):
     async def test_the_oldest_senders_are_forgotten(self) -> None:
-        senders = ImageSenders(MailWorld().table, "bob")
+        senders = MailWorld().mail.mailbox("bob").image_senders
         for n in range(MAX_SENDERS + 1):
             await senders.add(f"{n}@example.org")
         self.assertFalse(await senders.contains("0@example.org"))

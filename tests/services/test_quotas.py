@@ -15,7 +15,7 @@ from penncloud.services.identity.quotas import (
     Usage,
     compute_used,
 )
-from penncloud.services.mail.mailbox_reader import mailbox_row
+from penncloud.services.mail.mailbox_cells import mailbox_row
 from penncloud.services.mail.outbox import MailboxesFull
 from tests.harness.clouds import cloud_on
 from tests.services.files_case import ROW, FilesCase

@@ -169,8 +169,8 @@ class OperatorTests(SearchCase):
         await self.check({"before:25.12.2026": "a b", "on:2026-12-25": "c d e"}, berlin)
 
     async def test_folders_and_states(self) -> None:
-        old = await self.box.create_folder("Work/Old Projects")
-        travel = await self.box.create_folder("Reisen Ärger")
+        old = await self.box.folder_list.create("Work/Old Projects")
+        travel = await self.box.folder_list.create("Reisen Ärger")
         await self.deliver(message("both"), old.id, flags=frozenset({SEEN}))
         await self.box.copy(old.id, [1], travel.id)
         await self.deliver(message("old"), old.id)
@@ -280,7 +280,7 @@ class SelectionTests(SearchCase):
     """All results of a search can be selected and changed."""
 
     async def move_to_trash(self, change: BulkChange) -> list[str]:
-        changes = BulkChanges(self.world.table, self.world.environment, self.box, self.search)
+        changes = BulkChanges(self.box, self.search)
         change = await changes.start(change)
         while not change.is_complete:
             change = await changes.run(change)

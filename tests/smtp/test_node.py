@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from typing import Any
 
 import msgspec
-from argon2 import PasswordHasher
 from prometheus_client import CollectorRegistry
 from twisted.internet.defer import Deferred
 from twisted.internet.protocol import Factory, Protocol
@@ -21,7 +20,6 @@ from penncloud.platform.config import Cluster, Smtp
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.listening import PortTaken, port_of
 from penncloud.services.cluster.certificates import CURRENT, ROW, PublicCertificate
-from penncloud.services.identity.accounts import Accounts
 from penncloud.smtp.node import TAKEOVER_INTERVAL_S, SmtpNode, StandbyPort
 from tests.certificates import TestAuthority
 from tests.harness.memory_directory import MemoryDirectory
@@ -54,10 +52,6 @@ class NodeTests(TestCase):
         self.names = NameServer()
         self.remote = ScriptedMailServer()
         self.remote_port = self.remote.listen()
-        quick = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
-        accounts = Accounts(self.world.table, self.world.environment, quick)
-        for name in ("alice", "bob"):
-            await accounts.create(name, "correct horse battery")
         self.node = self.make(0)
         await self.node.start()
 

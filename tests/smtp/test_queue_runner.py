@@ -545,16 +545,6 @@ class FailoverTests(RunnerCase):
         self.assertEqual(len(self.relay.attempts), 1)
         self.assertEqual([item async for item in self.world.queue.all()], [])
 
-    async def test_stop_cancels_reclaiming(self) -> None:
-        runner = self.runner()
-        self.world.table.hold = lambda row: row.startswith(b"message/")
-        await self.world.table.put(b"queue/00", b"done/000001/x", b'{"message_id":"00"}')
-        self.pass_time(2 * 3600, step_s=600)
-        self.assertEqual(len(self.world.table.held), 1)
-        self.end(runner)
-        self.world.table.is_row_unavailable = lambda row: self.fail("unexpected call")
-        self.world.table.release()
-
 
 class UnreliableTable:
     """A server's connection to the store.

@@ -209,7 +209,7 @@ class CommandTests(ServerCase):
 
     async def test_role_addresses(self) -> None:
         """The administrator receives mail for role addresses that have no account."""
-        self.world.users.existing.add("webmaster")
+        await self.world.accounts.create("webmaster", "a long password", reserved_names=True)
         replies = await self.send_commands(
             b"MAIL FROM:<>",
             b"RCPT TO:<postmaster>",
@@ -244,7 +244,7 @@ class CommandTests(ServerCase):
         client = await self.connect()
         client.send(b"EHLO me\r\nMAIL FROM:<x@y>\r\nRCPT TO:<bob@penncloud>\r\n")
         await client.replies(4)
-        self.world.users.disabled.add("bob")
+        await self.world.accounts.set_enabled("bob", False)
         client.send(b"RCPT TO:<bob@penncloud>\r\nDATA\r\n")
         replies = await client.replies(6)
         self.assertEqual([reply[:9] for reply in replies[4:]], ["550 5.2.1", "354 End d"])

@@ -19,18 +19,16 @@ from penncloud.platform.config import Smtp
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.listening import listen, port_of
 from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.authentication import Authenticator
 from penncloud.services.mail.aliases import Aliases
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.relay import Relay
 from penncloud.smtp.server import SmtpServer, SubmissionServer
 from penncloud.smtp.submission import SubmissionService
 from tests.services.dns_zone import Zone
-from tests.services.mail_world import MailWorld
+from tests.services.mail_world import PASSWORD, MailWorld
 from tests.smtp.test_relay import transaction_to
 from tests.smtp.test_tls import issue_certificate
 
-PASSWORD = "correct horse"
 MESSAGE = (
     "From: Alice <alice@penncloud>\nTo: bob@penncloud\nBcc: carol@penncloud\nSubject: s\n\ntext\n"
 )
@@ -43,9 +41,7 @@ def _send(client: smtplib.SMTP, sender: str, to: list[str], message: str) -> Non
 class SubmissionTests(TestCase):
     async def setUp(self) -> None:  # type: ignore[override]
         self.world = world = MailWorld(reactor)
-        accounts = Accounts(world.table, world.environment)
-        await accounts.create("alice", PASSWORD)
-        authenticator = Authenticator(world.table, world.environment, accounts)
+        authenticator = world.cloud.authenticator
         self.server = SmtpServer(
             world.environment,
             InboundDelivery(

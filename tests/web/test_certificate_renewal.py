@@ -23,12 +23,12 @@ from penncloud.services.cluster.certificates import read_renewal_state
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import INBOX
-from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.notices import Notices
 from penncloud.services.mail.queue import Queue
 from penncloud.store.table import Unavailable
 from penncloud.web.node import HttpNode
 from penncloud.web.server import Backend
+from tests.harness.clouds import cloud_on
 from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_table import MemoryTable
 from tests.services.mock_authority import FIRST_ID, MockAuthority, problem, window
@@ -101,7 +101,7 @@ class RenewalTestCase(SynchronousTestCase):
     def inbox(self, user="admin"):
         async def read():
             bodies = Bodies(self.table, self.environment)
-            mailbox = MailboxReader(self.table, self.environment, user)
+            mailbox = cloud_on(self.table, self.environment).mail.mailbox(user)
             return [
                 email.message_from_bytes(
                     await bodies.read_all(entry.id, 100_000), policy=email.policy.default

@@ -13,14 +13,12 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.dns import DnsClient
 from penncloud.services.base.addresses import parse_address
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import Bodies
-from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.mail.mailbox import Mailbox, NewEntry
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Queue
 from penncloud.services.mail.summary import summarize
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
-from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import MemoryTable
 from tests.services.dns_zone import Zone
 from tests.web.frontend import Answer, Browser, start_frontend
@@ -125,7 +123,7 @@ class MailCase(TestCase):
         await writer.write(raw)
         await writer.finish(["inbox/bob"])
         new_entry = NewEntry(message_id, message_id, summarize(raw, len(raw)), "x@y.org", date=date)
-        await Mailbox(table, bodies, environment, "bob").add(folder, new_entry)
+        await self.frontend.context.cloud.mail.mailbox("bob").additions.add(folder, new_entry)
 
 
 class MailTests(MailCase):
@@ -371,10 +369,8 @@ class MailTests(MailCase):
         await self.only(self.bob)
 
     async def test_move(self) -> None:
-        mailbox = Mailbox(
-            self.frontend.table, self.bodies(), self.frontend.context.environment, "bob"
-        )
-        folder = await mailbox.create_folder("Work")
+        mailbox = self.frontend.context.cloud.mail.mailbox("bob")
+        folder = await mailbox.folder_list.create("Work")
         await self.write(self.alice, to="bob", subject="s", text="x")
         self.assertIn(
             f'<option value="{folder.id}">Work</option>', (await self.bob.get("/mail")).text
@@ -591,7 +587,7 @@ class MailTests(MailCase):
             [recipient.address for item in items for recipient in item.recipients],
             ["jean@good.test"] * 3,
         )
-        mailbox = Mailbox(self.frontend.table, self.bodies(), environment, "carol")
+        mailbox = self.frontend.context.cloud.mail.mailbox("carol")
         self.assertEqual(await mailbox.page("inbox"), ([], False))
 
     async def test_a_sender_without_an_address_cannot_be_answered(self) -> None:
@@ -693,19 +689,9 @@ class MailTests(MailCase):
         await self.change(self.bob, path, "move", to="trash")
 
         environment = self.frontend.context.environment
-        accounts = self.frontend.context.cloud.accounts
-        local_delivery = LocalDelivery(
-            self.frontend.table,
-            self.bodies(),
-            environment,
-            accounts,
-            "penncloud",
-            cloud_on(self.frontend.table).quotas,
-        )
-        queue = Queue(self.frontend.table, environment, "smtp-1", 1)
-        outbox = Outbox(environment, self.bodies(), local_delivery, queue)
+        mail = self.frontend.context.cloud.mail
         delivery = InboundDelivery(
-            environment, local_delivery, outbox, "penncloud", DnsClient(Zone({}))
+            environment, mail.delivery, mail.outbox, "penncloud", DnsClient(Zone({}))
         )
         stranger = parse_address("stranger@example.org")
         envelope = Envelope(

@@ -7,7 +7,7 @@ from io import BytesIO
 from zipfile import ZipFile
 
 from penncloud.services.mail import mime
-from penncloud.services.mail.mailbox import NewEntry
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.mailbox_cells import Entry
 from penncloud.services.mail.summary import summarize
 from penncloud.web.mail._filters import claimed_local_sender
@@ -133,7 +133,7 @@ class ConversationTests(MailCase):
             await writer.write(raw)
             await writer.finish(["inbox/bob"])
             id_, summary = writer.message_id, summarize(raw, len(raw))
-            await mailbox.add(folder, NewEntry(id_, id_, summary, "", date=1e9 + number))
+            await mailbox.additions.add(folder, NewEntry(id_, id_, summary, "", date=1e9 + number))
 
     async def shown(self, path):
         page = (await self.bob.get(path)).text

@@ -8,8 +8,8 @@ import html
 import json
 
 from penncloud.services.identity.groups import Groups
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.aliases import Aliases
-from penncloud.services.mail.mailbox import NewEntry
 from penncloud.services.mail.summary import summarize
 from tests.web.test_mail import MailCase, multipart
 
@@ -91,7 +91,9 @@ class ReplyTests(MailCase):
         await writer.write(raw)
         await writer.finish(["inbox/bob"])
         entry = NewEntry(writer.message_id, writer.message_id, summarize(raw, len(raw)))
-        uid = await self.frontend.context.cloud.mail.delivery.mailbox("bob").add(folder, entry)
+        uid = await self.frontend.context.cloud.mail.delivery.mailbox("bob").additions.add(
+            folder, entry
+        )
         return f"/mail/{folder}/{uid}"
 
     async def check(self, fields, reply, reply_all, folder="inbox"):

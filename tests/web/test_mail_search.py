@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from twisted.internet import reactor
 from twisted.trial.unittest import TestCase
 
-from penncloud.services.mail.mailbox import NewEntry
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.summary import summarize
 from tests.web.frontend import start_frontend
 
@@ -31,7 +31,7 @@ class MailSearchPageTests(TestCase):
         new_entry = NewEntry(
             writer.message_id, writer.message_id, summarize(raw, len(raw)), "x@y", date=date
         )
-        await local_delivery.mailbox("bob").add("inbox", new_entry)
+        await local_delivery.mailbox("bob").additions.add("inbox", new_entry)
 
     async def search(self, query: str) -> str:
         answer = await self.bob.get(f"/mail/search?{query}")

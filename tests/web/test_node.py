@@ -12,7 +12,7 @@ from twisted.trial.unittest import TestCase
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.identity.accounts import Accounts
-from penncloud.services.mail.mailbox_reader import mailbox_row
+from penncloud.services.mail.mailbox_cells import mailbox_row
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.web.node import HttpNode, ensure_admin, is_loopback_only
 from penncloud.web.server import Backend, SiteServer

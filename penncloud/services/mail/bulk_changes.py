@@ -2,7 +2,7 @@
 
 A change runs in steps of some messages. After each call of `run`, the returned `BulkChange` tells how far it
 is; call `run` again with it to continue, on any server. Repeating a step does no harm. Changes that are not
-continued, for example because the browser was closed, are completed by the periodic cleanup.
+continued, for example because the browser was closed, are completed by the upkeep of the mailbox.
 
 Changes can be undone exactly, because the id of the change is in the messages that it has moved, and in the
 change log of the mailbox for those that it has marked.
@@ -17,15 +17,13 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec.structs import replace
 
-from penncloud.platform.environment import Environment
 from penncloud.services.mail.folders import DRAFTS, SENT, TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import BULK, FLAGGED, MAX_UID, SEEN
-from penncloud.services.mail.mailbox_reader import mailbox_row
 from penncloud.services.mail.search.query import MAX_CHARS, BadQuery, Circumstances, parse_query
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.search.segments import Document
-from penncloud.store.table import Table, scan_all
+from penncloud.store.table import PutCell
 
 # Messages that can be selected one by one.
 MAX_SELECTED: Final = 200
@@ -104,14 +102,11 @@ _Step = tuple[Sequence[_Part], BulkChange]
 class BulkChanges:
     """Changes of one user's mailbox."""
 
-    def __init__(
-        self, table: Table, environment: Environment, mailbox: Mailbox, search: MailSearch
-    ) -> None:
-        self._table = table
-        self._environment = environment
+    def __init__(self, mailbox: Mailbox, search: MailSearch) -> None:
+        self._environment = mailbox.row.environment
         self._mailbox = mailbox
         self._search = search
-        self._row = mailbox_row(mailbox.name)
+        self._row = mailbox.row
 
     async def start(self, change: BulkChange) -> BulkChange:
         """Return a new change with an id. Raises NoSuchFolder."""
@@ -162,14 +157,14 @@ class BulkChanges:
     async def _store(self, change: BulkChange) -> None:
         column = BULK + change.id.encode()
         if change.is_complete:
-            await self._table.delete(self._row, column)
+            await self._row.table.delete(self._row.key, column)
         else:
             stored = _Stored(change, self._environment.now())
-            await self._table.put(self._row, column, msgspec.json.encode(stored))
+            await self._row.change([PutCell(column, msgspec.json.encode(stored))])
 
     async def complete_abandoned(self) -> None:
         """Complete the changes that no browser continues."""
-        async for cell in scan_all(self._table, self._row, BULK):
+        async for cell in self._row.cells(BULK):
             stored = msgspec.json.decode(cell.value, type=_Stored)
             change = stored.change
             if stored.time >= self._environment.now() - _ABANDONED_S:
@@ -178,7 +173,7 @@ class BulkChanges:
                 while not change.is_complete:
                     change = await self.run(change, _ABANDONED_S / 2)
             except (NoSuchFolder, BadQuery):
-                await self._table.delete(self._row, cell.col)
+                await self._row.table.delete(self._row.key, cell.col)
 
     async def _apply(
         self, change: BulkChange, folder_id: str, uids: Sequence[int], target: str

@@ -11,10 +11,11 @@ from twisted.internet.defer import Deferred
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
+from penncloud.services.mail.additions import MAX_ADDED, NewEntry
 from penncloud.services.mail.folders import INBOX, NoSuchFolder
-from penncloud.services.mail.mailbox import MAX_ADDED, Mailbox, NewEntry
-from penncloud.services.mail.settings import MailSettings, read_settings
-from penncloud.store.table import Table, Unavailable
+from penncloud.services.mail.mailbox import Mailbox
+from penncloud.services.mail.settings import MailSettings
+from penncloud.store.table import Unavailable
 
 
 @frozen
@@ -43,8 +44,7 @@ class _Delivery:
 class DeliveryBatches:
     """Delivers messages to the mailboxes of all users."""
 
-    def __init__(self, table: Table) -> None:
-        self._table = table
+    def __init__(self) -> None:
         # Deliveries that wait, by user, while others are added to the mailbox.
         self._waiting: dict[str, list[_Delivery]] = {}
 
@@ -63,7 +63,7 @@ class DeliveryBatches:
             batch: list[_Delivery] = []
             try:
                 # Messages that arrive during this read join the batch.
-                settings = await read_settings(self._table, mailbox.name)
+                settings = await mailbox.settings.read()
                 batch = self._take_batch(mailbox.name)
                 await self._add_batch(mailbox, batch, settings)
             except Exception as error:  # noqa: BLE001 - the senders handle it
@@ -88,7 +88,7 @@ class DeliveryBatches:
         if len(batch) > 1:
             new_entries = [(each.folder(settings), each.new_entry) for each in batch]
             try:
-                uids = await mailbox.add_all(new_entries)
+                uids = await mailbox.additions.add_all(new_entries)
             except Unavailable:
                 raise
             except PennCloudError:
@@ -103,9 +103,9 @@ class DeliveryBatches:
 async def _add_one(mailbox: Mailbox, delivery: _Delivery, settings: MailSettings) -> None:
     try:
         try:
-            uid = await mailbox.add(delivery.folder(settings), delivery.new_entry)
+            uid = await mailbox.additions.add(delivery.folder(settings), delivery.new_entry)
         except NoSuchFolder:  # The folder of the filter has been deleted.
-            uid = await mailbox.add(INBOX, delivery.new_entry)
+            uid = await mailbox.additions.add(INBOX, delivery.new_entry)
     except Exception as error:  # noqa: BLE001 - the sender handles it
         delivery.result.errback(error)
     else:

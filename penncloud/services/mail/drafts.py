@@ -10,19 +10,16 @@ import re
 from collections.abc import AsyncIterator
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 
-from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import parse_address_list
 from penncloud.services.mail.compose import address_field
 from penncloud.services.mail.folders import DRAFTS
 from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.mail.mailbox import NewEntry, mailbox_reference
 from penncloud.services.mail.mailbox_cells import DRAFT, SEEN
 from penncloud.services.mail.outbox import Outbox, TooLarge
 from penncloud.services.mail.queue import LeaseLost
-from penncloud.services.mail.summary import HEAD_BYTES, summarize
 
 _MESSAGE_ID: Final = re.compile(rb"(?<=\r\nMessage-ID: )[^\r\n]*")
 
@@ -38,7 +35,6 @@ class AlreadySent(PennCloudError):
 class Drafts:
     """Saves drafts of up to `max_bytes`."""
 
-    _environment: Environment
     _local_delivery: LocalDelivery
     max_bytes: int
 
@@ -48,25 +44,18 @@ class Drafts:
         `content` is a message with a Message-ID. Raises TooLarge, QuotaExceeded, Unavailable; then the
         previous version still exists.
         """
-        writer = await self._local_delivery.bodies.open()
-        head = bytearray()
-        try:
-            async for piece in content:
-                head += piece[: HEAD_BYTES - len(head)]
-                await writer.write(piece)
-                if writer.size > self.max_bytes:
-                    raise TooLarge(self.max_bytes)
-            await self._local_delivery.quotas.check(user, writer.size)
-        except BaseException:
-            await writer.abort()
-            raise
-        await writer.finish([mailbox_reference("inbox", user)])
-        summary = await self._environment.run_in_thread(summarize, bytes(head), writer.size)
-        flags = frozenset({DRAFT, SEEN})
-        new_entry = NewEntry(writer.message_id, writer.message_id, summary, flags=flags)
-        uid = await self._local_delivery.mailbox(user).replace(DRAFTS, new_entry)
-        await writer.settle()
-        return uid
+        mailbox = self._local_delivery.mailbox(user)
+        async with mailbox.storing(self._limited(user, content)) as new_entry:
+            return await mailbox.replace(DRAFTS, evolve(new_entry, flags=frozenset({DRAFT, SEEN})))
+
+    async def _limited(self, user: str, content: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+        size = 0
+        async for piece in content:
+            size += len(piece)
+            if size > self.max_bytes:
+                raise TooLarge(self.max_bytes)
+            yield piece
+        await self._local_delivery.quotas.check(user, size)
 
     async def undo_send(self, outbox: Outbox, user: str, token: str, message_id: str) -> int:
         """Cancel a message that was sent with a delay, and save it as a draft. Return the draft's UID.

@@ -5,15 +5,19 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.platform.config import Http, Smtp
+from penncloud.platform.dns import DnsClient
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.common import Common
 from penncloud.services.mail.aliases import Aliases
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.bulk_changes import BulkChanges
+from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.drafts import Drafts
 from penncloud.services.mail.garbage_collector import GarbageCollector
+from penncloud.services.mail.imports.importer import Importer, Observer
 from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.mail.mailbox import Mailbox, invalidate_uids
+from penncloud.services.mail.mailbox import Mailbox
+from penncloud.services.mail.mailbox_cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.notices import Notices
 from penncloud.services.mail.outbox import Outbox
@@ -137,18 +141,11 @@ class MailFeature(Feature):
     def __init__(self, common: Common) -> None:
         table, environment, cluster = common.table, common.environment, common.cluster
         super().__init__(table)
+        self._common = common
         self._environment = environment
         self.aliases = Aliases(table)
         self.bodies = Bodies(table, environment)
-        self.delivery = LocalDelivery(
-            table,
-            self.bodies,
-            environment,
-            common.accounts,
-            cluster.domain,
-            common.quotas,
-            cluster.other_domains,
-        )
+        self.delivery = LocalDelivery(common, self.bodies, self.aliases)
         role = common.role
         self.queue = Queue(table, environment, role.id, common.incarnation)
         self.outbox = Outbox(
@@ -160,8 +157,8 @@ class MailFeature(Feature):
             role.max_recipients_per_day if isinstance(role, Http | Smtp) else 0,
         )
         self.notices = Notices(environment, self.outbox, cluster.domain)
-        self.drafts = Drafts(environment, self.delivery, cluster.max_message_bytes)
-        self.suggestions = RecipientSuggestions(table, common.accounts, cluster.domain)
+        self.drafts = Drafts(self.delivery, cluster.max_message_bytes)
+        self.suggestions = RecipientSuggestions(self.delivery, common.accounts)
         self.garbage_collector = GarbageCollector(
             table, environment, self.bodies, self.delivery, self.queue
         )
@@ -176,8 +173,16 @@ class MailFeature(Feature):
         return MailSearch(self._table, self.bodies, self._environment, mailbox)
 
     def bulk_changes(self, mailbox: Mailbox) -> BulkChanges:
-        return BulkChanges(self._table, self._environment, mailbox, self.search(mailbox))
+        return BulkChanges(mailbox, self.search(mailbox))
+
+    def importer(self, owner: str, observer: Observer) -> Importer:
+        return Importer(self.delivery, owner, self._common.cluster.max_message_bytes, observer)
+
+    def dkim_keys(self, dns: DnsClient, domain: str) -> DkimKeys:
+        return DkimKeys(self._table, self._environment, dns, domain)
 
     async def repair_restored(self, row: bytes) -> None:
         if _MAILBOX.matches(row):
-            await invalidate_uids(self._table, row, self._environment.now())
+            await self.mailbox(
+                row.removeprefix(MAILBOX_ROWS).decode()
+            ).folder_list.invalidate_uids()

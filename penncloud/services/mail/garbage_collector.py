@@ -118,7 +118,7 @@ class GarbageCollector:
         kind, _, name = reference.partition("/")
         if kind == "queue":
             return False  # The queue already has a tombstone.
-        await self._local_delivery.mailbox(name).put_tombstone(message_id)
+        await self._local_delivery.mailbox(name).references.put_tombstone(message_id)
         return await self._has_message(reference, message_id)
 
     async def _has_message(self, reference: str, message_id: str) -> bool:
@@ -126,7 +126,7 @@ class GarbageCollector:
         if kind == "queue":
             return await self._queue.has(name)
         mailbox = self._local_delivery.mailbox(name)
-        return await mailbox.has_reference("sent" if kind == "sent" else "inbox", message_id)
+        return await mailbox.references.has("sent" if kind == "sent" else "inbox", message_id)
 
 
 def _item_ids(references: list[str]) -> list[str]:

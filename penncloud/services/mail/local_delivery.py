@@ -5,24 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from attrs import Factory, define, field, frozen
+from attrs import frozen
 from twisted.internet.defer import DeferredSemaphore
 
-from penncloud.platform.environment import Environment
 from penncloud.services.base.addresses import Address, BadAddress, ascii_domain
 from penncloud.services.base.concurrency import gather
-from penncloud.services.identity.accounts import RESERVED, Account, Accounts
-from penncloud.services.identity.groups import Groups, group_members
-from penncloud.services.identity.quotas import Quotas
+from penncloud.services.common import Common
+from penncloud.services.identity.accounts import RESERVED, Account
+from penncloud.services.identity.groups import group_members
 from penncloud.services.identity.user_names import user_name
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.aliases import CATCH_ALL, Aliases
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.delivery_batches import DeliveryBatches
 from penncloud.services.mail.folders import INBOX
-from penncloud.services.mail.mailbox import Mailbox, NewEntry, mailbox_reference
+from penncloud.services.mail.mailbox import Mailbox
+from penncloud.services.mail.mailbox_references import mailbox_reference
+from penncloud.services.mail.mailbox_storage import MailboxRow
 from penncloud.services.mail.settings import Vacation
 from penncloud.services.mail.tombstones import MessageExpired
-from penncloud.store.table import Table
 
 # Mailboxes written at the same time for one message.
 _CONCURRENT_DELIVERIES = 16
@@ -44,26 +45,26 @@ def _recipient(user: Account) -> LocalRecipient:
     return LocalRecipient(user.name, user.disabled, user.quota)
 
 
-@define
 class LocalDelivery:
     """Finds the users of local addresses, opens their mailboxes, and delivers messages to them.
 
     The users have the same addresses in `domain` and in `other_domains`.
     """
 
-    _table: Table
-    bodies: Bodies
-    _environment: Environment
-    _accounts: Accounts
-    domain: str
-    quotas: Quotas
-    other_domains: Sequence[str] = ()
-    _batches: DeliveryBatches = field(
-        default=Factory(lambda self: DeliveryBatches(self._table), takes_self=True), init=False
-    )
+    def __init__(self, common: Common, bodies: Bodies, aliases: Aliases) -> None:
+        self.bodies = bodies
+        self.quotas = common.quotas
+        self.domain = common.cluster.domain
+        self.other_domains: Sequence[str] = common.cluster.other_domains
+        self._common = common
+        self._accounts = common.accounts
+        self._aliases = aliases
+        self._batches = DeliveryBatches()
 
-    def mailbox(self, name: str) -> Mailbox:
-        return Mailbox(self._table, self.bodies, self._environment, name)
+    def mailbox(self, owner: str) -> Mailbox:
+        common = self._common
+        row = MailboxRow(common.table, common.environment, common.jobs, owner)
+        return Mailbox(row, self.bodies)
 
     def is_local(self, address: Address) -> bool:
         """Return whether the address belongs to one of our domains. It may not exist."""
@@ -103,8 +104,8 @@ class LocalDelivery:
         if user is not None:
             return [_recipient(user)]
         found: dict[str, LocalRecipient] = {}
-        for target in await Aliases(self._table).targets(Address(name, domain)) or (name,):
-            for member in await group_members(self._table, target) or (target,):
+        for target in await self._aliases.targets(Address(name, domain)) or (name,):
+            for member in await group_members(self._common.table, target) or (target,):
                 user = await self._accounts.get(member)
                 if user is not None:
                     found[user.name] = _recipient(user)
@@ -129,11 +130,11 @@ class LocalDelivery:
 
     async def sender_addresses(self, user: str) -> list[str]:
         """Return the addresses from which a user can send, the main one first. Raises Unavailable."""
-        domains = (self.domain, *self.other_domains)
-        groups = await Groups(self._table, self._accounts).all()
+        domains = self.domains
+        groups = await self._common.groups.all()
         names = [user, *(each.name for each in groups if user in each.members)]
         found = [f"{name}@{domain}" for name in names for domain in domains]
-        for alias in await Aliases(self._table).all():
+        for alias in await self._aliases.all():
             if alias.local != CATCH_ALL and not set(names).isdisjoint(alias.targets):
                 alias_domain = ascii_domain(alias.domain)
                 found += [
@@ -177,8 +178,7 @@ class LocalDelivery:
             await self.bodies.release(new_entry.id, reference)
             raise
         if delivered.uid is None:
-            if not await mailbox.has_reference("inbox", new_entry.id):
-                await self.bodies.release(new_entry.id, reference)
+            await mailbox.references.release_unused("inbox", new_entry.id)
             return None
         vacation = delivered.settings.vacation if folder_id == INBOX else None
-        return vacation if vacation and self._environment.now() < vacation.until else None
+        return vacation if vacation and self._common.environment.now() < vacation.until else None

@@ -94,6 +94,10 @@ class Change(msgspec.Struct, frozen=True):
     operation: str = ""
 
 
+def mailbox_row(owner: str) -> bytes:
+    return MAILBOX_ROWS + owner.encode()
+
+
 def added_fields(entry: Entry) -> bytes:
     """Return the header fields that are in front of the stored body when a message is read."""
     if entry.return_path is None:
@@ -217,6 +221,12 @@ def imported_column(token: str) -> bytes:
 
 def released_column(message_id: str, reference: ReferenceKind) -> bytes:
     return RELEASED + f"{message_id}/{reference}".encode()
+
+
+def decode_reference(cell: Cell) -> tuple[ReferenceKind, str]:
+    """Return the kind of the reference and the id of the message in a cell `at` or `released`."""
+    _, message_id, rest = cell.col.decode().split("/", 2)
+    return "sent" if rest.startswith("s") else "inbox", message_id
 
 
 def decode_flags(value: bytes) -> frozenset[str]:

@@ -8,7 +8,6 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.folders import INBOX, Folder, find_folder
@@ -17,7 +16,6 @@ from penncloud.services.mail.mailbox_cells import (
     CHANGE_START,
     FLAGGED,
     FOLDERS,
-    MAILBOX_ROWS,
     MAX_UID,
     READING_PANE,
     SEEN,
@@ -36,8 +34,8 @@ from penncloud.services.mail.mailbox_cells import (
     thread_prefix,
     uid_of,
 )
-from penncloud.services.mail.mailbox_upgrade import upgrade
-from penncloud.store.table import Cell, Subscription, Table, appended_column, prefix_stop, scan_all
+from penncloud.services.mail.mailbox_storage import MailboxRow
+from penncloud.store.table import Cell, Subscription, appended_column, prefix_stop, scan_all
 from penncloud.store.wire.limits import MAX_SCAN_CELLS
 
 # Messages of a thread that are returned before a message, and after it.
@@ -134,13 +132,12 @@ class NoSuchEntry(PennCloudError):
 
 
 class MailboxReader:
-    """Reads one user's mailbox. It is created when it is first read."""
+    """Reads one owner's mailbox. It is created when its folders are first read."""
 
-    def __init__(self, table: Table, environment: Environment, name: str) -> None:
-        self.name = name
-        self._table = table
-        self._environment = environment
-        self._row = mailbox_row(name)
+    def __init__(self, row: MailboxRow) -> None:
+        self.name = row.owner
+        self.row = row
+        self._table = row.table
 
     async def folders(self) -> list[FolderStatus]:
         """Return all folders in the order of their creation."""
@@ -148,10 +145,10 @@ class MailboxReader:
 
     async def overview(self) -> Overview:
         """Return the folders and how webmail shows messages, with one read."""
-        cells = [cell async for cell in scan_all(self._table, self._row, FOLDERS)]
+        cells = [cell async for cell in self.row.cells(FOLDERS)]
         if not cells or cells[0].col != FOLDERS:
-            await self._upgrade()
-            cells = [cell async for cell in scan_all(self._table, self._row, FOLDERS)]
+            await self.row.open()
+            cells = [cell async for cell in self.row.cells(FOLDERS)]
         counters = {cell.col: cell for cell in cells}
         mailbox_version = max(cell.version for cell in cells)
         found = []
@@ -175,17 +172,6 @@ class MailboxReader:
         folder = find_folder([each.folder for each in found], folder_id)
         return next(each for each in found if each.folder is folder)
 
-    async def _folders_cell(self) -> Cell:
-        cell = await self._table.get(self._row, FOLDERS)
-        if cell is None:
-            await self._upgrade()
-            cell = await self._table.get(self._row, FOLDERS)
-            assert cell is not None
-        return cell
-
-    async def _upgrade(self) -> None:
-        await upgrade(self._table, self._row, self._environment.now())
-
     async def page(
         self, folder_id: str, *, before: str = "", limit: int = 50
     ) -> tuple[list[MailboxMessage], bool]:
@@ -195,19 +181,19 @@ class MailboxReader:
         """
         prefix = dated_prefix(folder_id)
         stop = prefix + before.encode() if before else prefix_stop(prefix)
-        page = await self._table.scan(self._row, prefix, stop, limit=limit, reverse=True)
+        page = await self._table.scan(self.row.key, prefix, stop, limit=limit, reverse=True)
         return [_message(folder_id, cell) for cell in page.cells], page.more
 
     async def get(self, folder_id: str, uid: int) -> MailboxMessage:
         """Return a message. Raises NoSuchEntry."""
-        cell = await self._table.get(self._row, message_column(folder_id, uid))
+        cell = await self.row.get(message_column(folder_id, uid))
         if cell is None:
             raise NoSuchEntry("this message has been deleted")
         return _message(folder_id, cell)
 
     async def find(self, folder_id: str, message_id: str) -> list[int]:
         """Return the UIDs of the message with this Message-ID field in a folder. It may have copies."""
-        threaded = await self._table.get(self._row, mid_column(message_id))
+        threaded = await self.row.get(mid_column(message_id))
         return await self._uids_of(folder_id, threaded)
 
     async def _uids_of(self, folder_id: str, threaded: Cell | None) -> list[int]:
@@ -216,12 +202,14 @@ class MailboxReader:
             return []
         message = msgspec.json.decode(threaded.value, type=ThreadedMessage)
         prefix = at_prefix(message.id, "inbox") + b"/%b/" % folder_id.encode()
-        return [uid_of(cell) async for cell in scan_all(self._table, self._row, prefix)]
+        return [uid_of(cell) async for cell in self.row.cells(prefix)]
 
     async def thread(self, message: MailboxMessage) -> list[MailboxMessage]:
         """Return a message and up to `THREAD_NEIGHBOURS` on each side in its thread, oldest first."""
         prefix = thread_prefix(message.entry.thread)
-        page = await self._table.scan(self._row, prefix, prefix_stop(prefix), limit=_SHORT_THREAD)
+        page = await self._table.scan(
+            self.row.key, prefix, prefix_stop(prefix), limit=_SHORT_THREAD
+        )
         cells = await self._thread_cells_near(message) if page.more else page.cells
         uids: dict[str, list[int]] = {}
         for cell in cells:
@@ -243,7 +231,7 @@ class MailboxReader:
         middles = {message.folder: message.uid}
         start = prefix
         while len(middles) <= _MAX_THREAD_FOLDERS:
-            page = await self._table.scan(self._row, start, prefix_stop(prefix), limit=1)
+            page = await self._table.scan(self.row.key, start, prefix_stop(prefix), limit=1)
             if not page.cells:
                 break
             folder_id = _thread_folder(page.cells[0])
@@ -287,7 +275,9 @@ class MailboxReader:
         prefix = thread_prefix(entry.thread) + folder_id.encode() + b"/"
         middle = appended_column(prefix, uid)
         start, stop = (prefix, middle) if reverse else (middle, prefix_stop(prefix))
-        return (await self._table.scan(self._row, start, stop, limit=limit, reverse=reverse)).cells
+        return (
+            await self._table.scan(self.row.key, start, stop, limit=limit, reverse=reverse)
+        ).cells
 
     async def unread(self, limit: int) -> list[MailboxMessage]:
         """Return the newest unread messages of the inbox."""
@@ -321,7 +311,7 @@ class MailboxReader:
         stop, limit = prefix_stop(start), _FIRST_FLAGS_PAGE
         while True:
             page = await self._table.scan(
-                self._row, start, stop, limit=limit, reverse=True, max_value=_FLAGS_BYTES
+                self.row.key, start, stop, limit=limit, reverse=True, max_value=_FLAGS_BYTES
             )
             for cell in page.cells:
                 yield (await self._flags(cell)).flags
@@ -340,7 +330,7 @@ class MailboxReader:
     async def _flags(self, cell: Cell) -> MessageFlags:
         """Return the flags in a cell of which at least `_FLAGS_BYTES` were read."""
         if b"\n" not in cell.value:
-            cell = await self._table.get(self._row, cell.col) or cell
+            cell = await self.row.get(cell.col) or cell
         return MessageFlags(uid_of(cell), flags_of(cell), cell.version)
 
     async def messages(
@@ -356,7 +346,7 @@ class MailboxReader:
         self, folder_id: str, first: int, last: int, max_value: int | None = None
     ) -> AsyncIterator[Cell]:
         start, stop = (message_column(folder_id, uid) for uid in (first, last + 1))
-        return scan_all(self._table, self._row, start=start, stop=stop, max_value=max_value)
+        return scan_all(self._table, self.row.key, start=start, stop=stop, max_value=max_value)
 
     async def _selected(
         self, folder_id: str, uids: Sequence[int], max_value: int | None = None
@@ -365,9 +355,7 @@ class MailboxReader:
         if not uids:
             return []
         if len(uids) < (uids[-1] - uids[0]) * _SPARSE:
-            cells = await gather(
-                self._table.get(self._row, message_column(folder_id, uid)) for uid in uids
-            )
+            cells = await gather(self.row.get(message_column(folder_id, uid)) for uid in uids)
             return [cell for cell in cells if cell is not None]
         wanted = frozenset(uids)
         found = self._cells(folder_id, uids[0], uids[-1], max_value)
@@ -379,7 +367,7 @@ class MailboxReader:
         deleted: set[int] = set()
         latest = since
         async for cell in scan_all(
-            self._table, self._row, CHANGE, start=appended_column(CHANGE, since + 1)
+            self._table, self.row.key, CHANGE, start=appended_column(CHANGE, since + 1)
         ):
             change = msgspec.json.decode(cell.value, type=Change)
             latest = cell.version
@@ -387,7 +375,7 @@ class MailboxReader:
                 changed.update(change.changed)
                 deleted.update(change.deleted)
         # Read this last, because the cleanup may delete changes during the scan.
-        start = await self._table.get(self._row, CHANGE_START)
+        start = await self.row.get(CHANGE_START)
         last_deleted = 0 if start is None else int(start.value)
         return Changes(
             frozenset(changed - deleted),
@@ -399,17 +387,13 @@ class MailboxReader:
     async def changes_by(self, operation: str, since: int) -> list[tuple[int, Change]]:
         """Return what a `BulkChange` has logged after a modification sequence, with the versions."""
         start = appended_column(CHANGE, since + 1)
-        cells = [cell async for cell in scan_all(self._table, self._row, CHANGE, start=start)]
+        cells = [cell async for cell in scan_all(self._table, self.row.key, CHANGE, start=start)]
         changes = [(cell.version, msgspec.json.decode(cell.value, type=Change)) for cell in cells]
         return [(version, each) for version, each in changes if each.operation == operation]
 
     def watch(self, callback: Callable[[int], None]) -> Subscription:
         """Call `callback` at every change of this mailbox."""
-        return self._table.watch(self._row, callback)
-
-
-def mailbox_row(name: str) -> bytes:
-    return MAILBOX_ROWS + name.encode()
+        return self._table.watch(self.row.key, callback)
 
 
 def batches(uids: Iterable[int], size: int) -> Iterator[Sequence[int]]:

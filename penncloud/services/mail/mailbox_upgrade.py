@@ -64,13 +64,13 @@ async def upgrade(table: Table, row: bytes, now: float) -> None:
 
 
 async def find_converted(
-    table: Table, row: bytes, box: ReferenceKind, position: str, now: float
+    table: Table, row: bytes, box: ReferenceKind, position: str
 ) -> tuple[str, int] | None:
     """Return the folder and UID of the message that had this position in version 0.2.
 
-    Returns None if it has been deleted, or if version 0.3 has converted the mailbox, which kept no positions.
+    The mailbox has to be converted. Returns None if the message has been deleted, or if version 0.3 has
+    converted the mailbox, which kept no positions.
     """
-    await upgrade(table, row, now)
     converted = await table.get(row, _converted_column(box, position.encode()))
     if converted is None:
         return None

@@ -25,13 +25,14 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import Address, NamedAddress, parse_address
-from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import Bodies, BodyWriter
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.folders import SENT
 from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.mail.mailbox import Mailbox, NewEntry, RecipientCount, mailbox_reference
+from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import SEEN
+from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.queue import (
     MAX_DOMAINS,
     AlreadyQueued,
@@ -43,6 +44,7 @@ from penncloud.services.mail.queue import (
     queue_reference,
     submission_id,
 )
+from penncloud.services.mail.sending_limits import TooManyRecipients
 from penncloud.services.mail.settings import Vacation
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 from penncloud.services.mail.tombstones import MessageExpired
@@ -65,20 +67,6 @@ class MailboxesFull(PennCloudError):
     def __init__(self, addresses: Sequence[str]) -> None:
         super().__init__(
             "there is no space for more mail in the mailbox of " + ", ".join(addresses)
-        )
-
-
-class TooManyRecipients(PennCloudError):
-    """The message has more recipients than allowed. Nothing was sent."""
-
-
-class TooManyToday(TooManyRecipients):
-    """The daily limit of recipients is reached. Nothing was sent."""
-
-    def __init__(self, at_most: int, left: int) -> None:
-        super().__init__(
-            f"you can send mail to at most {at_most} recipients a day; today you have {max(0, left)} left."
-            " Try again tomorrow"
         )
 
 
@@ -141,9 +129,8 @@ class Outbox:
     async def was_sent(self, user: str, token: str) -> bool:
         """Return whether the user has sent a message with this token in the last days."""
         sent_token = _sent_token(submission_id(user, token))
-        return await self.is_waiting(user, token) or (
-            await self._local_delivery.mailbox(user).was_added(sent_token)
-        )
+        delivered = self._local_delivery.mailbox(user).additions.delivered
+        return await self.is_waiting(user, token) or await delivered.find(sent_token) is not None
 
     async def is_waiting(self, user: str, token: str) -> bool:
         """Return whether a message has been accepted, but not processed."""
@@ -171,9 +158,8 @@ class Outbox:
         if len(domains) > MAX_DOMAINS:
             raise TooManyRecipients(f"a message goes to at most {MAX_DOMAINS} domains")
         # Check the limit before the attachments are transferred, and count the recipients afterwards.
-        if self.max_recipients_per_day:
-            mailbox = self._local_delivery.mailbox(user)
-            await self._check_daily_limit(mailbox, len(addresses))
+        limits = self._local_delivery.mailbox(user).limits
+        await limits.check_recipients(len(addresses), self.max_recipients_per_day)
         references = [mailbox_reference("inbox", name) for name in local]
         if keeps_copy:
             references.append(mailbox_reference("sent", user))
@@ -284,7 +270,7 @@ class Outbox:
                 reference="sent",
                 flags=frozenset({SEEN}),
             )
-            await self._local_delivery.mailbox(item.user).add(SENT, sent)
+            await self._local_delivery.mailbox(item.user).additions.add(SENT, sent)
         addresses = [parse_address(recipient.address) for recipient in item.recipients]
         inbox = NewEntry(f"submission-{item.id}", item.message_id, summary, item.sender)
         # The accounts were found when the message was accepted. Groups may have changed since.
@@ -326,7 +312,7 @@ class Outbox:
         for user, vacation in vacations.items():
             try:
                 recipient = parse_address(received.return_path)
-                if not await self._local_delivery.mailbox(user).may_answer(str(recipient)):
+                if not await self._local_delivery.mailbox(user).limits.may_answer(str(recipient)):
                     continue
                 reply = OutgoingMessage(
                     sender=NamedAddress("", f"{user}@{domain}"),
@@ -343,18 +329,8 @@ class Outbox:
             except PennCloudError as error:
                 self.log.warn("no vacation reply of {user}: {error}", user=user, error=str(error))
 
-    async def _check_daily_limit(self, mailbox: Mailbox, more: int) -> RecipientCount:
-        """Raise TooManyToday if the user cannot send to `more` recipients today."""
-        counted = await mailbox.recipients_today()
-        left = self.max_recipients_per_day - counted.count
-        if more > max(0, left):
-            raise TooManyToday(self.max_recipients_per_day, left)
-        return counted
-
-    @retry_on_conflict
     async def _count_recipients(self, mailbox: Mailbox, more: int) -> None:
-        if self.max_recipients_per_day:
-            await mailbox.add_recipients(await self._check_daily_limit(mailbox, more), more)
+        await mailbox.limits.count_recipients(more, self.max_recipients_per_day)
 
     async def _classify(self, addresses: Sequence[Address]) -> tuple[list[str], list[Address]]:
         """Return the names of the local recipients without duplicates, and the external addresses."""

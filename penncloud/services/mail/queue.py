@@ -35,7 +35,7 @@ from penncloud.services.mail.tombstones import (
     delete_old_tombstones,
     has_tombstone,
     if_no_tombstone,
-    put_tombstone,
+    tombstone,
 )
 from penncloud.store.table import (
     Conflict,
@@ -355,7 +355,7 @@ class Queue:
 
     async def put_tombstone(self, item_id: str, message_id: str) -> None:
         """Prevent that this message is queued from now on. `has` tells whether it was queued before."""
-        await put_tombstone(self._table, row_of(item_id), message_id)
+        await self._table.mutate(row_of(item_id), [tombstone(message_id)])
 
     async def delete_old_tombstones(self, shard: int) -> None:
         await delete_old_tombstones(self._table, b"queue/%02d" % shard, self._environment.now())

@@ -6,37 +6,33 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-import msgspec
 from attrs import frozen
 
 from penncloud.services.base.addresses import NamedAddress
-from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.identity.accounts import Accounts
-from penncloud.services.mail.mailbox_reader import mailbox_row
-from penncloud.store.table import Cell, Table
+from penncloud.services.mail.local_delivery import LocalDelivery
+from penncloud.services.mail.mailbox_storage import JsonCell
 
 MAX_RECENT: Final = 200
 _MAX_SUGGESTIONS: Final = 8
 # Longer names and addresses are not remembered, so that the cell stays small.
 _MAX_CHARS: Final = 100
-_RECENT: Final = b"recent-recipients"
 
 
 @frozen
 class RecipientSuggestions:
     """Finds recipients by the beginning of a name or address."""
 
-    _table: Table
+    _local_delivery: LocalDelivery
     _accounts: Accounts
-    _domain: str
 
     async def find(self, user: str, text: str) -> list[NamedAddress]:
         """Return the best suggestions for a text. Reads one cell and one page of the list of users."""
         text = text.lower()
-        recent, _ = await self._read(user)
+        recent = await self.recent(user)
         names = await self._find_users(text)
         matching = [each for each in recent if _matches(each, text)]
-        exact = [each for each in names if each.address == f"{text}@{self._domain}"]
+        exact = [each for each in names if each.address == f"{text}@{self._local_delivery.domain}"]
         found: dict[str, NamedAddress] = {}
         for each in (*exact, *matching, *names):
             found.setdefault(each.address.lower(), each)
@@ -44,30 +40,29 @@ class RecipientSuggestions:
 
     async def _find_users(self, text: str) -> list[NamedAddress]:
         names = await self._accounts.find_names(text, _MAX_SUGGESTIONS)
-        return [NamedAddress("", f"{name}@{self._domain}") for name in names]
+        return [NamedAddress("", f"{name}@{self._local_delivery.domain}") for name in names]
 
-    @retry_on_conflict
+    async def recent(self, user: str) -> list[NamedAddress]:
+        """Return the people to whom the user has written, the latest first."""
+        return [NamedAddress(name, address) for name, address in await self._cell(user).read()]
+
     async def add(self, user: str, recipients: Iterable[NamedAddress]) -> None:
         """Remember to whom the user has written."""
-        recent, version = await self._read(user)
-        latest: dict[str, NamedAddress] = {}
-        for each in recipients:
-            if max(len(each.name), len(each.address)) <= _MAX_CHARS:
-                latest[each.address.lower()] = each
-        for each in recent:
-            latest.setdefault(each.address.lower(), each)
-        value = msgspec.json.encode(
-            [(each.name, each.address) for each in latest.values()][:MAX_RECENT]
-        )
-        await self._table.put_if_version(mailbox_row(user), _RECENT, version, value)
+        latest = {
+            each.address.lower(): (each.name, each.address)
+            for each in recipients
+            if max(len(each.name), len(each.address)) <= _MAX_CHARS
+        }
 
-    async def _read(self, user: str) -> tuple[list[NamedAddress], int]:
-        """Return the recent recipients, and the version of their cell."""
-        cell: Cell | None = await self._table.get(mailbox_row(user), _RECENT)
-        if cell is None:
-            return [], 0
-        pairs = msgspec.json.decode(cell.value, type=list[tuple[str, str]])
-        return [NamedAddress(name, address) for name, address in pairs], cell.version
+        def change(recent: list[tuple[str, str]]) -> list[tuple[str, str]]:
+            others = (each for each in recent if each[1].lower() not in latest)
+            return [*latest.values(), *others][:MAX_RECENT]
+
+        await self._cell(user).change(change)
+
+    def _cell(self, user: str) -> JsonCell[list[tuple[str, str]]]:
+        row = self._local_delivery.mailbox(user).row
+        return JsonCell(row, b"recent-recipients", list[tuple[str, str]])
 
 
 def _matches(recipient: NamedAddress, text: str) -> bool:

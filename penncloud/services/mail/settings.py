@@ -2,22 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final, Literal
 
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.mail.folders import INBOX
-from penncloud.services.mail.mailbox_reader import mailbox_row
 from penncloud.services.mail.summary import Summary
-from penncloud.store.table import Table
 
 MAX_FILTERS: Final = 100
 MAX_FILTER_CHARS: Final = 200
 MAX_SENDER_NAME_CHARS: Final = 100
-_SETTINGS: Final = b"settings"
 
 
 class BadSenderName(PennCloudError):
@@ -64,19 +59,3 @@ def check_sender_name(name: str) -> str:
     if "@" in name:
         raise BadSenderName("the name cannot contain “@”")
     return name
-
-
-async def read_settings(table: Table, user: str) -> MailSettings:
-    cell = await table.get(mailbox_row(user), _SETTINGS)
-    return MailSettings() if cell is None else msgspec.json.decode(cell.value, type=MailSettings)
-
-
-@retry_on_conflict
-async def change_settings(
-    table: Table, user: str, change: Callable[[MailSettings], MailSettings]
-) -> None:
-    row = mailbox_row(user)
-    cell = await table.get(row, _SETTINGS)
-    old = MailSettings() if cell is None else msgspec.json.decode(cell.value, type=MailSettings)
-    version = 0 if cell is None else cell.version
-    await table.put_if_version(row, _SETTINGS, version, msgspec.json.encode(change(old)))

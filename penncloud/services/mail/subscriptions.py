@@ -8,33 +8,34 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from attrs import frozen
+
 from penncloud.services.mail.folders import MAX_FOLDERS, Folder, normal_name
 from penncloud.services.mail.mailbox_cells import SUBSCRIBED
-from penncloud.services.mail.mailbox_reader import mailbox_row
-from penncloud.store.table import Table, scan_all
+from penncloud.services.mail.mailbox_storage import MailboxRow
+from penncloud.store.table import PutCell
 
 
+@frozen
 class Subscriptions:
-    """The subscriptions of one user."""
+    """The subscriptions in one mailbox."""
 
-    def __init__(self, table: Table, user: str) -> None:
-        self._table = table
-        self._row = mailbox_row(user)
+    _row: MailboxRow
 
     async def names(self, folders: Iterable[Folder]) -> set[str]:
         """Return all subscribed names, as `normal_name` spells them."""
-        cells = scan_all(self._table, self._row, SUBSCRIBED)
+        cells = self._row.cells(SUBSCRIBED)
         kept = {cell.col.removeprefix(SUBSCRIBED).decode() async for cell in cells}
         return kept | {normal_name(folder.name) for folder in folders if folder.is_subscribed}
 
     async def keep(self, folder: Folder) -> None:
         """Keep the subscription of a deleted folder, unless `MAX_FOLDERS` are kept already."""
         if folder.is_subscribed and len(await self.names(())) < MAX_FOLDERS:
-            await self._table.put(self._row, _column(folder.name), b"")
+            await self._row.write([PutCell(_column(folder.name), b"")])
 
     async def forget(self, name: str) -> None:
         """Delete a subscription that was kept, if there is one."""
-        await self._table.delete(self._row, _column(name))
+        await self._row.table.delete(self._row.key, _column(name))
 
 
 def _column(name: str) -> bytes:

@@ -13,12 +13,12 @@ from __future__ import annotations
 from typing import ClassVar, Final
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.store.table import IfVersion, Table, delete_all
+from penncloud.store.table import IfVersion, PutCell, Table, delete_all
 
 # Tombstones are kept until this time after the message was created. No writer is slower.
 KEEP_S: Final = 30 * 86_400.0
 
-_PREFIX: Final = b"given-up/"
+PREFIX: Final = b"given-up/"
 
 
 class MessageExpired(PennCloudError):
@@ -39,17 +39,17 @@ async def has_tombstone(table: Table, row: bytes, message_id: str) -> bool:
     return await table.get(row, _col(message_id)) is not None
 
 
-async def put_tombstone(table: Table, row: bytes, message_id: str) -> None:
-    """Prevent that a reference to the message is added to this row. An existing reference stays."""
-    await table.put(row, _col(message_id), b"")
+def tombstone(message_id: str) -> PutCell:
+    """Return the operation that prevents new references to a message in a row. Existing ones stay."""
+    return PutCell(_col(message_id), b"")
 
 
 async def delete_old_tombstones(table: Table, row: bytes, now: float) -> None:
     """Delete the tombstones of a row that are older than `KEEP_S`. `now` is in Unix seconds."""
     # The ids of messages begin with the time of their creation, see `Bodies`.
     stop = _col(f"{max(0, int((now - KEEP_S) * 1000)):011x}")
-    await delete_all(table, row, _PREFIX, stop)
+    await delete_all(table, row, PREFIX, stop)
 
 
 def _col(message_id: str) -> bytes:
-    return _PREFIX + message_id.encode()
+    return PREFIX + message_id.encode()

@@ -7,27 +7,27 @@ the spam filter, execute the requests and delete them. Without a filter, they ar
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from contextlib import suppress
 from typing import Final
 
 from attrs import frozen
 
 from penncloud.services.base.idempotency import day_of
+from penncloud.services.mail.mailbox_storage import MailboxRow
 from penncloud.store.table import (
     Cell,
     Conflict,
     DeleteCell,
     IfVersion,
     PutCell,
-    Table,
     delete_all,
     prefix_stop,
 )
 
 KEEP_DAYS: Final = 7
 
-_PREFIX: Final = b"training/"
+TRAINING: Final = b"training/"
 _SPAM, _HAM = b"spam", b"ham"
 # One mutation may have 256 sub-operations.
 _ADDED_AT_ONCE: Final = 200
@@ -42,24 +42,24 @@ class TrainingRequest:
 
 @frozen
 class TrainingRequests:
-    """The requests in one mailbox. `now` returns Unix seconds."""
+    """The requests in one mailbox."""
 
-    _table: Table
-    _row: bytes
-    _now: Callable[[], float]
+    _row: MailboxRow
 
     def put(self, message_id: str, *, is_spam: bool) -> PutCell:
         """Return the operation that adds a request. It replaces one of the same day."""
-        column = _column(day_of(self._now()), message_id)
+        column = _column(day_of(self._row.now()), message_id)
         return PutCell(column, _SPAM if is_spam else _HAM)
 
     async def add(self, message_ids: Collection[str], *, is_spam: bool) -> None:
         puts = [self.put(each, is_spam=is_spam) for each in message_ids]
         for start in range(0, len(puts), _ADDED_AT_ONCE):
-            await self._table.mutate(self._row, puts[start : start + _ADDED_AT_ONCE])
+            await self._row.change(puts[start : start + _ADDED_AT_ONCE])
 
     async def oldest(self, limit: int) -> list[TrainingRequest]:
-        page = await self._table.scan(self._row, _PREFIX, prefix_stop(_PREFIX), limit=limit)
+        page = await self._row.table.scan(
+            self._row.key, TRAINING, prefix_stop(TRAINING), limit=limit
+        )
         return [
             TrainingRequest(cell.col.decode().rpartition("/")[2], cell.value == _SPAM, cell)
             for cell in page.cells
@@ -69,14 +69,12 @@ class TrainingRequests:
         """Delete a request, unless a newer one has replaced it."""
         cell = request.cell
         with suppress(Conflict):
-            await self._table.mutate(
-                self._row, [IfVersion(cell.col, cell.version), DeleteCell(cell.col)]
-            )
+            await self._row.write([IfVersion(cell.col, cell.version), DeleteCell(cell.col)])
 
     async def delete_expired(self) -> None:
-        first = _column(day_of(self._now()) - KEEP_DAYS, "")
-        await delete_all(self._table, self._row, _PREFIX, first)
+        first = _column(day_of(self._row.now()) - KEEP_DAYS, "")
+        await delete_all(self._row.table, self._row.key, TRAINING, first)
 
 
 def _column(day: int, message_id: str) -> bytes:
-    return _PREFIX + f"{day:06}/{message_id}".encode()
+    return TRAINING + f"{day:06}/{message_id}".encode()

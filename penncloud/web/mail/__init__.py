@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from penncloud.services.mail.mailbox_reader import mailbox_row
+from penncloud.services.mail.mailbox_cells import mailbox_row
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.topics import RowHint

@@ -25,18 +25,18 @@ from penncloud.services.mail.directions import with_directions
 from penncloud.services.mail.drafts import AlreadySent, Drafts
 from penncloud.services.mail.folders import DRAFTS, INBOX, TRASH
 from penncloud.services.mail.html import embedded_images
+from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.outbox import (
     MailboxesFull,
     Outbox,
     Submission,
     TooLarge,
-    TooManyRecipients,
     UnknownRecipients,
     max_attachment_bytes,
 )
 from penncloud.services.mail.recipients import RecipientSuggestions
-from penncloud.services.mail.settings import change_settings, read_settings
+from penncloud.services.mail.sending_limits import TooManyRecipients
 from penncloud.services.mail.typed_addresses import one_line
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import WebContext
@@ -105,7 +105,7 @@ class ComposePages:
         try:
             return await self._page_from(request, "resume", DRAFTS, uid)
         except WebError:
-            mailbox = self._context.cloud.mail.delivery.mailbox(request.login.name)
+            mailbox = self._mailbox(request.login.name)
             uids = await mailbox.find(DRAFTS, request.query.text("id", ""))
             if not uids:
                 raise
@@ -197,7 +197,7 @@ class ComposePages:
             draft.token = self._context.environment.entropy(16).hex()
         user, local_delivery = request.login.name, self._context.cloud.mail.delivery
         if draft.folder != DRAFTS and not draft.is_plain:
-            draft.is_plain = (await read_settings(self._context.table, user)).writes_plain_text
+            draft.is_plain = (await self._mailbox(user).settings.read()).writes_plain_text
         # Browsers without scripts send no HTML.
         if not (draft.is_plain or draft.html):
             draft.html = plain_text.to_html(draft.text)
@@ -252,7 +252,7 @@ class ComposePages:
             return await self._error_response(request, draft, stored, error)
         try:
             uids = await self._saved_drafts(user, draft)
-            await self._context.cloud.mail.delivery.mailbox(user).delete(DRAFTS, uids)
+            await self._mailbox(user).delete(DRAFTS, uids)
             await self._suggestions.add(user, (*recipients.to, *recipients.cc, *recipients.bcc))
         except PennCloudError as error:
             self._log.warn("could not clean up after sending: {error}", error=str(error))
@@ -293,7 +293,7 @@ class ComposePages:
             )
             if await self._is_empty(user, message):
                 uids = await self._saved_drafts(user, draft)
-                await self._context.cloud.mail.delivery.mailbox(user).delete(DRAFTS, uids)
+                await self._mailbox(user).delete(DRAFTS, uids)
                 if request.wants_page:
                     return see_other(request, "/mail/compose")
                 return json_response(request, {"is_empty": True})
@@ -302,7 +302,7 @@ class ComposePages:
             return await self._error_response(request, draft, stored, error)
         if draft.folder == DRAFTS and draft.uid != str(uid):
             # The draft of a mail program, which has another Message-ID.
-            await self._context.cloud.mail.delivery.mailbox(user).delete(DRAFTS, [int(draft.uid)])
+            await self._mailbox(user).delete(DRAFTS, [int(draft.uid)])
         if request.wants_page:
             return see_other(request, f"/mail/drafts/{uid}")
         if not has_new_files:
@@ -314,14 +314,15 @@ class ComposePages:
         image_keys = {each.content_id: each.key for each in stored if each.content_id in images}
         return json_response(request, {"attachments": keys, "images": image_keys})
 
+    def _mailbox(self, user: str) -> Mailbox:
+        return self._context.cloud.mail.mailbox(user)
+
     async def convert(self, request: WebRequest) -> bytes:
         """Return the message with formatting as plain text, or the other way, and remember the choice."""
         _, draft = await self._read(request)
         is_plain = bool(draft.html)
-        await change_settings(
-            self._context.table,
-            request.login.name,
-            lambda settings: msgspec.structs.replace(settings, writes_plain_text=is_plain),
+        await self._mailbox(request.login.name).settings.change(
+            lambda settings: msgspec.structs.replace(settings, writes_plain_text=is_plain)
         )
         convert = plain_text.from_html if is_plain else plain_text.to_html
         text = draft.html or draft.text
@@ -333,7 +334,7 @@ class ComposePages:
         _, draft = await self._read(request)
         user = request.login.name
         uids = await self._saved_drafts(user, draft)
-        moved = await self._context.cloud.mail.delivery.mailbox(user).move(DRAFTS, uids, TRASH)
+        moved = await self._mailbox(user).move(DRAFTS, uids, TRASH)
         if moved:
             # This page has an undo button.
             new_uids = "-".join(map(str, moved.values()))
@@ -375,7 +376,7 @@ class ComposePages:
         stored: Sequence[StoredAttachment],
     ) -> None:
         sender = await self._sender(user, draft)
-        settings = await read_settings(self._context.table, user)
+        settings = await self._mailbox(user).settings.read()
         message = await self._composer.message(user, draft, form, stored)
         message = evolve(
             message,
@@ -400,7 +401,7 @@ class ComposePages:
         return f"{user}@{self._context.cluster.domain}"
 
     async def _signature(self, user: str) -> str:
-        return (await read_settings(self._context.table, user)).signature
+        return (await self._mailbox(user).settings.read()).signature
 
     async def _is_empty(self, user: str, message: OutgoingMessage) -> bool:
         """Return whether a draft contains at most the signature."""
@@ -432,12 +433,12 @@ class ComposePages:
     async def _find_draft(self, user: str, token: str) -> int | None:
         if not TOKEN.fullmatch(token):
             return None
-        mailbox = self._context.cloud.mail.delivery.mailbox(user)
+        mailbox = self._mailbox(user)
         return max(await mailbox.find(DRAFTS, self._draft_id(token)), default=None)
 
     async def _saved_drafts(self, user: str, draft: Draft) -> list[int]:
         """Return the UIDs of the saved draft, and of the opened draft if a mail program has written it."""
-        mailbox = self._context.cloud.mail.delivery.mailbox(user)
+        mailbox = self._mailbox(user)
         uids = await mailbox.find(DRAFTS, self._draft_id(draft.token))
         return [*uids, int(draft.uid)] if draft.folder == DRAFTS and draft.uid else uids
 

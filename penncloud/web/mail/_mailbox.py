@@ -13,8 +13,8 @@ from penncloud.services.mail.contents import Contents
 from penncloud.services.mail.folders import DRAFTS, INBOX, JUNK, TRASH
 from penncloud.services.mail.image_senders import ImageSenders
 from penncloud.services.mail.local_delivery import LocalDelivery
-from penncloud.services.mail.mailbox import EXPIRE_DAYS
 from penncloud.services.mail.mailbox_cells import SEEN, added_fields
+from penncloud.services.mail.mailbox_cleanup import EXPIRE_DAYS
 from penncloud.services.mail.mailbox_reader import THREAD_NEIGHBOURS, FolderStatus, MailboxMessage
 from penncloud.services.mail.outbox import Outbox
 from penncloud.web.core.application import json_response, see_other
@@ -235,7 +235,7 @@ class MailboxPages:
         return see_other(request, f"/mail/{folder_id}/{uid}")
 
     def _image_senders(self, user: str) -> ImageSenders:
-        return ImageSenders(self._context.table, user)
+        return self._context.cloud.mail.mailbox(user).image_senders
 
     def _image_sender(self, message: MailboxMessage) -> str:
         """Return the address whose images the user can always allow, or "" if it is probably forged."""

@@ -19,9 +19,7 @@ from penncloud.services.mail.settings import (
     Filter,
     MailSettings,
     Vacation,
-    change_settings,
     check_sender_name,
-    read_settings,
 )
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
@@ -43,12 +41,12 @@ class SettingsPages:
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
         if problem:
             request.setResponseCode(409)
-        user = request.login.name
-        settings = await read_settings(self._context.table, user)
+        mailbox = self._local_delivery.mailbox(request.login.name)
+        settings = await mailbox.settings.read()
         vacation = settings.vacation
         today = self._context.environment.now()
         last_day = vacation.until - _DAY_S if vacation else today + 7 * _DAY_S
-        overview = await self._local_delivery.mailbox(user).overview()
+        overview = await mailbox.overview()
         return self._context.page(
             request,
             "mail/settings.html",
@@ -78,7 +76,7 @@ class SettingsPages:
     async def change_reading_pane(self, request: WebRequest) -> bytes:
         """Switch the reading pane on if the field `show` is not empty, or off."""
         mailbox = self._local_delivery.mailbox(request.login.name)
-        await mailbox.set_reading_pane(is_shown=bool(request.form().text("show", "")))
+        await mailbox.folder_list.set_reading_pane(is_shown=bool(request.form().text("show", "")))
         return see_other(request, _PATH)
 
     async def change_folder(self, request: WebRequest) -> bytes:
@@ -88,14 +86,14 @@ class SettingsPages:
         folder_id, name = form.text("id", ""), form.text("name", "").strip()
         try:
             if not folder_id:
-                await mailbox.create_folder(name)
+                await mailbox.folder_list.create(name)
             elif form.text("delete", ""):
                 status = await mailbox.folder(folder_id)
                 if status.messages and not form.text("confirmed", ""):
                     return self._context.page(request, "mail/delete_folder.html", status=status)
                 await mailbox.delete_folder(folder_id)
             else:
-                await mailbox.rename_folder(folder_id, name)
+                await mailbox.folder_list.rename(folder_id, name)
         except (BadFolder, NoSuchFolder) as error:
             return await self.show(request, sentence(error))
         return see_other(request, _PATH)
@@ -122,10 +120,8 @@ class SettingsPages:
                 request,
                 f"Enter a text of up to {MAX_FILTER_CHARS} characters, and choose a folder.",
             )
-        if (
-            len((await read_settings(self._context.table, request.login.name)).filters)
-            >= MAX_FILTERS
-        ):
+        settings = await self._local_delivery.mailbox(request.login.name).settings.read()
+        if len(settings.filters) >= MAX_FILTERS:
             return await self.show(request, f"There can be at most {MAX_FILTERS} filters.")
         await self._change(
             request,
@@ -165,4 +161,4 @@ class SettingsPages:
     async def _change(
         self, request: WebRequest, change: Callable[[MailSettings], MailSettings]
     ) -> None:
-        await change_settings(self._context.table, request.login.name, change)
+        await self._local_delivery.mailbox(request.login.name).settings.change(change)

@@ -7,18 +7,16 @@ from collections import Counter
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
+from penncloud.platform.config import Cluster, Role
 from penncloud.platform.dns import DnsClient
 from penncloud.services.base.addresses import Address
 from penncloud.services.base.blobs import Blobs
+from penncloud.services.cloud import Cloud
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import FileTree
-from penncloud.services.identity.accounts import Accounts
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import INBOX
-from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import Mailbox
-from penncloud.services.mail.outbox import Outbox
-from penncloud.services.mail.queue import Queue
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
 from penncloud.store.table import Unavailable
 from tests.harness.checkers.history import Outcome
@@ -51,12 +49,8 @@ class Mail(Workload):
     def _services(self, access: Access) -> InboundDelivery:
         if self._delivery is None:
             environment, table = access.environment, access.table
-            bodies = Bodies(table, environment)
-            accounts = Accounts(table, environment)
-            local_delivery = LocalDelivery(
-                table, bodies, environment, accounts, _DOMAIN, cloud_on(table).quotas
-            )
-            outbox = Outbox(environment, bodies, local_delivery, Queue(table, environment, "mx", 1))
+            mail = Cloud(table, environment, Cluster(domain=_DOMAIN), Role(id="mx")).mail
+            local_delivery, outbox = mail.delivery, mail.outbox
             self._delivery = InboundDelivery(
                 environment, local_delivery, outbox, "mx", DnsClient(None)
             )

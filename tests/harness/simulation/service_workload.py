@@ -29,9 +29,6 @@ from twisted.web.iweb import IBodyProducer
 from zope.interface import implementer
 
 from penncloud.platform.config import Cluster
-from penncloud.services.identity.accounts import Accounts
-from penncloud.services.mail.bodies import Bodies
-from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.smtp.client import ClientSession, Content, Timeouts, Transaction
 from penncloud.store.table import Unavailable
 from tests.harness.checkers.history import Outcome
@@ -374,15 +371,7 @@ class ServiceWorkload(Workload):
 
     async def _read_mail(self, user: User, own: str) -> None:
         table, environment = user.access.table, user.access.environment
-        bodies = Bodies(table, environment)
-        local_delivery = LocalDelivery(
-            table,
-            bodies,
-            environment,
-            Accounts(table, environment),
-            Cluster().domain,
-            cloud_on(table).quotas,
-        )
+        local_delivery = cloud_on(table, environment).mail.delivery
         self._found.subjects.clear()
         for name in [own, *(person.name for person in self._people.values())]:
             before, more = "", True

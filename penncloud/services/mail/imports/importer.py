@@ -1,7 +1,7 @@
 """Adds the messages of a source to a mailbox, each of them once.
 
 A message is identified by a digest of its content and the name of its folder. The mutation that adds it also
-writes a mark with them, which is never deleted (`Mailbox.add_imported`). So an import can be interrupted and
+writes a mark with them, which is never deleted (`Additions.add_imported`). So an import can be interrupted and
 repeated at any time, and does not bring back messages that the user has deleted.
 
 Several batches of messages are stored at the same time, but added to the folder one after the other, so that
@@ -19,10 +19,9 @@ from typing import Final, Protocol
 from attrs import define, evolve, frozen
 from twisted.internet.defer import Deferred, DeferredList
 
-from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather
-from penncloud.services.identity.quotas import Quotas
-from penncloud.services.mail.bodies import Bodies, BodyWriter
+from penncloud.services.mail.additions import MAX_IMPORTED, NewEntry
+from penncloud.services.mail.bodies import BodyWriter
 from penncloud.services.mail.folders import BadFolder, same_name
 from penncloud.services.mail.headers import parse_date, parse_headers
 from penncloud.services.mail.imports.folder_names import creatable_name
@@ -34,9 +33,9 @@ from penncloud.services.mail.imports.source import (
     Unreadable,
     failed_message,
 )
-from penncloud.services.mail.mailbox import MAX_IMPORTED, Mailbox, NewEntry, mailbox_reference
+from penncloud.services.mail.local_delivery import LocalDelivery
+from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.summary import summarize
-from penncloud.store.table import Table
 
 # Batches whose messages are stored at the same time.
 _CONCURRENT_BATCHES: Final = 4
@@ -102,26 +101,19 @@ class _Batch:
 
 
 class Importer:
-    """Imports mail into the mailbox of one user."""
+    """Imports mail into the mailbox of one owner."""
 
     def __init__(
-        self,
-        table: Table,
-        environment: Environment,
-        user: str,
-        quotas: Quotas,
-        *,
-        max_message_bytes: int,
-        observer: Observer,
+        self, delivery: LocalDelivery, owner: str, max_message_bytes: int, observer: Observer
     ) -> None:
-        self._table = table
-        self._environment = environment
-        self._user = user
-        self._quotas = quotas
+        self._mailbox = delivery.mailbox(owner)
+        self._table = self._mailbox.row.table
+        self._environment = self._mailbox.row.environment
+        self._bodies = delivery.bodies
+        self._quotas = delivery.quotas
+        self._owner = owner
         self._max_message_bytes = max_message_bytes
         self._observer = observer
-        self._bodies = Bodies(table, environment)
-        self._mailbox = Mailbox(table, self._bodies, environment, user)
         # Size of messages that the mailbox will contain soon. The quota does not include them yet.
         self._storing_bytes = 0
         # Folders that cannot be created.
@@ -139,7 +131,7 @@ class Importer:
         return total
 
     async def _import_folder(self, source: Source, folder: SourceFolder) -> Counts:
-        row = b"mail-import/" + self._user.encode()
+        row = b"mail-import/" + self._owner.encode()
         column = _digest(f"{source.id}\n{folder.name}").encode()
         checkpoint = await self._table.get(row, column)
         messages = _until_unreadable(
@@ -205,18 +197,20 @@ class Importer:
         stored: list[_Stored] = []
         if new:
             self._storing_bytes += sum(each.content.size for each in new)
-            await self._quotas.check(self._user, self._storing_bytes)
+            await self._quotas.check(self._owner, self._storing_bytes)
             stored = await gather(self._write(target, each) for each in new)
         return _Group(target, len(messages), stored)
 
     async def _was_imported(self, message: SourceMessage, target: str | None) -> bool:
-        if await self._mailbox.was_imported(_token(message, target)):
+        if await self._mailbox.additions.was_imported(_token(message, target)):
             return True
         if not message.former_digest:
             return False
         # Release 0.3 put a message with targets of its own into the folder of its file.
         former_target = "" if message.targets or target is None else _digest(target)
-        return await self._mailbox.was_imported(f"{message.former_digest}/{former_target}")
+        return await self._mailbox.additions.was_imported(
+            f"{message.former_digest}/{former_target}"
+        )
 
     async def _write(self, target: str, message: SourceMessage) -> _Stored:
         content = message.content
@@ -224,7 +218,7 @@ class Importer:
         writer = await self._bodies.open()
         for piece in content.pieces():
             await writer.write(piece)
-        await writer.finish([mailbox_reference("inbox", self._user)])
+        await writer.finish([mailbox_reference("inbox", self._owner)])
         new_entry = NewEntry(
             token=_token(message, target),
             id=writer.message_id,
@@ -241,12 +235,16 @@ class Importer:
             return Counts(present=group.size)
         new_entries = [each.new_entry for each in group.stored]
         folder_id = await self._find_or_create(group.target)
-        added = await self._mailbox.add_imported(folder_id, new_entries) if folder_id else set()
+        added = (
+            await self._mailbox.additions.add_imported(folder_id, new_entries)
+            if folder_id
+            else set()
+        )
         self._storing_bytes -= sum(each.summary.size for each in new_entries)
         for each in group.stored:
             if each.writer.message_id not in added:
                 # The source has it twice, another import was faster, or there is no folder.
-                reference = mailbox_reference("inbox", self._user)
+                reference = mailbox_reference("inbox", self._owner)
                 await self._bodies.release(each.writer.message_id, reference)
             await each.writer.settle()
         failed = 0 if folder_id else len(new_entries)
@@ -262,7 +260,7 @@ class Importer:
             if folder.is_selectable and same_name(creatable_name(folder.name), name):
                 return folder.id
         try:
-            return (await self._mailbox.create_folder(name)).id
+            return (await self._mailbox.folder_list.create(name)).id
         except BadFolder as error:
             self._refused.add(target)
             self._observer.problem(Skipped(target, f"the folder cannot be created: {error}"))

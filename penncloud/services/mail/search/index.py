@@ -28,6 +28,7 @@ from penncloud.services.mail.mailbox_cells import (
     Entry,
     at_prefix,
     decode_message,
+    mailbox_row,
     message_column,
     message_prefix,
     uid_of,
@@ -35,7 +36,6 @@ from penncloud.services.mail.mailbox_cells import (
 from penncloud.services.mail.mailbox_reader import (
     FolderStatus,
     MailboxReader,
-    mailbox_row,
 )
 from penncloud.services.mail.search.flags import read_flags
 from penncloud.services.mail.search.segments import (

@@ -1,0 +1,84 @@
+"""Finds the thread of a new message, by the Message-IDs of the messages that it replies to."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+import msgspec
+
+from penncloud.services.base.concurrency import gather
+from penncloud.services.mail.mailbox_cells import (
+    Entry,
+    ThreadedMessage,
+    at_column,
+    at_prefix,
+    mid_column,
+)
+from penncloud.services.mail.mailbox_storage import MailboxRow
+from penncloud.services.mail.summary import Summary
+from penncloud.store.table import (
+    DeleteCell,
+    PutCell,
+    SubOperation,
+)
+
+# Message-IDs that are looked up to find the parent of a message.
+_MAX_PARENT_LOOKUPS: Final = 6
+
+
+class Threads:
+    """The known parents of messages that are added to a mailbox with one mutation."""
+
+    def __init__(self, known: dict[str, ThreadedMessage]) -> None:
+        self._known = known
+
+    @classmethod
+    async def of(cls, row: MailboxRow, summaries: Iterable[Summary]) -> Threads:
+        """Look up the messages that these reply to."""
+        return cls(await find_threaded(row, (id_ for each in summaries for id_ in _parents(each))))
+
+    def parent(self, summary: Summary) -> ThreadedMessage | None:
+        return next((self._known[id_] for id_ in _parents(summary) if id_ in self._known), None)
+
+    def add(self, entry: Entry) -> list[SubOperation]:
+        """Return the operations that make a message the parent of its replies, unless it has no Message-ID."""
+        if not entry.message_id:
+            return []
+        threaded = self._known[entry.message_id] = ThreadedMessage(entry.id, entry.thread)
+        return [PutCell(mid_column(entry.message_id), msgspec.json.encode(threaded))]
+
+
+async def find_threaded(row: MailboxRow, message_ids: Iterable[str]) -> dict[str, ThreadedMessage]:
+    """Return those of the messages with these Message-IDs that are in a mailbox."""
+    ids = list(dict.fromkeys(message_ids))
+    cells = await gather(row.get(mid_column(each)) for each in ids)
+    return {
+        id_: msgspec.json.decode(cell.value, type=ThreadedMessage)
+        for id_, cell in zip(ids, cells, strict=True)
+        if cell is not None
+    }
+
+
+async def stop_threading(
+    row: MailboxRow, folder_id: str, deleted: Mapping[int, Entry]
+) -> list[SubOperation]:
+    """Return the operations that remove deleted messages, by UID, as parents of later replies.
+
+    A message stays a parent while the mailbox contains another copy.
+    """
+    deleted_columns = {at_column(folder_id, uid, entry) for uid, entry in deleted.items()}
+    message_ids = {entry.id: entry.message_id for entry in deleted.values() if entry.message_id}
+    operations: list[SubOperation] = []
+    for message_id, threaded in (await find_threaded(row, message_ids.values())).items():
+        if threaded.id in message_ids and all(
+            [copy.col in deleted_columns async for copy in row.cells(at_prefix(threaded.id))]
+        ):
+            operations.append(DeleteCell(mid_column(message_id)))
+    return operations
+
+
+def _parents(summary: Summary) -> list[str]:
+    """Return possible parents of a message, nearest first: by In-Reply-To and then References in reverse."""
+    references = dict.fromkeys((*reversed(summary.in_reply_to), *reversed(summary.references)))
+    return list(references)[:_MAX_PARENT_LOOKUPS]
