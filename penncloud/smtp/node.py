@@ -24,13 +24,15 @@ from penncloud.platform.proxy_protocol import ForwardedConnections
 from penncloud.platform.tls import over_tls
 from penncloud.rpc.registration import MailStatus, identity
 from penncloud.services.base.addresses import BadAddress, ascii_domain
-from penncloud.services.base.cleanup import PeriodicCleanup
+from penncloud.services.base.job_runner import JobRunner
+from penncloud.services.base.jobs import Jobs
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import (
     CertificateUpdates,
     create_server_certificate,
     read_certificate,
 )
+from penncloud.services.mail.training import TRAINING_JOB
 from penncloud.smtp.dsn import StatusNotifier
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.queue_runner import QueueRunner
@@ -90,9 +92,10 @@ class SmtpNode:
         local_delivery, outbox = mail.delivery, mail.outbox
         rspamd = Rspamd(environment, config.rspamd, config.rspamd_controller)
         scanner = rspamd if config.rspamd else None
-        self._training = PeriodicCleanup(
-            environment, cloud.accounts.names, [SpamTrainer(rspamd, local_delivery).train]
-        )
+        # Frontends run all other jobs.
+        jobs = Jobs(table, environment)
+        jobs.declare({TRAINING_JOB: SpamTrainer(rspamd, local_delivery).train})
+        self._training = JobRunner(jobs, table, environment, role.id, cloud.incarnation)
         self._server = SmtpServer(
             environment,
             InboundDelivery(
@@ -126,7 +129,6 @@ class SmtpNode:
             Signer(environment, [mail.dkim_keys(self._dns, each) for each in cluster.domains]),
             self._relay,
             StatusNotifier(environment, local_delivery, config.hostname),
-            mail.garbage_collector,
             registry,
             config,
         )
@@ -199,8 +201,7 @@ class SmtpNode:
         ports = [each.listening for each in (self._port, *self._other_ports)]
         self._certificate_updates.start([port for port in (*ports, self._proxy_port) if port])
         self._runner.start()
-        if role.rspamd_controller:
-            self._training.start()
+        self._training.start()
 
     def _submission_servers(self) -> dict[str, Any]:
         """Return the factories for connections of mail programs, by the name of the service."""
@@ -238,7 +239,7 @@ class SmtpNode:
 
     async def stop(self) -> None:
         """Complete running deliveries within a time limit, and close all connections."""
-        self._training.stop()
+        await self._training.stop()
         if self._certificate_updates is not None:
             self._certificate_updates.stop()
         await self._port.close()

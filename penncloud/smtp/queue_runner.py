@@ -20,7 +20,7 @@ from typing import Any, Final
 import msgspec
 from attrs import define, field
 from prometheus_client import CollectorRegistry, Counter, Gauge
-from twisted.internet.defer import CancelledError, Deferred, DeferredLock
+from twisted.internet.defer import Deferred, DeferredLock
 from twisted.internet.task import LoopingCall, deferLater
 from twisted.logger import Logger
 from twisted.python.failure import Failure
@@ -29,7 +29,6 @@ from penncloud.platform import tracing
 from penncloud.platform.config import Smtp
 from penncloud.platform.environment import Environment
 from penncloud.services.mail.bodies import Bodies, NoSuchMessage
-from penncloud.services.mail.garbage_collector import GarbageCollector
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import (
     RENEW_S,
@@ -53,7 +52,6 @@ MAX_ACTIVE_ITEMS_PER_DOMAIN: Final = 4
 _SCAN_LIMIT: Final = 100
 _SCAN_INTERVAL_S: Final = 30.0
 _RETRY_SCAN_S: Final = 2.0
-_RECLAIM_INTERVAL_S: Final = 3600.0
 # Attempts to record a result, one per second.
 _RECORD_ATTEMPTS: Final = 20
 _STOP_TIMEOUT_S: Final = 10.0
@@ -68,7 +66,6 @@ class QueueRunner:
     _signer: Signer
     _relay: Relay
     _notifier: StatusNotifier
-    _garbage_collector: GarbageCollector
     _registry: CollectorRegistry
     config: Smtp
 
@@ -78,8 +75,6 @@ class QueueRunner:
     _active: dict[str, str] = field(factory=dict, init=False)  # item id -> domain
     # Shards with due items that have to wait for an active one to end.
     _waiting_shards: set[int] = field(factory=set, init=False)
-    _reclaim_timer: LoopingCall | None = field(default=None, init=False)
-    _reclaiming: Deferred[None] | None = field(default=None, init=False)
     _results: Counter = field(init=False)
 
     log = Logger()
@@ -102,10 +97,6 @@ class QueueRunner:
                 lambda failure: self.log.failure("cannot scan the queue", failure)
             )
             self._watches.append(self._queue.watch(shard, lambda _, n=shard: self._wake(n)))
-        self._reclaim_timer = LoopingCall(self._reclaim)
-        self._reclaim_timer.clock = self._environment.reactor
-        jitter = self._environment.random.uniform(0.8, 1.2)
-        self._reclaim_timer.start(_RECLAIM_INTERVAL_S * jitter, now=False)
 
     async def stop(self) -> None:
         """Claim no more items, and wait for the active ones.
@@ -117,10 +108,6 @@ class QueueRunner:
         for watch in self._watches:
             watch.stop()
         self._wake(*self._wakeups)
-        if self._reclaim_timer is not None and self._reclaim_timer.running:
-            self._reclaim_timer.stop()
-        if self._reclaiming is not None:
-            self._reclaiming.cancel()
         reactor = self._environment.reactor
         deadline_s = reactor.seconds() + _STOP_TIMEOUT_S
         while self._active and reactor.seconds() < deadline_s:
@@ -306,19 +293,6 @@ class QueueRunner:
                 self.log.warn("result not recorded yet: {error}", error=str(error))
                 await deferLater(self._environment.reactor, 1.0, lambda: None)
         await step()
-
-    def _reclaim(self) -> Deferred[None]:
-        async def reclaim() -> None:
-            count = await self._garbage_collector.collect()
-            if count:
-                self.log.info("reclaimed {count} unfinished messages", count=count)
-
-        def failed(failure: Failure) -> None:
-            if not failure.check(CancelledError):
-                self.log.failure("cannot reclaim unfinished messages", failure)
-
-        self._reclaiming = Deferred.fromCoroutine(reclaim()).addErrback(failed)
-        return self._reclaiming
 
 
 class _LeaseRenewal:

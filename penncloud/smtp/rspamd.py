@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -38,8 +39,7 @@ _TIMEOUT_S: Final = 12.0
 _CONNECT_TIMEOUT_S: Final = 3.0
 _MAX_RECIPIENTS: Final = 100
 _MAX_SYMBOLS: Final = 20
-# Messages of one user that are learned in one round.
-_LEARNED_AT_ONCE: Final = 100
+_REQUESTS_PER_READ: Final = 100
 # Signatures of a message that is not complete cannot be verified.
 _INCOMPLETE: Final = '{"symbols_disabled": ["DKIM_CHECK", "DMARC_CHECK", "ARC_CHECK"]}'
 _CONNECTION_ERRORS: Final = (
@@ -92,6 +92,7 @@ class Rspamd:
         self._reactor = environment.reactor
         self._url = url.rstrip("/")
         self._controller_url = controller_url.rstrip("/")
+        self.can_learn = bool(controller_url)
         self._client = HTTPClient(Agent(environment.reactor, connectTimeout=_CONNECT_TIMEOUT_S))
 
     async def scan(
@@ -192,20 +193,18 @@ class SpamTrainer:
     _rspamd: Rspamd
     _local_delivery: LocalDelivery
 
-    async def train(self, user: str) -> None:
-        """Execute the requests in a user's mailbox. Raises SpamFilterFailed, Unavailable."""
-        requests = self._local_delivery.mailbox(user).training
-        recipient = f"{user}@{self._local_delivery.domain}"
-        for request in await requests.oldest(_LEARNED_AT_ONCE):
-            try:
-                message = await self._local_delivery.bodies.read_all(
-                    request.message_id, MAX_SCANNED_BYTES
-                )
-            except NoSuchMessage:
-                pass  # The user has deleted it.
-            else:
-                await self._rspamd.learn(message, recipient, is_spam=request.is_spam)
-            await requests.finish(request)
+    async def train(self, owner: str) -> None:
+        """Execute the requests in a mailbox, as `TRAINING_JOB`. Raises SpamFilterFailed, Unavailable."""
+        requests = self._local_delivery.mailbox(owner).training
+        recipient = f"{owner}@{self._local_delivery.domain}"
+        while self._rspamd.can_learn and (oldest := await requests.oldest(_REQUESTS_PER_READ)):
+            for request in oldest:
+                with suppress(NoSuchMessage):  # The owner has deleted it.
+                    message = await self._local_delivery.bodies.read_all(
+                        request.message_id, MAX_SCANNED_BYTES
+                    )
+                    await self._rspamd.learn(message, recipient, is_spam=request.is_spam)
+                await requests.finish(request)
 
 
 def _fields(reply: _Reply, *, is_junk: bool) -> bytes:

@@ -17,7 +17,6 @@ from penncloud.platform.dns import DnsClient
 from penncloud.services.base.addresses import parse_address
 from penncloud.services.mail.dkim import BodyHash
 from penncloud.services.mail.dkim_keys import DkimKeys
-from penncloud.services.mail.garbage_collector import GarbageCollector
 from penncloud.services.mail.mailbox_reader import MailboxMessage
 from penncloud.services.mail.mime import content, parse
 from penncloud.services.mail.outbox import Outbox, Submission
@@ -86,9 +85,6 @@ class RunnerCase(TestCase):
             Signer(world.environment, [self.keys]),
             used,
             StatusNotifier(world.environment, world.local_delivery, "mx.penncloud"),
-            GarbageCollector(
-                world.table, world.environment, world.bodies, world.local_delivery, queue
-            ),
             CollectorRegistry(),
             Smtp(),
         )

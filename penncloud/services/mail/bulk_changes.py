@@ -162,18 +162,21 @@ class BulkChanges:
             stored = _Stored(change, self._environment.now())
             await self._row.change([PutCell(column, msgspec.json.encode(stored))])
 
-    async def complete_abandoned(self) -> None:
-        """Complete the changes that no browser continues."""
+    async def complete_abandoned(self) -> bool:
+        """Complete the changes that no browser continues. Return whether there are others."""
+        has_others = False
         async for cell in self._row.cells(BULK):
             stored = msgspec.json.decode(cell.value, type=_Stored)
             change = stored.change
             if stored.time >= self._environment.now() - _ABANDONED_S:
+                has_others = True
                 continue
             try:
                 while not change.is_complete:
                     change = await self.run(change, _ABANDONED_S / 2)
             except (NoSuchFolder, BadQuery):
                 await self._row.table.delete(self._row.key, cell.col)
+        return has_others
 
     async def _apply(
         self, change: BulkChange, folder_id: str, uids: Sequence[int], target: str

@@ -2,23 +2,29 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from penncloud.platform.config import Http, Smtp
 from penncloud.platform.dns import DnsClient
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.common import Common
+from penncloud.services.identity.names import is_reserved
 from penncloud.services.mail.aliases import Aliases
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.bulk_changes import BulkChanges
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.drafts import Drafts
-from penncloud.services.mail.garbage_collector import GarbageCollector
+from penncloud.services.mail.garbage_collector import COLLECTION, GarbageCollector
 from penncloud.services.mail.imports.importer import Importer, Observer
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import MAILBOX_ROWS
+from penncloud.services.mail.mailbox_cleanup import clean_up
 from penncloud.services.mail.mailbox_reader import MailboxReader
+from penncloud.services.mail.mailbox_storage import UPKEEP
 from penncloud.services.mail.notices import Notices
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Queue
@@ -26,6 +32,7 @@ from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.references import MailReferences
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
+from penncloud.services.mail.training import TRAINING, TRAINING_JOB
 
 _MAILBOX: Final = RowKind(
     "mail/{owner}",
@@ -82,7 +89,6 @@ _ROWS: Final = (
             "flags": "UIDs of the unread, starred and answered messages of each folder",
             "state": "version 0.3: like `2-state`, with other terms",
             "segment/ID/PART": "version 0.3: like `2-segment`, with other terms",
-            "retired": "Unix seconds: since when the index of version 0.3 is not needed",
         },
     ),
     RowKind(
@@ -128,6 +134,7 @@ _ROWS: Final = (
         {"keys": "JSON list of selectors and private keys: the one in use, and its successor"},
     ),
 )
+_DAY_S: Final = 86_400.0
 
 
 class MailFeature(Feature):
@@ -180,6 +187,29 @@ class MailFeature(Feature):
 
     def dkim_keys(self, dns: DnsClient, domain: str) -> DkimKeys:
         return DkimKeys(self._table, self._environment, dns, domain)
+
+    def jobs(self) -> Mapping[JobKind, Handler]:
+        return {UPKEEP: self._keep_up, COLLECTION: self.garbage_collector.run}
+
+    async def _keep_up(self, owner: str) -> float | None:
+        mailbox = self.mailbox(owner)
+        # Nothing may expire, or be written, while the owner leaves.
+        if await is_reserved(self._table, owner) or not await mailbox.row.open_existing():
+            return None
+        if await mailbox.row.has_cells(TRAINING):
+            await self._common.jobs.schedule(TRAINING_JOB, owner)
+        # If one of them fails, the others are still completed.
+        has_expiring, has_running_changes, has_unindexed = await gather(
+            (
+                clean_up(mailbox),
+                self.bulk_changes(mailbox).complete_abandoned(),
+                self.index(mailbox).update(),
+            )
+        )
+        now = self._environment.now()
+        if has_unindexed or has_running_changes:
+            return now if has_unindexed else now + UPKEEP.delay_s
+        return now + _DAY_S if has_expiring else None
 
     async def repair_restored(self, row: bytes) -> None:
         if _MAILBOX.matches(row):

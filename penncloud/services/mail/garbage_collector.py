@@ -10,6 +10,7 @@ Errors for single messages are collected and logged; the next round tries them a
 from __future__ import annotations
 
 from collections.abc import Awaitable
+from typing import Final
 
 import msgspec
 from attrs import define, field
@@ -17,6 +18,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.jobs import JobKind
 from penncloud.services.mail.bodies import INTENT_SHARDS, Bodies, ids_of_intent
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.queue import SHARDS, Done, Queue, queue_reference
@@ -24,6 +26,12 @@ from penncloud.store.table import Cell, Table, Unavailable, scan_all
 
 # After this time, the writer of a message has probably crashed.
 STALE_S = 24 * 3600.0
+COLLECTION: Final = JobKind(
+    "mail-bodies",
+    "Deletes the bodies of messages that nothing refers to after a crash.",
+    delay_s=3600.0,
+    is_standing=True,
+)
 
 
 @define
@@ -39,6 +47,12 @@ class GarbageCollector:
     _errors: list[Exception] = field(factory=list, init=False)
 
     _log = Logger()
+
+    async def run(self, _: str) -> float:
+        """Run the job `COLLECTION`."""
+        if count := await self.collect():
+            self._log.info("reclaimed {count} unfinished messages", count=count)
+        return self._environment.now() + COLLECTION.delay_s
 
     async def collect(self) -> int:
         """Delete unused bodies. Return the number of intents that were completed."""

@@ -1,8 +1,9 @@
 """Messages that the spam filter has to learn, because a user has marked them as junk or not junk.
 
 The mutation that moves a message to or from the folder Junk adds a request `training/DAY/ID` to the mailbox,
-so this needs no further write. ID is the message and DAY is in days since 1970. The mail servers, which know
-the spam filter, execute the requests and delete them. Without a filter, they are deleted after `KEEP_DAYS`.
+so this needs no further write. ID is the message and DAY is in days since 1970. The upkeep of the mailbox passes
+them on as a job for the mail servers, which know the spam filter. Without a filter, requests are deleted
+after `KEEP_DAYS`.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.services.base.idempotency import day_of
+from penncloud.services.base.jobs import JobKind
 from penncloud.services.mail.mailbox_storage import MailboxRow
 from penncloud.store.table import (
     Cell,
@@ -26,6 +28,9 @@ from penncloud.store.table import (
 )
 
 KEEP_DAYS: Final = 7
+TRAINING_JOB: Final = JobKind(
+    "mail-training", "Lets the spam filter learn the messages that were marked as junk or not junk."
+)
 
 TRAINING: Final = b"training/"
 _SPAM, _HAM = b"spam", b"ham"
@@ -69,7 +74,9 @@ class TrainingRequests:
         """Delete a request, unless a newer one has replaced it."""
         cell = request.cell
         with suppress(Conflict):
-            await self._row.write([IfVersion(cell.col, cell.version), DeleteCell(cell.col)])
+            await self._row.table.mutate(
+                self._row.key, [IfVersion(cell.col, cell.version), DeleteCell(cell.col)]
+            )
 
     async def delete_expired(self) -> None:
         first = _column(day_of(self._row.now()) - KEEP_DAYS, "")

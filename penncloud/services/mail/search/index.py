@@ -1,14 +1,14 @@
 """The search index of a user's mail: adds new messages, and merges segments.
 
 The columns begin with the version of the terms. Version 1, with `state` and `segment/...`, has other words.
-Servers of 0.3 use it during an upgrade, so it is deleted only after a week.
+Servers of 0.3 use it during an upgrade, so it stays until the migration.
 
 The index refers to messages by their id in `bodies`, so moving a message does not change it. Deleted messages
 stay in it until their segment is merged; searches leave out messages that are not in the mailbox.
 
 Several servers can change the index at the same time. They publish segments together with a new `state`, on
 condition that the state has not changed. Otherwise their work is lost, but the index is correct. Cells of
-segments that are never published are deleted by the cleanup.
+segments that are never published are deleted by a later update.
 """
 
 from __future__ import annotations
@@ -92,8 +92,6 @@ _MAX_COPIES: Final = 20
 _STATE: Final = b"2-state"
 _OLD_STATE: Final = b"state"
 _OLD_SEGMENTS: Final = b"segment/"
-_RETIRED: Final = b"retired"
-_RETIRED_S: Final = 7 * 86_400
 
 _T = TypeVar("_T")
 
@@ -269,8 +267,8 @@ class MailIndex:
 
     # -- maintenance -----------------------------------------------------------------------------
 
-    async def update(self) -> None:
-        """Add a limited number of messages, merge segments, and delete what is no longer used."""
+    async def update(self) -> bool:
+        """Add some messages, merge segments, and delete what is unused. Return whether more are to add."""
         for _ in range(_SEGMENTS_PER_UPDATE):
             has_more = await self.add_new(_NEW_PER_SEGMENT)
             await self._merge_small()
@@ -279,7 +277,7 @@ class MailIndex:
         await read_flags(self._table, self.row, self._mailbox, await self._mailbox.folders())
         await self._remove_deleted_messages()
         await self._delete_abandoned()
-        await self._delete_old_version()
+        return has_more
 
     async def rebuild(self) -> int:
         """Create the index again. Return the number of messages in it."""
@@ -395,18 +393,10 @@ class MailIndex:
                     return  # It may just have been published. The next cleanup decides.
                 await self._delete_segments([Segment(id_, 0)])
 
-    async def _delete_old_version(self) -> None:
-        """Delete the index of version 1. If a server of 0.3 still runs, it creates the index again."""
-        now_s = int(self._environment.now())
-        retired = await self._table.get(self.row, _RETIRED)
-        if retired is None:
-            if await self._table.get(self.row, _OLD_STATE) is not None:
-                await self._table.put(self.row, _RETIRED, b"%d" % now_s)
-        elif int(retired.value) + _RETIRED_S < now_s:
-            await self._table.delete(self.row, _OLD_STATE)
-            # Ids of segments begin with their time. Later ones belong to a new `state`.
-            await delete_all(self._table, self.row, _OLD_SEGMENTS, _OLD_SEGMENTS + b"%08x" % now_s)
-            await self._table.delete(self.row, _RETIRED)
+    async def delete_old_version(self) -> None:
+        """Delete the index of version 1, when no server of 0.3 is left."""
+        await self._table.delete(self.row, _OLD_STATE)
+        await delete_all(self._table, self.row, _OLD_SEGMENTS, prefix_stop(_OLD_SEGMENTS))
 
 
 def in_batches(messages: Iterable[_T], size_of: Callable[[_T], int]) -> Iterator[list[_T]]:
