@@ -46,7 +46,7 @@ class ImapNode:
         self._environment = environment
         self._role = role
         self._table = table
-        cloud = Cloud(table, environment, cluster, role)
+        self.cloud = cloud = Cloud(table, environment, cluster, role)
         certificate = create_server_certificate(environment, cluster, role, "[imap]")
         if role.tls_port and certificate is None:
             raise ConfigurationError("[imap]: tls_port needs tls_cert and tls_key, or acme_names")
@@ -97,6 +97,7 @@ class ImapNode:
                 self._environment.pid,
                 proxy_token=token,
                 proxy_port=proxy_port,
+                data_version=self.cloud.migrations.latest,
             ),
             incarnation=new_incarnation(self._environment),
             on_coordinators=self._table.use_coordinators,

@@ -87,7 +87,7 @@ class SmtpNode:
         self._table = table
         config = self._with_hostname(role)
         self._dns = DnsClient(configured_resolver(environment.reactor, config.resolver))
-        cloud = Cloud(table, environment, cluster, role)
+        self.cloud = cloud = Cloud(table, environment, cluster, role)
         mail = cloud.mail
         local_delivery, outbox = mail.delivery, mail.outbox
         rspamd = Rspamd(environment, config.rspamd, config.rspamd_controller)
@@ -232,6 +232,7 @@ class SmtpNode:
                 environment.pid,
                 proxy_token=token,
                 proxy_port=port_of(self._proxy_port),
+                data_version=self.cloud.migrations.latest,
             ),
             incarnation=self._incarnation,
             on_coordinators=self._table.use_coordinators,

@@ -86,9 +86,9 @@ class Rspamd:
 
     def __init__(self, environment: Environment, url: str, controller_url: str) -> None:
         """Raises ConfigurationError."""
-        for each in (url, controller_url):
-            if each and not each.startswith(("http://", "https://")):
-                raise ConfigurationError(f"[smtp]: rspamd: expected http://HOST:PORT, not {each}")
+        for key, each in (("rspamd", url), ("rspamd_controller", controller_url)):
+            if each and not each.lower().startswith(("http://", "https://")):
+                raise ConfigurationError(f"[smtp]: {key}: expected http://HOST:PORT, not {each}")
         self._reactor = environment.reactor
         self._url = url.rstrip("/")
         self._controller_url = controller_url.rstrip("/")

@@ -90,7 +90,7 @@ class HttpNode:
         self._cleanup = PeriodicCleanup(
             environment,
             cloud.accounts.names,
-            [cloud.files.clean_up, self.clean_up_mail, self.update_mail_index],
+            [cloud.files.clean_up],
         )
         self._registration: ServerRegistration | None = None
         self._preparing: Deferred[None] | None = None
@@ -159,17 +159,6 @@ class HttpNode:
     def _use_coordinators(self, addresses: Sequence[str]) -> None:
         self._backend.use_coordinators(addresses)
         self._server.use_coordinators(addresses)
-
-    async def clean_up_mail(self, name: str) -> None:
-        """Complete interrupted changes of an account's mailbox, and delete old marks."""
-        mailbox = self.cloud.mail.mailbox(name)
-        await mailbox.clean_up()
-        await self.cloud.mail.bulk_changes(mailbox).complete_abandoned()
-
-    async def update_mail_index(self, name: str) -> None:
-        """Add messages to the search index of an account's mail."""
-        mail = self.cloud.mail
-        await mail.index(mail.mailbox(name)).update()
 
 
 def is_loopback_only(cluster: Cluster, role: Http) -> bool:

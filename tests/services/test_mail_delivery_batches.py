@@ -58,8 +58,8 @@ class ConcurrentDeliveriesTests(TestCase):
         return sorted([each.subject async for _, each in self.box.entries(folder)])
 
     async def test_one_write_for_many_messages(self) -> None:
-        await self.box.folders()
-        await self.deliver(*[await self.new_entry(str(n)) for n in range(10)])
+        await self.deliver(await self.new_entry("0"))
+        await self.deliver(*[await self.new_entry(str(n)) for n in range(1, 10)])
         self.assertEqual(self.writes, [b"mail/bob"])
         self.assertEqual(await self.subjects(), [str(n) for n in range(10)])
         inbox = await self.box.folder("inbox")

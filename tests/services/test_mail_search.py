@@ -278,15 +278,16 @@ class MailSearchTests(SearchCase):
             await self.world.table.put(INDEX, column, value)
         return cells
 
-    async def test_index_of_version_1_is_left_to_old_servers_for_a_week(self) -> None:
+    async def test_index_of_version_1_is_left_to_old_servers_until_the_migration(self) -> None:
         await self.deliver(message("Łódź"))
         old = await self.write_index_of_version_1()
-        for days, expected in ((0, old), (6, old), (2, {})):
-            self.world.clock.advance(days * 86400)
-            self.assertEqual(await self.find("lodz"), ["Łódź"])
-            await self.index.update()
-            cells = self.world.table.rows()[INDEX]
-            self.assertEqual({each: cells[each][1] for each in old if each in cells}, expected)
+        await self.world.run_jobs(30 * 86400)
+        self.assertEqual(await self.find("lodz"), ["Łódź"])
+        self.assertLessEqual(old.keys(), set(self.world.table.columns(INDEX)))
+        for convert in self.world.mail.migrations().values():
+            await convert("bob")
+        self.assertEqual(old.keys() & self.world.table.columns(INDEX), set())
+        self.assertEqual(await self.find("lodz"), ["Łódź"])
 
     async def test_rebuild(self) -> None:
         await self.deliver_many(30)

@@ -35,7 +35,7 @@ class SettingsTests(TestCase):
 
     async def test_filters(self) -> None:
         """The first matching filter applies. If its folder is missing, mail stays in the inbox."""
-        lists = await self.bob.create_folder("Lists")
+        lists = await self.bob.folder_list.create("Lists")
         await self.set_up(
             MailSettings(
                 [

@@ -302,10 +302,10 @@ class OutboxTests(TestCase):
 
     async def test_message_is_sent_once_whichever_write_fails(self) -> None:
         """The form is sent again, and another server processes the queue."""
-        for fail_at in range(1, 14):
+        for fail_at in range(1, 18):
             table = _FailingTable()
-            table.fail_at = fail_at
             world = MailWorld(table=table)
+            table.mutations, table.fail_at = 0, fail_at
             out = world.submission("bob@penncloud", "x@a.org")
             try:
                 await world.outbox.send("t", out)

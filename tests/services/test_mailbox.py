@@ -69,7 +69,7 @@ class MailboxTests(TestCase):
             yield b"Message-ID: <a@x>\r\nSubject: " + text.encode() + b"\r\n\r\nx"
 
         world = self.world
-        return await Drafts(world.environment, world.local_delivery, 1000).save("bob", content())
+        return await Drafts(world.local_delivery, 1000).save("bob", content())
 
     async def test_concurrently_saved_versions_leave_one_draft(self) -> None:
         await gather(self.save_draft(str(number)) for number in range(5))

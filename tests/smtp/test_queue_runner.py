@@ -408,6 +408,7 @@ class AdministratorTests(RunnerCase):
         self.assertEqual((self.inbox("bob"), self.relay.attempts), ([], []))
         (notice,) = self.inbox()
         self.pass_time(26 * 3600, 600)
+        await self.world.mail.garbage_collector.collect()
         self.assertEqual(self.world.rows(b"message/"), [b"message/" + notice.entry.id.encode()])
 
     async def test_deleted_delayed_message(self) -> None:
@@ -422,6 +423,7 @@ class AdministratorTests(RunnerCase):
         self.runner()
         self.pass_time(30)
         self.pass_time(4 * 86400, 600)
+        await self.world.mail.garbage_collector.collect()
         self.assertEqual((self.inbox("bob"), self.relay.attempts), ([], []))
         self.assertFalse(await self.world.bodies.exists(item.message_id))
 

@@ -222,5 +222,10 @@ class UnavailableRspamdTests(RspamdCase):
         await self.check(f"http://127.0.0.1:{port.getHost().port}")
 
     def test_invalid_url(self) -> None:
-        with self.assertRaises(ConfigurationError):
+        with self.assertRaisesRegex(ConfigurationError, "rspamd: expected"):
             self.use("127.0.0.1:11333")
+        with self.assertRaisesRegex(ConfigurationError, "rspamd_controller: expected"):
+            self.use("", "127.0.0.1:11334")
+
+    async def test_scheme_in_capitals(self) -> None:
+        await self.check(f"HTTP://127.0.0.1:{free_ports(1)}/")

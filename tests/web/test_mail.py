@@ -116,7 +116,6 @@ class MailCase(TestCase):
     async def deliver_only(
         self, raw: bytes, folder: str = "inbox", date: float | None = None
     ) -> None:
-        environment, table = self.frontend.context.environment, self.frontend.table
         bodies = self.bodies()
         writer = await bodies.open()
         message_id = writer.message_id

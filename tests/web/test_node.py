@@ -12,7 +12,6 @@ from twisted.trial.unittest import TestCase
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.identity.accounts import Accounts
-from penncloud.services.mail.mailbox_cells import mailbox_row
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.web.node import HttpNode, ensure_admin, is_loopback_only
 from penncloud.web.server import Backend, SiteServer
@@ -143,24 +142,6 @@ class HttpNodeTests(TestCase):
         self.assertEqual(self.notes, ["start"])
         await node.stop()
         self.assertEqual(self.notes, ["start", "stop"])
-
-    async def test_sweeps_the_mail_of_every_account(self) -> None:
-        """The tombstone and the body of a deleted message are removed."""
-        table = MemoryTable()
-        node = self.node(table)
-        row = b"message/0123456789ab"
-        await table.put(row, b"raw", b"hello")
-        await table.put(row, b"holder/inbox/bob", b"")
-        await table.put(mailbox_row("bob"), b"released/0123456789ab/inbox", b"")
-        await node.clean_up_mail("bob")
-        self.assertEqual((await table.scan(row)).cells, ())
-        left = (await table.scan(mailbox_row("bob"))).cells
-        self.assertEqual([cell.col for cell in left], [b"folders", b"format"])
-
-    async def test_indexes_the_mail_of_every_account(self) -> None:
-        table = MemoryTable()
-        await self.node(table).update_mail_index("bob")
-        self.assertIn(b"mail-index/bob", table.rows())
 
     async def test_can_be_stopped_while_it_waits_for_the_store(self) -> None:
         table = MemoryTable(unavailable=True)

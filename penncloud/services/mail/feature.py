@@ -10,6 +10,7 @@ from penncloud.platform.dns import DnsClient
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.common import Common
 from penncloud.services.identity.names import is_reserved
 from penncloud.services.mail.aliases import Aliases
@@ -134,6 +135,9 @@ _ROWS: Final = (
         {"keys": "JSON list of selectors and private keys: the one in use, and its successor"},
     ),
 )
+_OLD_FORMATS: Final = Migration(
+    1, "Converts the mailboxes of 0.2, and deletes the search indexes of 0.3."
+)
 _DAY_S: Final = 86_400.0
 
 
@@ -188,8 +192,16 @@ class MailFeature(Feature):
     def dkim_keys(self, dns: DnsClient, domain: str) -> DkimKeys:
         return DkimKeys(self._table, self._environment, dns, domain)
 
-    def jobs(self) -> Mapping[JobKind, Handler]:
-        return {UPKEEP: self._keep_up, COLLECTION: self.garbage_collector.run}
+    def jobs(self) -> Mapping[JobKind, Handler | None]:
+        return {UPKEEP: self._keep_up, COLLECTION: self.garbage_collector.run, TRAINING_JOB: None}
+
+    def migrations(self) -> Mapping[Migration, Conversion]:
+        return {_OLD_FORMATS: self._convert}
+
+    async def _convert(self, owner: str) -> None:
+        mailbox = self.mailbox(owner)
+        if await mailbox.row.open_existing():
+            await self.index(mailbox).delete_old_version()
 
     async def _keep_up(self, owner: str) -> float | None:
         mailbox = self.mailbox(owner)
@@ -213,6 +225,5 @@ class MailFeature(Feature):
 
     async def repair_restored(self, row: bytes) -> None:
         if _MAILBOX.matches(row):
-            await self.mailbox(
-                row.removeprefix(MAILBOX_ROWS).decode()
-            ).folder_list.invalidate_uids()
+            owner = row.removeprefix(MAILBOX_ROWS).decode()
+            await self.mailbox(owner).folder_list.invalidate_uids()

@@ -42,7 +42,7 @@ class Threads:
         return next((self._known[id_] for id_ in _parents(summary) if id_ in self._known), None)
 
     def add(self, entry: Entry) -> list[SubOperation]:
-        """Return the operations that make a message the parent of its replies, unless it has no Message-ID."""
+        """Return the operations that make a message the parent of its replies."""
         if not entry.message_id:
             return []
         threaded = self._known[entry.message_id] = ThreadedMessage(entry.id, entry.thread)

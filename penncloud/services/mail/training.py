@@ -1,9 +1,9 @@
 """Messages that the spam filter has to learn, because a user has marked them as junk or not junk.
 
 The mutation that moves a message to or from the folder Junk adds a request `training/DAY/ID` to the mailbox,
-so this needs no further write. ID is the message and DAY is in days since 1970. The upkeep of the mailbox passes
-them on as a job for the mail servers, which know the spam filter. Without a filter, requests are deleted
-after `KEEP_DAYS`.
+so this needs no further write. ID is the message and DAY is in days since 1970. The upkeep of the mailbox
+passes them on as a job for the mail servers, which know the spam filter. Without a filter, requests are
+deleted after `KEEP_DAYS`.
 """
 
 from __future__ import annotations

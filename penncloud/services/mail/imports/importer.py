@@ -1,7 +1,7 @@
 """Adds the messages of a source to a mailbox, each of them once.
 
 A message is identified by a digest of its content and the name of its folder. The mutation that adds it also
-writes a mark with them, which is never deleted (`Additions.add_imported`). So an import can be interrupted and
+writes a mark with them, which is never deleted (see `additions`). So an import can be interrupted and
 repeated at any time, and does not bring back messages that the user has deleted.
 
 Several batches of messages are stored at the same time, but added to the folder one after the other, so that
