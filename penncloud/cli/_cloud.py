@@ -7,15 +7,21 @@ import getpass
 from collections.abc import Awaitable, Callable
 
 from penncloud.cli._cluster import get_cluster, with_table
+from penncloud.platform.environment import Environment
 from penncloud.services.cloud import Cloud
+from penncloud.store.table import Table
 
 
 def with_cloud(arguments: argparse.Namespace, command: Callable[[Cloud], Awaitable[int]]) -> int:
-    """Run a command with the services of the selected cluster. Return its exit code."""
+    """Run a command with the services of the selected cluster. Return its exit code. Raises DataTooNew."""
     cluster = get_cluster(arguments)
-    return with_table(
-        arguments, lambda table, environment: command(Cloud(table, environment, cluster))
-    )
+
+    async def run(table: Table, environment: Environment) -> int:
+        cloud = Cloud(table, environment, cluster)
+        await cloud.migrations.check()
+        return await command(cloud)
+
+    return with_table(arguments, run)
 
 
 def actor() -> str:

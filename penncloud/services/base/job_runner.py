@@ -110,7 +110,7 @@ class JobRunner:
     async def _serve(self, kind: JobKind) -> None:
         is_requested = not kind.is_standing
         seen: dict[Lease, float] = {}
-        while not self._is_stopped:
+        while True:
             changed = self._changed[kind] = Deferred()
             wait_s = _RETRY_S
             try:
