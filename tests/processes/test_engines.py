@@ -3,16 +3,33 @@ from __future__ import annotations
 import os
 import re
 import smtplib
+import subprocess
+import sys
 from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
 from tests.processes import postgres, s3_server
-from tests.processes.cluster import RunningCluster
+from tests.processes.cluster import RunningCluster, program_environment
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S, wait_until
 
 PASSWORD = "alice's password"
+_ENDLESS_COMMAND = """
+import sys
+from twisted.internet.defer import Deferred
+from penncloud.cli._command import run_command
+from penncloud.store.client.postgres_table import PostgresTable
+
+async def run(environment):
+    table = PostgresTable(environment, sys.argv[1])
+    table.start()
+    await table.get(b"row", b"column")
+    print("connected", flush=True)
+    await Deferred()
+
+run_command(run)
+"""
 
 
 class PostgresTests(SynchronousTestCase):
@@ -45,6 +62,21 @@ class PostgresTests(SynchronousTestCase):
         cluster.stop()
         up = ["up", "--detach", f"--data={cluster.layout.root}", "--set=store.url="]
         self.assertIn(b"does not move the data", cluster.command(up, expect=2).stdout)
+
+    def test_interrupted_command_exits(self) -> None:
+        url = postgres.shared_server().create_database()
+        with subprocess.Popen(
+            [sys.executable, "-c", _ENDLESS_COMMAND, url],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            env=program_environment(),
+        ) as command:
+            try:
+                self.assertEqual(command.stdout.readline(), b"connected\n")
+                command.terminate()
+                self.assertIn(b"KeyboardInterrupt", command.communicate(timeout=PATIENCE_S)[1])
+            finally:
+                command.kill()
 
     def test_wrong_database(self) -> None:
         """`up` starts no servers if the database cannot be used, and says why."""

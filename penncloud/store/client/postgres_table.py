@@ -81,6 +81,7 @@ class PostgresTable(MutationMethods):
         self._idle = list(self._sessions)
         self._free = DeferredSemaphore(CONNECTIONS)
         self._is_stopped = False
+        self._trigger: object = None
         # A dict as an ordered set.
         self._watches: dict[_Watch, None] = {}
         self._watching = LoopingCall(self._check_watches)
@@ -88,6 +89,8 @@ class PostgresTable(MutationMethods):
 
     def start(self) -> None:
         self._threads.start()
+        # An interrupted command does not reach `stop`, and Python would wait for the threads.
+        self._trigger = self._reactor.addSystemEventTrigger("during", "shutdown", self._abort)
 
     def use_coordinators(self, addresses: Sequence[str]) -> None:
         """Do nothing: there are no coordinators."""
@@ -104,6 +107,14 @@ class PostgresTable(MutationMethods):
         await gatherResults([self._free.acquire() for _ in range(CONNECTIONS)])
         for session in self._sessions:
             session.close()
+        if self._trigger is not None:
+            self._reactor.removeSystemEventTrigger(self._trigger)
+        self._threads.stop()
+
+    def _abort(self) -> None:
+        self._is_stopped = True
+        for session in self._sessions:
+            session.abort()
         self._threads.stop()
 
     # -- Table -----------------------------------------------------------------------------------
