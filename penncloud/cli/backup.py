@@ -60,7 +60,9 @@ def add_to(commands: Any) -> None:
     backup.add_argument("directory", metavar="DIR", help="directory of the backups")
     action = backup.add_mutually_exclusive_group()
     action.add_argument("--list", action="store_true", help="list the backups in DIR")
-    action.add_argument("--verify", metavar="NAME", help="verify a backup, or `all`")
+    action.add_argument(
+        "--verify", nargs="?", const="all", metavar="NAME", help="verify a backup (default: `all`)"
+    )
     action.add_argument("--remove", metavar="NAME", help="delete a backup")
     action.add_argument(
         "--allow-missing",
@@ -170,13 +172,14 @@ def _list(repository: Repository) -> int:
     for name in repository.names():
         manifest = repository.manifest(name)
         time = datetime.fromtimestamp(manifest.at, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
-        rows.append((name, time, manifest.cells, manifest.bytes, manifest.new_bytes))
-    print(format_table(("NAME", "TIME", "CELLS", "BYTES", "NEW BYTES"), rows))
+        note = f"incomplete: {manifest.missing:,} missing" if manifest.missing else ""
+        rows.append((name, time, manifest.cells, manifest.bytes, manifest.new_bytes, note))
+    print(format_table(("NAME", "TIME", "CELLS", "BYTES", "NEW BYTES", ""), rows))
     return DONE
 
 
 def _verify(repository: Repository, selected: str) -> int:
-    names = repository.names() if selected == "all" else [selected]
+    names = repository.names() if selected.lower() == "all" else [selected]
     if not names:
         raise NoSuchBackup(f"{repository.root} contains no complete backup")
     problems = []

@@ -9,6 +9,7 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 import msgspec
 import treq
@@ -16,7 +17,7 @@ from OpenSSL import crypto
 from treq.client import HTTPClient
 from twisted.internet.defer import CancelledError, Deferred, gatherResults, maybeDeferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
-from twisted.internet.error import ConnectError
+from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLookupError
 from twisted.internet.protocol import Factory, Protocol
 from twisted.web.client import Agent, ResponseFailed
 from twisted.web.iweb import IAgentEndpointFactory
@@ -28,11 +29,11 @@ from penncloud.cli.mail import record_checker, smtp_section
 from penncloud.deploy import health_checks
 from penncloud.deploy.health_checks import UNREACHABLE_ADVICE, Finding, ServerReport
 from penncloud.deploy.layout import Layout
-from penncloud.platform.config import SECTIONS, Cluster, read_file, section
+from penncloud.platform.config import SECTIONS, Cluster, Smtp, read_file, section
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.resources import version
-from penncloud.rpc.endpoints import address_text, client_endpoint, internal_endpoint
+from penncloud.rpc.endpoints import address_text, client_endpoint, connect, internal_endpoint
 from penncloud.services.base.migrations import DataTooNew
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
@@ -43,6 +44,7 @@ from penncloud.store.client.directory import NodeInfo
 from penncloud.store.table import Unavailable
 
 _TIMEOUT_S: Final = 5.0
+_CONNECT_TIMEOUT_S: Final = 5.0
 _DNS_TIMEOUT_S: Final = 15.0
 _SYNC_COUNT: Final = 5
 
@@ -73,6 +75,7 @@ def run(arguments: argparse.Namespace) -> int:
         is_mail_host = "smtp" in configuration if arguments.config else not arguments.coordinators
         if is_mail_host and health_checks.worst_level(findings) != "bad":
             findings += await _check_mail(environment, arguments, cluster)
+            findings += await check_spam_filter(environment.reactor, smtp_section(arguments))
         findings += _check_host(environment, arguments, cluster, configuration)
         _print(findings, arguments.json)
         return FAILED if health_checks.worst_level(findings) == "bad" else DONE
@@ -255,6 +258,22 @@ async def _check_mail(
     finally:
         await maybeDeferred(table.stop)
     return findings
+
+
+async def check_spam_filter(reactor: Any, smtp: Smtp) -> list[Finding]:
+    """Check that the configured rspamd accepts connections."""
+    if not smtp.rspamd:
+        return []
+    url = urlsplit(smtp.rspamd)
+    try:
+        port = url.port or (443 if url.scheme == "https" else 80)
+        endpoint = client_endpoint(reactor, url.hostname or "", port, _CONNECT_TIMEOUT_S)
+        connection: Any = await connect(endpoint, Protocol)
+    except (ConnectError, ConnectingCancelledError, DNSLookupError, ValueError):
+        text = f"rspamd does not answer at {smtp.rspamd}, so mail is delivered unchecked"
+        return [Finding("warn", "spam", text, "start rspamd, or correct `rspamd` in [smtp]")]
+    connection.transport.abortConnection()
+    return [Finding("ok", "spam", f"rspamd answers at {smtp.rspamd}")]
 
 
 async def _check_records(checker: RecordChecker, domain: str) -> list[Finding]:

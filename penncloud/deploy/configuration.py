@@ -398,7 +398,7 @@ def _mail_url(layout: Layout, topology: Topology, settings: Sequence[Setting], s
 
 def _public_host(layout: Layout, topology: Topology, settings: Sequence[Setting]) -> str:
     names = current_value(layout, settings, "cluster", "acme_names")
-    host = names[0] if names else topology.public_host
+    host = names[0].removesuffix(".") if names else topology.public_host
     return "localhost" if is_loopback(host) else host
 
 

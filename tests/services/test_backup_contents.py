@@ -285,6 +285,12 @@ class BucketTests(TestCase):
         self.assertEqual(code, 1)
         self.assertIn(f"{first.name} is incomplete", output)
         self.assertIn(f"{second.name}: ok", output)
+        for spelling in (["--verify"], ["--verify", "ALL"]):
+            self.assertEqual(self.command("backup", *spelling), (code, output))
+        _, listed = self.command("backup", "--list")
+        self.assertEqual(
+            ["incomplete" in line for line in listed.splitlines()], [False, True, False]
+        )
         code, output = self.command(
             "restore",
             f"--name={first.name}",

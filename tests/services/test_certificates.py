@@ -4,7 +4,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster
 from penncloud.services.cluster.certificate_schedule import is_due
-from penncloud.services.cluster.certificates import PublicCertificate
+from penncloud.services.cluster.certificates import PublicCertificate, public_names
 
 DAY_S = 86400.0
 
@@ -31,3 +31,9 @@ class RenewalTimeTests(SynchronousTestCase):
         for cluster in (names, authority):
             self.assertTrue(is_due(self.certificate(), cluster, 0.0))
         self.assertTrue(is_due(None, self.cluster, 0.0))
+
+
+class PublicNamesTests(SynchronousTestCase):
+    def test_name_from_a_zone_file(self):
+        cluster = Cluster(acme_names=["Cloud.Example.org."])
+        self.assertEqual(public_names(cluster), ["cloud.example.org"])

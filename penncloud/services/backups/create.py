@@ -118,6 +118,7 @@ async def create_backup(
                 digest=backup.digest.hex(),
                 packs=[],
                 new_bytes=0,
+                missing=len({gap.needed_by for gap in gaps.values()}),
             )
         )
     except BaseException:

@@ -95,6 +95,7 @@ class Manifest(msgspec.Struct, frozen=True):
     digest: str
     packs: list[str]
     new_bytes: int
+    missing: int = 0  # files and messages whose contents are lost
 
 
 class Digest:

@@ -96,7 +96,7 @@ class RenewalState(msgspec.Struct, frozen=True):
 
 def public_names(cluster: Cluster) -> list[str]:
     """Return the configured host names as they are used in DNS. Raises BadAddress."""
-    return [ascii_domain(name).lower() for name in cluster.acme_names]
+    return [ascii_domain(name.removesuffix(".")).lower() for name in cluster.acme_names]
 
 
 def create_server_certificate(
