@@ -1,1 +1,1 @@
-"""PennCloud, a self-hosted cloud. `docs/architecture.md` describes the packages."""
+"""PennCloud, a self-hosted cloud. `docs/developing/architecture.md` describes the packages."""

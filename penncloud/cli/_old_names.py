@@ -1,4 +1,4 @@
-"""Commands and options of earlier releases, which `--help` does not show. See docs/compatibility.md."""
+"""Commands and options of earlier releases, hidden in `--help`. See docs/reference/compatibility.md."""
 
 from __future__ import annotations
 

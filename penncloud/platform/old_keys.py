@@ -1,4 +1,4 @@
-"""Configuration keys of earlier releases, and what they do now. See docs/compatibility.md."""
+"""Configuration keys of earlier releases, and what they do now. See docs/reference/compatibility.md."""
 
 from __future__ import annotations
 

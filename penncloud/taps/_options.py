@@ -128,7 +128,9 @@ def role_options(name: str) -> type[RoleOptions]:
             hint = "" if default in ("", []) else f"[default: {default}]"
             rows.append([prefix + key.replace("_", "-"), None, None, hint])
         for key in _old_keys(section_name):
-            rows.append([prefix + key.replace("_", "-"), None, None, "see docs/compatibility.md"])
+            rows.append(
+                [prefix + key.replace("_", "-"), None, None, "see docs/reference/compatibility.md"]
+            )
     return type("Options", (RoleOptions,), {"name": name, "optParameters": rows})
 
 

@@ -20,8 +20,8 @@ def parser() -> argparse.ArgumentParser:
     top = argparse.ArgumentParser(
         prog="python -m scripts.ec2",
         description="Create and update a PennCloud cluster on Amazon EC2.",
-        epilog="See docs/operations.md for an example of FILE. AWS credentials are read from the environment"
-        " or ~/.aws.",
+        epilog="See docs/running/install.md for an example of FILE. AWS credentials are read"
+        " from the environment or ~/.aws.",
     )
     top.add_argument("--cluster", required=True, metavar="FILE", help="description of the cluster")
     top.add_argument("--identity", default="", metavar="FILE", help="private key for SSH")

@@ -1,4 +1,4 @@
-"""Nothing that a release has offered disappears. See docs/compatibility.md before you change a list."""
+"""Nothing that a release has offered disappears. See docs/reference/compatibility.md."""
 
 import os
 
@@ -58,7 +58,7 @@ class WireTests(SynchronousTestCase):
                 self.assertEqual(encode(message), data)
 
     def test_error_codes_are_documented_and_used(self):
-        page = (ROOT / "docs/wire-protocol.md").read_text()
+        page = (ROOT / "docs/reference/wire-protocol.md").read_text()
         source = "".join(path.read_text() for path in (ROOT / "penncloud/store").rglob("*.py"))
         for code in ERROR_CODES:
             self.assertIn(f"`{code}`", page)

@@ -28,7 +28,7 @@ def data_model():
     return "\n".join(lines) + "\n"
 
 
-PAGES = {"data-model.md": data_model}
+PAGES = {"developing/data-model.md": data_model}
 
 if __name__ == "__main__":
     for name, generate in PAGES.items():

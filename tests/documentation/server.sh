@@ -56,7 +56,7 @@ mkdir /etc/penncloud
 cp -r CA/issued /etc/penncloud/tls
 cp -r CA/issued ~/admin
 # The documented configuration, without the other two machines, and with a log line for every request.
-sed -n '/^   ```toml/,/^   ```$/s/^   \([^`]\)/\1/p' ../docs/operations.md | sed \
+sed -n '/^   ```toml/,/^   ```$/s/^   \([^`]\)/\1/p' ../docs/running/install.md | sed \
     -e 's/, "10.0.0.[23]:8600"//g' \
     -e '/^\[coordinator\]/a expect_storage = 1' \
     -e '/^\[http\]/a workers = 0\nlog_slower_ms = 0' >/etc/penncloud/penncloud.toml

@@ -1,4 +1,4 @@
-"""The numbers in docs/limits.md are those of the code."""
+"""The numbers in docs/reference/limits.md are those of the code."""
 
 import re
 from importlib import import_module
@@ -8,8 +8,8 @@ import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
 UNITS = {"": 1, "KiB": 1024, "MiB": 1024**2, "GiB": 1024**3}
-_PAGE = Path(__file__).parents[2] / "docs" / "limits.md"
-_NUMBER = re.compile(r"\[([\d,]+) ?(\w*)\]\(\.\./([\w/]+)\.py#([\w.]+)\)")
+_PAGE = Path(__file__).parents[2] / "docs" / "reference/limits.md"
+_NUMBER = re.compile(r"\[([\d,]+) ?(\w*)\]\(\.\./\.\./([\w/]+)\.py#([\w.]+)\)")
 
 
 def constant(path, name):

@@ -16,7 +16,7 @@ from penncloud.deploy.configuration import to_toml
 from penncloud.deploy.systemd_units import SERVICES, unit_name
 from tests.documentation.commands import commands
 
-_DOCUMENT = Path(__file__).parents[2] / "docs" / "operations.md"
+_DOCUMENT = Path(__file__).parents[2] / "docs" / "running/install.md"
 
 
 class UpgradeTests(SynchronousTestCase):

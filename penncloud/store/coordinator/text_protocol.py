@@ -1,6 +1,6 @@
 """Text protocol of a coordinator: the requests WHERE and MAP, which locate tablets.
 
-docs/wire-protocol.md describes it.
+docs/reference/wire-protocol.md describes it.
 """
 
 from __future__ import annotations

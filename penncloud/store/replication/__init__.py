@@ -4,5 +4,5 @@ A storage server has one `replica.Replica` for each of its tablets. The replica 
 committed; its driver (`store.server.replica_driver`) stores them, sends messages and applies entries.
 `messages.Ready` is the contract between the two.
 
-docs/replication.md explains the protocol, a variant of PacificA.
+docs/developing/replication.md explains the protocol, a variant of PacificA.
 """

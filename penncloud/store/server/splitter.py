@@ -8,7 +8,7 @@
 4. Each server splits its copy when it learns about the new tablets (see `lifecycle`).
 5. The new tablets share files. They are compacted later, one at a time, so that each has only its own cells.
 
-docs/replication.md explains why failures in between are harmless.
+docs/developing/replication.md explains why failures in between are harmless.
 """
 
 from __future__ import annotations

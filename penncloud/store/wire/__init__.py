@@ -1,4 +1,4 @@
 """The key-value protocol: messages, limits, encoders and decoders.
 
-`docs/wire-protocol.md` describes it for authors of clients.
+`docs/reference/wire-protocol.md` describes it for authors of clients.
 """

@@ -1,4 +1,4 @@
-"""Limits of the protocol, as documented in docs/wire-protocol.md."""
+"""Limits of the protocol, as documented in docs/reference/wire-protocol.md."""
 
 from typing import Final
 

@@ -273,7 +273,7 @@ class Unknown(_Message, frozen=True):
 
 
 class Error(_Message, frozen=True):
-    """The request is invalid or cannot be executed. docs/wire-protocol.md lists the codes."""
+    """The request is invalid or cannot be executed. docs/reference/wire-protocol.md lists the codes."""
 
     code: str
     text: str

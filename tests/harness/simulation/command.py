@@ -39,7 +39,7 @@ def parser() -> argparse.ArgumentParser:
     top = argparse.ArgumentParser(
         prog="scripts/simulate",
         description="Runs simulated clusters under faults and checks the results of all operations.",
-        epilog="See docs/simulation.md for the scenarios and rules.",
+        epilog="See docs/developing/simulation.md for the scenarios and rules.",
     )
     top.add_argument("--seeds", type=int, metavar="N", help=f"number of seeds (default: {_SEEDS})")
     top.add_argument("--from", type=int, default=0, dest="first", metavar="S", help="first seed")

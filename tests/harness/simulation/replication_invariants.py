@@ -1,6 +1,7 @@
 """Invariants of replication, checked after every event of every storage server.
 
-The checker sees the state of all servers at once. It verifies the invariants of docs/replication.md:
+The checker sees the state of all servers at once.
+It verifies the invariants of docs/developing/replication.md:
 
     I1  The primary commits an entry first, when all members have it on disk, by its own configuration and
         by that of the coordinators. The members still have it after a crash.

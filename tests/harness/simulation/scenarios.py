@@ -1,4 +1,4 @@
-"""All scenarios by name, for `scripts/simulate --scenario NAME`. See docs/simulation.md."""
+"""All scenarios by name, for `scripts/simulate --scenario NAME`. See docs/developing/simulation.md."""
 
 from __future__ import annotations
 

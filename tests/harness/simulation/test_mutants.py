@@ -83,7 +83,7 @@ class MutantTests(SimulationCase):
             self.assertTrue(rule in simulated or f'"{rule}"' in text, rule)
 
     def test_documented(self) -> None:
-        text = (ROOT / "docs" / "simulation.md").read_text("utf-8")
+        text = (ROOT / "docs" / "developing/simulation.md").read_text("utf-8")
         for rule, _, _ in DETECTED:
             self.assertIn(f"`{rule}`", text)
 

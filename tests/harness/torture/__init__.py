@@ -1,4 +1,4 @@
 """Torture tests: real processes under real faults, with the workloads and checkers of the simulation.
 
-See docs/torture.md.
+See docs/developing/torture.md.
 """

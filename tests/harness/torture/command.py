@@ -53,7 +53,7 @@ def parser() -> argparse.ArgumentParser:
         prog="scripts/torture",
         description="Starts a cluster of real processes, injects faults while clients use it, and"
         " checks the results of all operations.",
-        epilog="See docs/torture.md.",
+        epilog="See docs/developing/torture.md.",
     )
     add = top.add_argument
     add("--minutes", type=float, default=1.0, metavar="M", help="duration (default: %(default)g)")

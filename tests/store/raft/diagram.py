@@ -1,7 +1,7 @@
-"""Creates the state diagram in docs/raft.md from the behavior of the code.
+"""Creates the state diagram in docs/developing/raft.md from the behavior of the code.
 
 Random histories of Raft nodes (`simulation.raft_simulation`) are run, and the causes of all changes of a role
-are recorded. `python -m tests.store.raft.diagram` updates docs/raft.md.
+are recorded. `python -m tests.store.raft.diagram` updates docs/developing/raft.md.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from penncloud.store.raft.messages import HardState, Membership, Message, Ready,
 from penncloud.store.raft.node import RaftNode
 from tests.harness.simulation.raft_simulation import Focus, RaftSimulation
 
-DOCUMENT: Final = Path(__file__).parents[3] / "docs" / "raft.md"
+DOCUMENT: Final = Path(__file__).parents[3] / "docs" / "developing/raft.md"
 BEGIN: Final = "<!-- made by python -m tests.store.raft.diagram -->"
 END: Final = "<!-- end -->"
 FOCUSES: Final[tuple[Focus, ...]] = ("", "short-terms", "membership")
@@ -102,7 +102,7 @@ def diagram(found: Transitions) -> str:
 
 
 def document() -> str:
-    """Return docs/raft.md with the current diagram."""
+    """Return docs/developing/raft.md with the current diagram."""
     text = DOCUMENT.read_text("utf-8")
     before, _, rest = text.partition(BEGIN)
     _, _, after = rest.partition(END)

@@ -1,4 +1,4 @@
-"""Tests that docs/raft.md agrees with the code."""
+"""Tests that docs/developing/raft.md agrees with the code."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from penncloud.store.raft.messages import Message
 from penncloud.store.raft.node import Options, Role
 from tests.store.raft.diagram import document
 
-TEXT = (Path(__file__).parents[3] / "docs" / "raft.md").read_text("utf-8")
+TEXT = (Path(__file__).parents[3] / "docs" / "developing/raft.md").read_text("utf-8")
 
 
 class DocumentationTests(SynchronousTestCase):

@@ -1,4 +1,4 @@
-"""Tests that the examples in docs/wire-protocol.md are correct. Together they are one session."""
+"""Tests that the examples in docs/reference/wire-protocol.md are correct. Together they are one session."""
 
 from __future__ import annotations
 

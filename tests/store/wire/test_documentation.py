@@ -1,4 +1,4 @@
-"""Tests that docs/wire-protocol.md agrees with the code."""
+"""Tests that docs/reference/wire-protocol.md agrees with the code."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from penncloud.store.wire.messages import Malformed, Reply, Request
 from penncloud.store.wire.replies import ReplyDecoder, encode_reply
 from penncloud.store.wire.requests import RequestDecoder, encode_request
 
-PAGE = Path(__file__).resolve().parents[3] / "docs" / "wire-protocol.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs" / "reference/wire-protocol.md"
 TEXT = PAGE.read_text("utf-8")
 # Examples mark the lines of the client and of the server.
 BLOCKS = [block for block in re.findall(r"```\n(.*?)```", TEXT, re.DOTALL) if "«" in block]

@@ -81,7 +81,7 @@ class CurrentRcloneCase(ProgramCase):
             self.skipTest(f"{RCLONE} is missing; scripts/test installs it with micromamba")
         self.local = self.directory / "local"
         self.local.mkdir()
-        page = (REPOSITORY / "docs/webdav.md").read_text()
+        page = (REPOSITORY / "docs/using/webdav.md").read_text()
         [command] = re.findall(r"^rclone (config create .*)$", page, re.MULTILINE)
         command = command.replace("https://cloud.example.org/", self.url.removesuffix("dav/"))
         command = re.sub(r"\bada\b", "ann", command).replace("APP-PASSWORD", self.password)

@@ -1,6 +1,6 @@
 """Searches as users enter them, for example `invoice from:anna -is:read (paid OR "thank you")`. No I/O.
 
-The syntax is that of Gmail, see docs/search.md. Results appear while the user types, so missing quotes,
+The syntax is that of Gmail, see docs/using/search.md. Results appear while the user types, so missing quotes,
 parentheses and operands at the end are no errors.
 """
 
