@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Sequence
 
 from attrs import define, field
@@ -29,6 +30,28 @@ from penncloud.store.table import (
 )
 from penncloud.store.wire.fields import InvalidField, parse_signed_number, quote
 from penncloud.store.wire.limits import MAX_COUNTER, MAX_SCAN_BYTES
+
+_TABLES = ("tests.harness.", "tests.services.unreliable_table", "penncloud.store.")
+_PRODUCT = ("penncloud.services.", "penncloud.web.", "penncloud.smtp.", "penncloud.imap.")
+
+
+def _check_declared(row: bytes) -> None:
+    """Fail the test if a service or a page writes a row that no feature declares."""
+    frame = sys._getframe()
+    while frame and (module := frame.f_globals.get("__name__", "")).startswith(_TABLES):
+        frame = frame.f_back
+    # A restore writes all rows of a backup, also those of other programs.
+    if module.startswith(_PRODUCT) and module != "penncloud.services.backups.restore":
+        assert _is_declared(row), f"{module} writes the row {row!r}, which no feature declares"
+
+
+def _is_declared(row: bytes) -> bool:
+    from penncloud.services.base.declarations import Feature
+    from penncloud.services.cloud import find_row_kind
+
+    # The subclasses include the features that tests define.
+    kinds = (kind for each in Feature.__subclasses__() for kind in each.rows)
+    return find_row_kind(row) is not None or any(kind.matches(row) for kind in kinds)
 
 
 @define
@@ -97,6 +120,8 @@ class MemoryTable:
     ) -> MutationResult:
         self._check_available()
         check_mutation(row, operations)
+        if not all(isinstance(operation, DeleteCell) for operation in operations):
+            _check_declared(row)
         cells = self._rows.get(row, {})
         for operation in operations:
             _check_condition(operation, cells)
