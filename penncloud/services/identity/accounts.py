@@ -300,10 +300,9 @@ class Accounts:
     async def create_reset_token(self, name: str) -> str:
         """Return a secret token with which the user can choose a new password within `RESET_LINK_S`.
 
-        It replaces an earlier one. Raises NoSuchAccount.
+        It replaces an earlier one. Raises NoSuchAccount, AccountLeaving.
         """
-        if not await self.exists(name):
-            raise NoSuchAccount(f"There is no account {name}.")
+        await self._changeable(name)
         token = self._environment.entropy(24).hex()
         reset = _Reset(_hash_token(token), self._environment.now() + RESET_LINK_S)
         await self._table.put(user_row(name), _RESET, msgspec.json.encode(reset))
@@ -464,11 +463,7 @@ class Accounts:
         Raise AccountChanged if the account does not have the given version, and InvalidLink if a given
         `reset_token` is not valid.
         """
-        account = await self.get(name)
-        if account is None:
-            raise NoSuchAccount(f"There is no account {name}.")
-        if account.is_leaving:
-            raise AccountLeaving(f"The account {name} is being deleted.")
+        account = await self._changeable(name)
         if version not in (None, account.version):
             raise AccountChanged("The account has been changed in the meantime. Please try again.")
         changed = msgspec.structs.replace(account, **changes)
@@ -482,6 +477,14 @@ class Accounts:
             operations.extend(await self._end_sessions(name))
         result = await self._table.mutate(user_row(name), operations)
         return msgspec.structs.replace(changed, version=result.version)
+
+    async def _changeable(self, name: str) -> Account:
+        account = await self.get(name)
+        if account is None:
+            raise NoSuchAccount(f"There is no account {name}.")
+        if account.is_leaving:
+            raise AccountLeaving(f"The account {name} is being deleted.")
+        return account
 
     async def _end_sessions(self, name: str) -> Sequence[SubOperation]:
         """Return operations that delete all sessions, and fail if a session is started in the meantime."""

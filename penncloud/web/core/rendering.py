@@ -42,8 +42,9 @@ def create_templates(static_url: Callable[[str], str]) -> Templates:
 
 
 def initials(name: str) -> str:
-    """Return the text of an avatar: "AL" for "Ada Lovelace", "a" for "ada"."""
-    words = [word for word in re.split(r"[\s.@_-]+", name.partition("@")[0]) if word[:1].isalnum()]
+    """Return the text of an avatar: "AL" for "Ada Lovelace", "a" for "ada" and "ada (former member)"."""
+    name = name.partition("@")[0].partition(" (")[0]
+    words = [word for word in re.split(r"[\s._-]+", name) if word[:1].isalnum()]
     return "".join(word[0] for word in [*words[:1], *words[1:][-1:]]) or "?"
 
 
