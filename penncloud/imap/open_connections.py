@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Any, Final, Protocol
 
 from prometheus_client import CollectorRegistry, Gauge
@@ -23,6 +24,10 @@ class Session(Protocol):
     def is_idle(self) -> bool: ...
 
     def say_bye(self, reason: str) -> None: ...
+
+    def check_login(self, names: Collection[str]) -> None: ...
+
+    def __hash__(self) -> int: ...
 
 
 class ImapConnections:
@@ -57,6 +62,11 @@ class ImapConnections:
     def remove(self, session: Session) -> None:
         self._sessions.discard(session)
         self._table.remove(session)
+
+    def check_logins(self, names: Collection[str]) -> None:
+        """Let the sessions of these users check their logins now, not at the usual interval."""
+        for session in list(self._sessions):
+            session.check_login(names)
 
     async def stop(self) -> None:
         """Close all sessions. Running commands are completed first, within a time limit."""

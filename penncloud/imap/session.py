@@ -7,7 +7,7 @@ those during which the client's message numbers must stay the same, and immediat
 from __future__ import annotations
 
 import binascii
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -342,6 +342,12 @@ class ImapSession(Connection):
         self._mailbox = delivery.mailbox(account.name)
         self._folders = FolderCommands(self._context, self, self._mailbox)
         return f"[CAPABILITY {self._capabilities()}] Logged in"
+
+    def check_login(self, names: Collection[str]) -> None:
+        """If one of these users is logged in, check that again before anything else is read or changed."""
+        if self._login_again is not None and self._login_again[0] in names:
+            self._next_check_s = 0.0
+            self._wake_idle()
 
     async def _has_access(self) -> bool:
         """Return whether the login is still valid, and otherwise close the connection."""

@@ -83,6 +83,18 @@ class LoginTests(SessionTestCase):
         await self.world.deliver(HELLO)
         self.assertEqual(await client.line(), "* BYE Please log in again")
 
+    async def test_deletion_of_the_account_ends_its_connections_at_once(self):
+        waiting, silent = await self.world.client(), await self.world.client()
+        other = await self.world.client("alice")
+        waiting.sendLine(b"x IDLE")
+        await waiting.line()
+        await self.world.mail.cloud.deletions.start("bob", actor="admin")
+        await self.world.mail.cloud.deletions.complete("bob")
+        silent.sendLine(b"x NOOP")
+        for client in (silent, waiting):
+            self.assertEqual(await client.line(), "* BYE Please log in again")
+        self.assertEqual(await other.command("NOOP"), ["OK Done"])
+
     async def test_deleted_password_during_too_many_failed_logins(self) -> None:
         """Failed logins, which a thief can cause, do not keep the connection open."""
         self.patch(session, "_CHECK_INTERVAL_S", 0.0)

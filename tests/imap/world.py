@@ -80,6 +80,7 @@ class ImapWorld:
         config = config or Imap(id="imap-1")
         context = ImapContext(mail.cloud, config, None)
         connections = ImapConnections(reactor, CollectorRegistry(), config)
+        mail.cloud.deletions.watch(connections.check_logins)
         server = ImapServer(context, connections, is_encrypted=False)
         listening = await listen(reactor, "127.0.0.1", 0, server)
         return cls(mail, port_of(listening), connections, listening)
