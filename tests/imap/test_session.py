@@ -84,6 +84,7 @@ class LoginTests(SessionTestCase):
         self.assertEqual(await client.line(), "* BYE Please log in again")
 
     async def test_deletion_of_the_account_ends_its_connections_at_once(self):
+        self.world.mail.cloud.deletions.watch(self.world.connections.check_logins)
         waiting, silent = await self.world.client(), await self.world.client()
         other = await self.world.client("alice")
         waiting.sendLine(b"x IDLE")

@@ -71,7 +71,7 @@ class ImapWorld:
 
     mail: MailWorld
     port: int
-    _connections: ImapConnections
+    connections: ImapConnections
     _listening: Any
 
     @classmethod
@@ -80,14 +80,13 @@ class ImapWorld:
         config = config or Imap(id="imap-1")
         context = ImapContext(mail.cloud, config, None)
         connections = ImapConnections(reactor, CollectorRegistry(), config)
-        mail.cloud.deletions.watch(connections.check_logins)
         server = ImapServer(context, connections, is_encrypted=False)
         listening = await listen(reactor, "127.0.0.1", 0, server)
         return cls(mail, port_of(listening), connections, listening)
 
     async def stop(self) -> None:
         await maybeDeferred(self._listening.stopListening)
-        await self._connections.stop()
+        await self.connections.stop()
 
     async def client(self, name: str = "bob") -> RawClient:
         """Return a client that has logged in, or has just connected if `name` is empty."""
