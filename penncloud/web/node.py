@@ -22,7 +22,6 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.metrics import Family
 from penncloud.rpc.registration import MailStatus, Worker, identity
-from penncloud.services.base.cleanup import PeriodicCleanup
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import ADMIN, Accounts, BadName, NameTaken
 from penncloud.services.identity.passwords import DEFAULT_PASSWORD, BadPassword
@@ -84,13 +83,8 @@ class HttpNode:
         self._server = server
         self._proxy_token = proxy_token
         self._mail = mail
-        self.cloud = cloud = Cloud(
+        self.cloud = Cloud(
             backend.table, environment, cluster, role, hasher=hasher, directory=backend.directory
-        )
-        self._cleanup = PeriodicCleanup(
-            environment,
-            cloud.accounts.names,
-            [cloud.files.clean_up],
         )
         self._registration: ServerRegistration | None = None
         self._preparing: Deferred[None] | None = None
@@ -131,7 +125,6 @@ class HttpNode:
             workers=lambda: self._server.workers,
         )
         self._registration.start()
-        self._cleanup.start()
         self._preparing = Deferred.fromCoroutine(self._prepare())
         try:
             await self._preparing
@@ -149,7 +142,6 @@ class HttpNode:
         """Unregister, complete the requests in progress and close all connections."""
         if self._preparing is not None:
             self._preparing.cancel()
-        self._cleanup.stop()
         await self.cloud.job_runner.stop()
         if self._registration is not None:
             await self._registration.stop()

@@ -10,6 +10,7 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.files import ROOT, Entry
+from penncloud.services.files.feature import FilesFeature
 from tests.harness.clouds import cloud_on
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import environment_for
@@ -25,7 +26,8 @@ class FilesWorld:
         self.table = UnreliableTable()
         self.time = 1_000_000.0
         self.environment = environment_for(Clock(), lambda: self.time)
-        self.files = cloud_on(self.table, self.environment).files
+        self.cloud = cloud_on(self.table, self.environment)
+        self.files = self.cloud.files
         self.home = self.files.home("ann")
 
     async def upload(
@@ -44,6 +46,10 @@ class FilesWorld:
         except Exception:
             await upload.abort()
             raise
+
+    async def migrate(self) -> None:
+        for convert in self.cloud.feature(FilesFeature).migrations().values():
+            await convert("ann")
 
     async def content(self, entry: Entry) -> bytes:
         return b"".join([piece async for piece in self.home.read(entry)])

@@ -219,6 +219,7 @@ class SmallFileTests(FilesCase):
 
     def test_one_mutation(self) -> None:
         """A small file is stored by one mutation, so a crash leaves no unused data."""
+        self.create("schedules the cleanup", b"")
         self.world.table.mutations_left = 1
         entry = self.create("f", bytes(INLINE_BYTES))
         self.assertEqual(self.run_now(self.world.content(entry)), bytes(INLINE_BYTES))
@@ -377,7 +378,7 @@ class RepeatedUploadTests(FilesCase):
         self.world.time += 5 * DAY_S
         self.run_now(self.world.files.clean_up("ann"))
         self.assertIsNone(self.run_now(self.home.uploaded(self.ID)))
-        self.assertEqual(len(self.columns()), 9)
+        self.assertEqual(len(self.columns()), 7)
 
     def version_of_many(self) -> int | None:
         found = self.run_now(self.home.find(ROOT, "many"))
@@ -491,7 +492,7 @@ class MoveTests(FilesCase):
 
 
 # What remains of a tree without files.
-EMPTY = [b"counted", b"size", b"size\0", b"sizes-counted", b"tree", b"used"]
+EMPTY = [b"size", b"size\0", b"tree", b"used"]
 
 
 class DeletionTests(FilesCase):
@@ -724,7 +725,7 @@ class FolderSizeTests(FilesCase):
         self.assertEqual(calls, [ROW])
 
     def test_sizes_of_trees_of_version_0_2(self) -> None:
-        """The cleanup computes the folder sizes that version 0.2 did not store."""
+        """A migration computes the folder sizes that version 0.2 did not store."""
         a = self.run_now(self.home.create_folder(ROOT, "a"))
         b = self.run_now(self.home.create_folder(a.id, "b"))
         self.run_now(self.world.upload(b.id, "f", b"12345"))
@@ -733,7 +734,7 @@ class FolderSizeTests(FilesCase):
                 self.run_now(self.world.table.delete(ROW, column))
         node = b'{"parent":"root","name":"a"}'
         self.run_now(self.world.table.put(ROW, b"n/" + a.id.encode(), node))
-        self.run_now(self.world.files.clean_up("ann"))
+        self.run_now(self.world.migrate())
         self.assertEqual(self.run_now(self.home.root()).size, 5)
         self.assertEqual(self.run_now(self.home.lookup(["a", "b"])).size, 5)
 

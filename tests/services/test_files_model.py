@@ -202,6 +202,7 @@ class OneClientMachine(RuleBasedStateMachine):
         if not hasattr(self, "both"):
             return
         world = self.both.world
+        run_now(world.migrate())
         run_now(world.home.trash.empty())
         run_now(world.files.clean_up("ann"))
         world.time += 5 * 86_400

@@ -22,7 +22,9 @@ from penncloud.services.files import (
     list_all,
 )
 from penncloud.services.files.aside import SAVING_S
+from penncloud.services.files.migrations import sum_used
 from penncloud.services.files.temporary_names import is_backup_name, is_temporary
+from penncloud.services.files.tree import CLEANUP
 from penncloud.services.identity.accounts import Account, user_row
 from penncloud.store.table import Unavailable
 from tests.harness.clouds import cloud_on
@@ -95,7 +97,7 @@ class SavingCase(FilesCase):
             tree = self.world.files.tree(user)
             await tree.trash.delete_detached()
             used = (await cloud_on(self.world.table).quotas.usage(user)).parts["files"]
-            self.assertEqual(used, sum([size async for size in tree.sizes()]))
+            self.assertEqual(used, await sum_used(tree))
             sizes = [entry.size async for entry in list_all(tree, ROOT)]
             self.assertEqual((await tree.root()).size, sum(sizes))
 
@@ -172,6 +174,7 @@ class ProgramTests(SavingCase):
             for program in ("Word", "vim", "KeePass", "Word for Mac"):
                 for mutations in range(1, 14):
                     self.setUp()
+                    self.run_now(self.world.cloud.jobs.expect_change(CLEANUP, user))
                     self.world.table.mutations_left = mutations
                     with contextlib.suppress(Unavailable):
                         self.run_as(user, PROGRAMS[program])

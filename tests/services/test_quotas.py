@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.sizes import parse_quota, quota_text
@@ -13,13 +11,13 @@ from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.quotas import (
     QuotaExceeded,
     Usage,
-    compute_used,
 )
 from penncloud.services.mail.mailbox_cells import mailbox_row
 from penncloud.services.mail.outbox import MailboxesFull
 from tests.harness.clouds import cloud_on
 from tests.services.files_case import ROW, FilesCase
 from tests.services.mail_world import MailWorld
+from tests.services.unreliable_table import UnreliableTable
 
 QUOTA = 1000
 
@@ -91,20 +89,17 @@ class FileQuotaTests(FilesCase):
 
     def test_move_while_counting(self) -> None:
         """A file that moves while all sizes are added up is counted once."""
-        folder = self.run_now(self.home.create_folder(ROOT, "folder"))
-        self.run_now(self.world.upload(folder.id, "a", b"x" * 600))
-        sizes, moves = self.world.files.tree("ann").sizes, [(folder.id, ROOT)]
+        self.run_now(self.world.upload(ROOT, "a", b"x" * 600))
+        scan, moves = UnreliableTable.scan, [Item(ROOT, "a")]
 
-        async def sizes_during_move() -> AsyncIterator[int]:
-            async for size in sizes():
-                yield size
-                if size and moves:
-                    source, target = moves.pop()
-                    await self.home.move([Item(source, "a")], target)
-                    yield size  # The scan finds it again.
+        async def scan_during_move(table, row, start=b"", *args, **options):
+            if start == b"trash/" and moves:
+                await self.home.delete([moves.pop()])
+            return await scan(table, row, start, *args, **options)
 
-        work = compute_used(self.world.table, ROW, sizes_during_move)
-        self.run_now(work)
+        self.patch(UnreliableTable, "scan", scan_during_move)
+        self.run_now(self.world.migrate())
+        self.assertEqual(moves, [])
         self.assertEqual(self.used(), 600)
 
     def test_deleted_folder(self) -> None:
@@ -120,10 +115,10 @@ class FileQuotaTests(FilesCase):
         self.assertEqual(self.used(), 900)
 
     def test_existing_files(self) -> None:
-        """The periodic cleanup counts files that were stored without a counter."""
+        """A migration counts files that were stored without a counter."""
         self.run_now(self.world.upload(ROOT, "a", b"x" * 600))
         self.run_now(self.world.table.delete(ROW, b"used"))
-        self.run_now(self.world.files.clean_up("ann"))
+        self.run_now(self.world.migrate())
         self.assertEqual(self.used(), 600)
 
     def test_text(self) -> None:

@@ -17,7 +17,8 @@ What a user sees of several trees
 - `partial_uploads`: uploads in several requests
 
 The whole
-- `service`: the object that leads to everything above
+- `service`: the object that leads to everything above, and the cleanup
+- `migrations`: conversions of old data
 - `feature`: the declaration of rows and jobs
 """
 

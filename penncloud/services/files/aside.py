@@ -82,14 +82,20 @@ async def find_aside(
     return None
 
 
-async def delete_old_marks(tree: Tree, now: float) -> None:
+async def delete_old_marks(tree: Tree, now: float) -> float | None:
+    """Delete expired marks. Return the Unix time when the next one expires, if any."""
+    expiries = []
     async for cell in scan_all(tree.table, tree.row, _MARKS):
-        if now - msgspec.json.decode(cell.value, type=_Mark).time > _KEPT_S:
-            # Conflict: the name has been used again.
-            with suppress(Conflict):
-                await tree.table.mutate(
-                    tree.row, [IfVersion(cell.col, cell.version), DeleteCell(cell.col)]
-                )
+        expiry = msgspec.json.decode(cell.value, type=_Mark).time + _KEPT_S
+        if expiry > now:
+            expiries.append(expiry)
+            continue
+        # Conflict: the name has been used again.
+        with suppress(Conflict):
+            await tree.table.mutate(
+                tree.row, [IfVersion(cell.col, cell.version), DeleteCell(cell.col)]
+            )
+    return min(expiries, default=None)
 
 
 def _column(folder_id: str, name: str) -> bytes:

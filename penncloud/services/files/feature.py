@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.common import Common
+from penncloud.services.files.migrations import count_folder_sizes, count_used
 from penncloud.services.files.references import FileReferences
 from penncloud.services.files.service import Files
+from penncloud.services.files.tree import CLEANUP
 
 _TREE: Final = RowKind(
     "files/{owner}",
@@ -70,6 +75,8 @@ _ROWS: Final = (
         },
     ),
 )
+_USED: Final = Migration(2, "Counts the files of version 0.2 towards the quotas.")
+_FOLDER_SIZES: Final = Migration(3, "Computes the sizes of the folders of version 0.2.")
 
 
 class FilesFeature(Feature):
@@ -83,4 +90,13 @@ class FilesFeature(Feature):
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
-        self.files = Files(common.table, common.environment, common.quotas)
+        self.files = Files(common.table, common.environment, common.jobs, common.quotas)
+
+    def jobs(self) -> Mapping[JobKind, Handler]:
+        return {CLEANUP: self.files.clean_up}
+
+    def migrations(self) -> Mapping[Migration, Conversion]:
+        return {
+            _USED: lambda owner: count_used(self.files.tree(owner)),
+            _FOLDER_SIZES: lambda owner: count_folder_sizes(self.files.tree(owner)),
+        }

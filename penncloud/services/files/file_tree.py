@@ -17,7 +17,7 @@ from attrs import field, frozen
 from penncloud.services.base.blobs import BlobRef, BlobWriter
 from penncloud.services.base.charsets import browser_charset
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.services.files.aside import delete_old_marks, mark_aside
+from penncloud.services.files.aside import mark_aside
 from penncloud.services.files.entries import (
     MAX_PROPERTIES_BYTES,
     ROOT,
@@ -37,7 +37,7 @@ from penncloud.services.files.entries import (
 from penncloud.services.files.folder_sizes import (
     add_to_sizes,
     delete_counter,
-    size_column,
+    put_counter,
 )
 from penncloud.services.files.saving import SavingTree
 from penncloud.services.files.temporary_names import is_temporary
@@ -59,12 +59,10 @@ from penncloud.services.files.versions import (
     delete_versions,
     read_versions,
     take_version,
-    version_sizes,
 )
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import (
     IfVersion,
-    PutCell,
     SubOperation,
 )
 from penncloud.store.wire.limits import MAX_MUTATIONS
@@ -137,7 +135,7 @@ class FileTree(SavingTree):
             raise NameTaken(existing)
         now = self.now()
         entry = Entry(
-            new_id(self._environment),
+            new_id(self.environment),
             name,
             "folder",
             now if modified is None else modified,
@@ -145,7 +143,7 @@ class FileTree(SavingTree):
             created=now if created is None else created,
         )
         operations = [IfVersion(TREE, tree_version), *put_new_folder(entry, folder, now)]
-        version = (await self.table.mutate(self.row, operations)).version
+        version = (await self.mutate(operations)).version
         return msgspec.structs.replace(entry, version=version, tree_version=version)
 
     async def move(
@@ -235,21 +233,21 @@ class FileTree(SavingTree):
             *put_entry(new),
             *add_to_sizes((folder, 0)),
         ]
-        result = await self.table.mutate(self.row, operations)
+        result = await self.mutate(operations)
         return msgspec.structs.replace(new, version=result.version)
 
     def read(
         self, entry: Entry, offset: int = 0, length: int | None = None
     ) -> AsyncGenerator[bytes, None]:
         """Yield the content of a file, see `Blobs.read`."""
-        return self._blobs.read(entry.blob, offset, length)
+        return self.blobs.read(entry.blob, offset, length)
 
     async def charset(self, text: Entry) -> str:
         """Guess the charset of a text file, as it is named in the header Content-Type."""
         length = min(text.size, _SAMPLE_BYTES)
         head = b"".join([piece async for piece in self.read(text, 0, length)])
         # The first guess loads statistical models.
-        return await self._environment.run_in_thread(
+        return await self.environment.run_in_thread(
             browser_charset, head, is_cut=length < text.size
         )
 
@@ -278,7 +276,7 @@ class FileTree(SavingTree):
             *add_to_sizes((folder, new.size - entry.size), now=now),
             *add_to_used(0),
         ]
-        result = await self.table.mutate(self.row, operations)
+        result = await self.mutate(operations)
         return msgspec.structs.replace(new, version=result.version)
 
     @retry_on_conflict
@@ -287,14 +285,14 @@ class FileTree(SavingTree):
         _, entry = await self.find_item(item)
         versions = await self.versions(entry)
         chosen = [(entry.id, each) for each in versions if number in (None, each.number)]
-        await delete_versions(self.table, self.row, chosen, self._blobs)
+        await delete_versions(self, chosen)
 
     async def add_version(self, file_id: str, version: FileVersion) -> None:
         """Give a file a copy of another file's version. Raises NoSuchEntry, QuotaExceeded."""
         (await self.space.usage()).check(version.size)
-        writer = await self._blobs.create(self.row)
+        writer = await self.create_blob()
         try:
-            async with aclosing(self._blobs.read(version.blob)) as pieces:
+            async with aclosing(self.blobs.read(version.blob)) as pieces:
                 async for piece in pieces:
                     await writer.write(piece)
             await self._publish_version(file_id, version, await writer.finish(), writer)
@@ -317,25 +315,7 @@ class FileTree(SavingTree):
             *put_entry(msgspec.structs.replace(file, has_versions=True)),
             *add_to_used(version.size),
         ]
-        await self.table.mutate(self.row, operations)
-
-    async def clean_up(self) -> None:
-        """Delete expired trash, the contents of deleted folders, expired upload marks, and unused blobs."""
-        await self.trash.delete_expired()
-        await self.trash.delete_detached()
-        await self._uploads.delete_expired()
-        await self._delete_old_recent()
-        await delete_old_marks(self, self.now())
-        await self._blobs.collect(self.row)
-
-    async def sizes(self) -> AsyncGenerator[int, None]:
-        """Yield the sizes of all files and versions, also of deleted ones."""
-        async for size in self.file_sizes():
-            yield size
-        async for size in self.trash.file_sizes():
-            yield size
-        async for size in version_sizes(self.table, self.row):
-            yield size
+        await self.mutate(operations)
 
     @retry_on_conflict
     async def _move_batch(
@@ -384,10 +364,7 @@ class FileTree(SavingTree):
                 *put_entry(new),
             ]
             if entry.is_folder:
-                operations += [
-                    *delete_counter(entry),
-                    PutCell(size_column(target_id, new.name), str(entry.size).encode()),
-                ]
+                operations += [*delete_counter(entry), put_counter(new)]
         if not moved:
             return result
         moved_bytes = sum(entry.size for entry in moved)
@@ -400,7 +377,7 @@ class FileTree(SavingTree):
         operations += add_to_used(0)
         if any(entry.is_folder for entry in [*moved, *overwritten]):
             operations.append(put_tree(self.now()))
-        version = (await self.table.mutate(self.row, operations)).version
+        version = (await self.mutate(operations)).version
         result.done.extend(msgspec.structs.replace(entry, version=version) for entry in moved)
         return result
 
@@ -443,7 +420,7 @@ class FileTree(SavingTree):
         operations += add_to_used(0)
         if any(entry.is_folder for _, entry in found):
             operations.append(put_tree(self.now()))
-        await self.table.mutate(self.row, operations)
+        await self.mutate(operations)
         result.done.extend(entry for _, entry in found)
         return result
 

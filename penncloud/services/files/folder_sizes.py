@@ -10,8 +10,6 @@ do not slow each other down.
 The column after a counter, with a zero byte added, has the Unix time at which something below the folder was
 last added, replaced, moved or deleted. It counts only if it was written after the folder's entry. So a time
 that a client sets in the entry is valid until the contents change again.
-
-Version 0.2 had no such counters. `count_folder_sizes` adds them at the next cleanup.
 """
 
 from __future__ import annotations
@@ -27,7 +25,6 @@ from penncloud.services.files.entries import ROOT, Entry, Folder
 from penncloud.store.table import (
     AddToCell,
     Cell,
-    Conflict,
     DeleteCell,
     IfVersion,
     PutCell,
@@ -38,11 +35,8 @@ from penncloud.store.table import (
 )
 
 ROOT_SIZE: Final = b"size"
-_IS_COUNTED: Final = b"sizes-counted"
 _KEY_BYTES: Final = 255
-# One mutation may have 256 sub-operations.
-_COUNTED_AT_ONCE: Final = 250
-# For the same reason, a change sets the time of only so many folders at each end of a long path.
+# A mutation has at most 256 sub-operations, so it sets only so many times at each end of a long path.
 TIMED_LEVELS: Final = 12
 
 
@@ -80,6 +74,11 @@ def add_to_sizes(*changes: tuple[Folder, int], now: float | None = None) -> list
         *(AddToCell(column, size_bytes) for column, size_bytes in added.items()),
         *(PutCell(column, time) for column, time in times.items()),
     ]
+
+
+def put_counter(folder: Entry) -> PutCell:
+    """Return the operation that stores the size of a folder at the place of its entry."""
+    return PutCell(size_column(folder.folder, folder.name), b"%d" % folder.size)
 
 
 def delete_counter(folder: Entry) -> list[SubOperation]:
@@ -126,52 +125,6 @@ async def counter_versions(table: Table, row: bytes, folder_id: str) -> dict[byt
     """Return the versions of the counters of the subfolders of a folder, or with "" of all folders."""
     prefix = f"size/{folder_id}/".encode() if folder_id else b"size/"
     return {cell.col: cell.version async for cell in scan_all(table, row, prefix)}
-
-
-async def count_folder_sizes(table: Table, row: bytes) -> None:
-    """Write the counters of all folders, unless that was done before.
-
-    Does nothing if files are changed meanwhile. Then the next cleanup does it.
-    """
-    if await table.get(row, _IS_COUNTED) is not None:
-        return
-    root = await table.get(row, ROOT_SIZE)
-    version = 0 if root is None else root.version
-    total, counters = await _sum_sizes(table, row)
-    cells = [PutCell(column, str(size).encode()) for column, size in counters.items()]
-    cells.append(PutCell(_IS_COUNTED, b""))
-    for start in range(0, len(cells), _COUNTED_AT_ONCE):
-        operations: list[SubOperation] = [
-            IfVersion(ROOT_SIZE, version),
-            PutCell(ROOT_SIZE, str(total).encode()),
-            *cells[start : start + _COUNTED_AT_ONCE],
-        ]
-        try:
-            version = (await table.mutate(row, operations)).version
-        except Conflict:
-            return
-
-
-async def _sum_sizes(table: Table, row: bytes) -> tuple[int, dict[bytes, int]]:
-    """Return the total size of the tree, and the values of all other counters."""
-    files: defaultdict[str, int] = defaultdict(int)
-    folders: defaultdict[str, list[Entry]] = defaultdict(list)
-    async for cell in scan_all(table, row, b"e/"):
-        folder_id = cell.col.split(b"/", 2)[1].decode()
-        entry = msgspec.json.decode(cell.value, type=Entry)
-        if entry.is_folder:
-            folders[folder_id].append(entry)
-        else:
-            files[folder_id] += entry.size
-    # Every folder comes after the one that contains it.
-    found = [("", Entry(ROOT, "", "folder", 0.0))]
-    for _, folder in found:
-        found += [(folder.id, child) for child in folders[folder.id]]
-    counters: dict[bytes, int] = {}
-    for parent, folder in reversed(found[1:]):
-        counters[size_column(parent, folder.name)] = files[folder.id]
-        files[parent] += files[folder.id]
-    return files[ROOT], counters
 
 
 def _ids_above(folder: Folder) -> list[str]:

@@ -378,28 +378,27 @@ class PartialUploads:
                 *self._blobs.delete_operations(part.blob),
                 *_subtract(upload, part),
             ]
-            await self._table.mutate(self._row, operations)
+            await self._tree.mutate(operations)
 
     @retry_on_conflict
     async def cancel(self, upload_id: str) -> None:
         """Delete an unfinished upload. Raises NoSuchUpload, AlreadyStored."""
         await self._cancel(await self.find(upload_id))
 
-    async def clean_up(self) -> None:
-        """Delete expired uploads, and the parts of completed and cancelled uploads."""
+    async def clean_up(self) -> float | None:
+        """Delete expired uploads, and the parts of completed and cancelled uploads.
+
+        Return the Unix time at which there is more to do, if any.
+        """
+        due: list[float | None] = []
         async for cell in scan_all(self._table, self._row, _UPLOADS):
-            upload = _upload(cell)
-            # Conflict: the upload is being continued, or another server cleans up.
-            with contextlib.suppress(Conflict):
-                if upload.state == "creating":
-                    if self._environment.now() - upload.active < _CREATION_S:
-                        continue
-                    upload = await self._end_creation(upload)
-                if upload.state != "open":
-                    await self._delete_parts(upload)
-                elif await self._is_expired(upload):
-                    await self._cancel(upload)
+            try:
+                due.append(await self._clean_up(_upload(cell)))
+            except Conflict:
+                # The upload is being continued, or another server cleans up.
+                due.append(self._environment.now())
         await self._delete_counters()
+        return min(filter(None, due), default=None)
 
     # For the writers
 
@@ -416,7 +415,7 @@ class PartialUploads:
         self, upload: PartialUpload, number: int, size_bytes: int = 0
     ) -> PartWriter:
         free_bytes = await self.check_space(upload.destination, size_bytes)
-        writer = await self._blobs.create(self._row)
+        writer = await self._tree.create_blob()
         return PartWriter(
             upload, number, writer, self._environment.now(), uploads=self, free_bytes=free_bytes
         )
@@ -445,7 +444,7 @@ class PartialUploads:
             operations += self._blobs.delete_operations(replaced.blob)
             operations += _subtract(part.upload, replaced)
         try:
-            await self._table.mutate(self._row, [*operations, *count])
+            await self._tree.mutate([*operations, *count])
         except LimitExceeded as error:
             # Another write has taken the space since it was checked.
             raise Conflict(0, None) from error
@@ -484,9 +483,7 @@ class PartialUploads:
                 return
             # Conflict: a part has just been stored.
             with contextlib.suppress(Conflict):
-                await self._table.mutate(
-                    self._row, [IfVersion(cell.col, cell.version), DeleteCell(cell.col)]
-                )
+                await self._tree.mutate([IfVersion(cell.col, cell.version), DeleteCell(cell.col)])
 
     async def _exclude_others(self, upload_id: str) -> PartialUpload:
         """Return the upload after changing its version, so that parts started before cannot be stored."""
@@ -509,9 +506,9 @@ class PartialUploads:
     async def _change(self, upload: PartialUpload, **changes: Any) -> PartialUpload:
         """Write an upload and return it. Raises Conflict if it has another version."""
         upload = msgspec.structs.replace(upload, **changes)
-        version = await self._table.put_if_version(
-            self._row, _upload_column(upload.id), upload.version, _encode(upload)
-        )
+        column = _upload_column(upload.id)
+        operations = IfVersion(column, upload.version), PutCell(column, _encode(upload))
+        version = (await self._tree.mutate(operations)).version
         return msgspec.structs.replace(upload, version=version)
 
     async def _end_creation(self, upload: PartialUpload) -> PartialUpload:
@@ -522,11 +519,20 @@ class PartialUploads:
             return await self._change(upload, state="open", owner="", blob="")
         return await self._change(upload, state="stored")
 
-    async def _is_expired(self, upload: PartialUpload) -> bool:
-        if not self._is_old(upload.active):
-            return False
-        parts = scan_all(self._table, self._row, _part_prefix(upload))
-        return all([self._is_old(_part(cell).stored) async for cell in parts])
+    async def _clean_up(self, upload: PartialUpload) -> float | None:
+        if upload.state == "creating":
+            if self._environment.now() < upload.active + _CREATION_S:
+                return upload.active + _CREATION_S
+            upload = await self._end_creation(upload)
+        active = upload.active
+        if upload.state != "open":
+            await self._delete_parts(upload)
+        elif self._is_old(active):
+            async for cell in scan_all(self._table, self._row, _part_prefix(upload)):
+                active = max(active, _part(cell).stored)
+            if self._is_old(active):
+                await self._cancel(upload)
+        return None if upload.state == "cancelled" or self._is_old(active) else active + EXPIRE_S
 
     def _is_old(self, time: float) -> bool:
         return self._environment.now() - time >= EXPIRE_S
@@ -565,7 +571,7 @@ class PartialUploads:
                 column = _upload_column(ended.id)
                 operations += [IfVersion(column, ended.version), DeleteCell(column)]
             if operations:
-                await self._table.mutate(self._row, operations)
+                await self._tree.mutate(operations)
 
 
 @frozen

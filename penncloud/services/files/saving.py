@@ -80,7 +80,7 @@ class SavingTree(UploadTree):
             *add_to_sizes((folder, -file.size), now=now),
             *add_to_used(0),
         ]
-        await self.table.mutate(self.row, operations)
+        await self.mutate(operations)
 
     async def _move_content(
         self,
@@ -106,7 +106,7 @@ class SavingTree(UploadTree):
             aside = await find_aside(self, target.id, name, self.actor, now)
             if aside is None or aside.entry.owner or aside.entry.id == file.id:
                 return None
-            new, operations = aside.hand_over(new, new_id(self._environment), now)
+            new, operations = aside.hand_over(new, new_id(self.environment), now)
             sizes.append((aside.folder, 0))
         elif existing.is_own_file and not is_backup_name(name, file.name):
             operations = await self._replace_operations(existing, existing.size > 0)
@@ -125,7 +125,7 @@ class SavingTree(UploadTree):
             *add_to_sizes(*sizes, now=now),
             *add_to_used(0),
         ]
-        result = await self.table.mutate(self.row, operations)
+        result = await self.mutate(operations)
         return msgspec.structs.replace(new, version=result.version)
 
     async def _end_file(self, folder: Folder, file: Entry) -> list[SubOperation]:
@@ -169,5 +169,5 @@ class SavingTree(UploadTree):
             *add_to_sizes((folder, -entry.size), now=self.now()),
             *add_to_used(0),
         ]
-        await self.table.mutate(self.row, operations)
+        await self.mutate(operations)
         return True

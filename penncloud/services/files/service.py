@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
-from penncloud.services.files.folder_sizes import count_folder_sizes
+from penncloud.services.files.aside import delete_old_marks
 from penncloud.services.files.home import Home
-from penncloud.services.files.partial_uploads import PartialUploads, part_sizes
+from penncloud.services.files.partial_uploads import PartialUploads
+from penncloud.services.files.tree import CLEANUP
 from penncloud.services.files.trees import Trees
-from penncloud.services.identity.quotas import compute_used
 
 
 class Files(Trees):
@@ -21,16 +19,18 @@ class Files(Trees):
     def partial_uploads(self, user: str) -> PartialUploads:
         return PartialUploads(self, user)
 
-    async def clean_up(self, owner: str) -> None:
-        """Delete data of an owner that is no longer used."""
+    async def clean_up(self, owner: str) -> float | None:
+        """Delete data of an owner that is no longer used. Return the Unix time when there is more, if any."""
         tree = self.tree(owner)
-
-        async def sizes() -> AsyncIterator[int]:
-            for source in (tree.sizes(), part_sizes(tree.table, tree.row)):
-                async for size in source:
-                    yield size
-
-        await self.partial_uploads(owner).clean_up()
-        await tree.clean_up()
-        await compute_used(tree.table, tree.row, sizes)
-        await count_folder_sizes(tree.table, tree.row)
+        due = [
+            await self.partial_uploads(owner).clean_up(),
+            await tree.trash.delete_expired(),
+            None if await tree.trash.delete_detached() else tree.now(),
+            await tree.forget_old_uploads(),
+            await delete_old_marks(tree, tree.now()),
+        ]
+        await self.blobs.collect(tree.row)
+        due.append(await self.blobs.next_collection(tree.row))
+        first = min(filter(None, due), default=None)
+        # Things that expire one after the other share a run.
+        return None if first is None else max(first, tree.now() + CLEANUP.delay_s)

@@ -10,10 +10,9 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.services.base.blobs import Blobs
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.files.trash import Trash
-from penncloud.services.files.tree import Tree
+from penncloud.services.files.tree import WritableTree
 from penncloud.services.files.versions import (
     FileVersion,
     all_versions,
@@ -58,9 +57,8 @@ class Space:
     `replaced_bytes` is the size of a content that the write replaces. It is deleted if it cannot be kept.
     """
 
-    _tree: Tree
+    _tree: WritableTree
     _trash: Trash
-    _blobs: Blobs
     _quotas: Quotas
     _is_owner: bool
 
@@ -110,20 +108,19 @@ class Space:
         while freed < missing:
             freed += versions[count][1].size
             count += 1
-        await delete_versions(self._tree.table, self._tree.row, versions[:count], self._blobs)
+        await delete_versions(self._tree, versions[:count])
         return usage.without(FILES, freed)
 
     @retry_on_conflict
     async def delete_all_versions(self) -> None:
         """Delete the earlier contents of all files."""
-        table, row = self._tree.table, self._tree.row
         batch: list[tuple[str, FileVersion]] = []
-        async for version in all_versions(table, row):
+        async for version in all_versions(self._tree.table, self._tree.row):
             batch.append(version)
             if len(batch) == _BATCH_VERSIONS:
-                await delete_versions(table, row, batch, self._blobs)
+                await delete_versions(self._tree, batch)
                 batch = []
-        await delete_versions(table, row, batch, self._blobs)
+        await delete_versions(self._tree, batch)
 
     async def _oldest_versions(self) -> list[tuple[str, FileVersion]]:
         """Return the versions that this writer may delete, with the ids of their files, oldest first."""

@@ -18,8 +18,6 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.environment import Environment
-from penncloud.services.base.blobs import Blobs
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.files.entries import (
     ROOT,
@@ -32,6 +30,7 @@ from penncloud.services.files.entries import (
 from penncloud.services.files.folder_sizes import (
     add_to_sizes,
     delete_counter,
+    put_counter,
     size_column,
     time_column,
 )
@@ -41,6 +40,7 @@ from penncloud.services.files.tree import (
     TRASH,
     TREE,
     Tree,
+    WritableTree,
     delete_entry,
     delete_node,
     if_name_unchanged,
@@ -118,27 +118,33 @@ def move_to_trash(
 async def take_from_trash(tree: Tree, entry_id: str) -> list[SubOperation]:
     """Return operations that remove an entry from the trash, if it is there, but not its content."""
     operations: list[SubOperation] = []
-    async for cell in scan_all(tree.table, tree.row, _TRASH):
-        trashed = _decode(cell)
+    async for trashed in all_trashed(tree):
         if trashed.entry.id == entry_id:
+            column = _column(trashed.id)
             operations += [
-                IfVersion(cell.col, cell.version),
-                DeleteCell(cell.col),
+                IfVersion(column, trashed.version),
+                DeleteCell(column),
                 delete_node(trashed.entry),
             ]
     return operations
 
 
+async def all_trashed(tree: Tree) -> AsyncIterator[TrashedEntry]:
+    """Yield the entries of the trash, the oldest first."""
+    async for cell in scan_all(tree.table, tree.row, _TRASH):
+        yield _decode(cell)
+
+
 class Trash:
     """The deleted files and folders of one user."""
 
-    def __init__(self, tree: Tree, blobs: Blobs, environment: Environment) -> None:
+    def __init__(self, tree: WritableTree) -> None:
         self._tree = tree
         self._table = tree.table
         self._row = tree.row
-        self._blobs = blobs
-        self._environment = environment
-        self._now = environment.now
+        self._blobs = tree.blobs
+        self._environment = tree.environment
+        self._now = tree.now
 
     async def entries(self, cursor: str | None = None, limit: int = 200) -> TrashPage:
         """Return up to `limit` deleted entries, the latest first. Raises NoSuchEntry for a bad cursor."""
@@ -185,8 +191,8 @@ class Trash:
             *add_to_used(0),
         ]
         if entry.is_folder:
-            operations.append(PutCell(size_column(folder.id, name), str(entry.size).encode()))
-        result = await self._table.mutate(self._row, operations)
+            operations.append(put_counter(entry))
+        result = await self._tree.mutate(operations)
         return msgspec.structs.replace(entry, version=result.version)
 
     @retry_on_conflict
@@ -218,7 +224,7 @@ class Trash:
             ),
             *add_to_used(0),
         ]
-        await self._table.mutate(self._row, operations)
+        await self._tree.mutate(operations)
         return separated.id
 
     async def delete_forever(self, trash_ids: Iterable[str]) -> None:
@@ -235,27 +241,24 @@ class Trash:
         """Permanently delete everything that is in the trash now."""
         await self._delete_until(self._now())
 
-    async def delete_expired(self) -> None:
-        """Permanently delete entries that have been in the trash for `KEPT_S`."""
+    async def delete_expired(self) -> float | None:
+        """Permanently delete entries older than `KEPT_S`. Return the Unix time when the next one is."""
         await self._delete_until(self._now() - KEPT_S)
+        page = await self._table.scan(self._row, _TRASH, prefix_stop(_TRASH), limit=1)
+        return _decode(page.cells[0]).deleted + KEPT_S if page.cells else None
 
-    async def delete_detached(self) -> None:
-        """Delete the contents of folders that were deleted permanently."""
-        for _ in range(_MAX_CLEAN_UP_BATCHES):
-            if not await self._delete_contents():
-                break
+    async def delete_detached(self) -> bool:
+        """Delete the contents of folders that were deleted permanently. Return whether all are gone."""
+        # Conflict: another server is cleaning up the same folder.
+        with contextlib.suppress(Conflict):
+            for _ in range(_MAX_CLEAN_UP_BATCHES):
+                if not await self._delete_contents():
+                    return True
+        return False
 
     async def size(self) -> int:
         """Return the total size of the deleted files, without their versions."""
-        cells = scan_all(self._table, self._row, _TRASH)
-        return sum([_decode(cell).entry.size async for cell in cells])
-
-    async def file_sizes(self) -> AsyncIterator[int]:
-        """Yield the sizes of the deleted files that are not in folders."""
-        async for cell in scan_all(self._table, self._row, _TRASH):
-            trashed = _decode(cell)
-            if not trashed.entry.is_folder:
-                yield trashed.entry.size
+        return sum([trashed.entry.size async for trashed in all_trashed(self._tree)])
 
     async def _create_path(self, names: Sequence[str], tree_version: int) -> Folder:
         """Return the user's own folder at a path, and create the missing ones. Raises Conflict."""
@@ -274,7 +277,7 @@ class Trash:
                     awaits_folder=True,
                 )
                 operations = [IfVersion(TREE, tree_version), *put_new_folder(entry, folder, now)]
-                await self._table.mutate(self._row, operations)
+                await self._tree.mutate(operations)
             folder = Folder(entry.id, (*folder.path, (entry.id, entry.name)))
         return folder
 
@@ -299,8 +302,8 @@ class Trash:
         for each in trashed:
             await self._delete_versions(each.entry)
         try:
-            await self._table.mutate(
-                self._row, [step for each in trashed for step in self._deletion_operations(each)]
+            await self._tree.mutate(
+                [step for each in trashed for step in self._deletion_operations(each)]
             )
         except Conflict:
             if len(trashed) > 1:
@@ -333,10 +336,10 @@ class Trash:
         for version in await read_versions(self._table, self._row, entry.id):
             # Conflict: another server has deleted it.
             with contextlib.suppress(Conflict):
-                await self._table.mutate(self._row, delete_version(entry.id, version, self._blobs))
+                await self._tree.mutate(delete_version(entry.id, version, self._blobs))
 
     async def _delete_contents(self) -> bool:
-        """Delete some entries of a detached folder. Return whether there may be more to delete."""
+        """Delete some entries of a detached folder. Return whether there was one. Raises Conflict."""
         marks = await self._table.scan(self._row, DETACHED, prefix_stop(DETACHED), limit=1)
         if not marks.cells:
             return False
@@ -356,10 +359,7 @@ class Trash:
                 operations += [DeleteCell(counter), DeleteCell(time_column(counter))]
         if contents.cursor is None:
             operations.append(DeleteCell(mark.col))
-        try:
-            await self._table.mutate(self._row, operations)
-        except Conflict:
-            return False  # Another server is cleaning up the same folder.
+        await self._tree.mutate(operations)
         return True
 
 

@@ -24,7 +24,9 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base import base64url
+from penncloud.services.base.blobs import Blobs, BlobWriter
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.jobs import JobKind, Jobs
 from penncloud.services.files.entries import (
     ROOT,
     BadName,
@@ -41,6 +43,7 @@ from penncloud.services.files.folder_sizes import (
     ROOT_SIZE,
     add_to_sizes,
     counter_versions,
+    put_counter,
     size_column,
     sort_key,
     time_column,
@@ -52,6 +55,7 @@ from penncloud.store.table import (
     Cell,
     DeleteCell,
     IfVersion,
+    MutationResult,
     PutCell,
     SubOperation,
     Table,
@@ -60,9 +64,15 @@ from penncloud.store.table import (
     scan_all,
 )
 
+CLEANUP: Final = JobKind(
+    "files-cleanup",
+    "Deletes expired trash, abandoned uploads and unused contents of an owner's files.",
+    is_per_owner=True,
+)
+
 # Parent of deleted files and folders.
 TRASH: Final = "trash"
-ENTRIES: Final = b"e/"
+_ENTRIES: Final = b"e/"
 TREE: Final = b"tree"
 DETACHED: Final = b"detached/"
 MOUNTS: Final = b"mount/"
@@ -279,7 +289,7 @@ class Tree:
         This is much faster than reading the entries. A subfolder's version may be older than its names.
         """
         versions = await counter_versions(self.table, self.row, folder_id)
-        prefix = _entries_prefix(folder_id) if folder_id else ENTRIES
+        prefix = _entries_prefix(folder_id) if folder_id else _ENTRIES
         async for cell in scan_all(self.table, self.row, prefix, max_value=_ID_BYTES):
             _, parent_bytes, kind, key, name_bytes = cell.col.split(b"/")
             parent, name = parent_bytes.decode(), name_bytes.decode()
@@ -289,10 +299,35 @@ class Tree:
                 subfolder = subfolder_id, versions.get(size_column(parent, name), 0)
             yield StoredName(parent, name, key, subfolder)
 
-    async def file_sizes(self) -> AsyncIterator[int]:
-        """Yield the sizes of all files in folders, also in deleted ones."""
-        async for cell in scan_all(self.table, self.row, ENTRIES):
-            yield _entry("", cell).size
+    async def all_entries(self) -> AsyncIterator[Entry]:
+        """Yield the entries of all folders, also of deleted ones. Folders do not have their sizes."""
+        async for cell in scan_all(self.table, self.row, _ENTRIES):
+            yield _entry(cell.col.split(b"/", 2)[1].decode(), cell)
+
+    async def exists(self) -> bool:
+        """Return whether anything is stored for the owner."""
+        return bool((await self.table.scan(self.row, limit=1, max_value=0)).cells)
+
+
+class WritableTree(Tree):
+    """A tree with the means to change it. They schedule the cleanup, which finds what a change has left."""
+
+    def __init__(
+        self, table: Table, environment: Environment, blobs: Blobs, jobs: Jobs, user: str
+    ) -> None:
+        super().__init__(table, user)
+        self.environment = environment
+        self.now = environment.now
+        self.blobs = blobs
+        self._jobs = jobs
+
+    async def mutate(self, operations: Sequence[SubOperation]) -> MutationResult:
+        """Change the owner's row, see `Table.mutate`."""
+        return await self._jobs.mutate(self.row, operations, CLEANUP, self.user)
+
+    async def create_blob(self) -> BlobWriter:
+        await self._jobs.expect_change(CLEANUP, self.user)
+        return await self.blobs.create(self.row)
 
 
 def new_id(environment: Environment) -> str:
@@ -330,12 +365,12 @@ def put_entry(entry: Entry) -> list[SubOperation]:
 
 
 def put_new_folder(entry: Entry, parent: Folder, now: float) -> list[SubOperation]:
-    """Return operations that create an empty folder if its name is free."""
+    """Return operations that add a new folder to `parent` if its name is free."""
     return [
         *if_name_unchanged(parent.id, entry.name, None),
         *put_entry(entry),
-        PutCell(size_column(parent.id, entry.name), b"0"),
-        *add_to_sizes((parent, 0), now=now),
+        put_counter(entry),
+        *add_to_sizes((parent, entry.size), now=now),
     ]
 
 

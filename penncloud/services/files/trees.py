@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base.blobs import Blobs
+from penncloud.services.base.jobs import Jobs
 from penncloud.services.base.locks import Locks, Path
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.name_search import NameSearch
@@ -16,16 +17,25 @@ from penncloud.store.table import Table
 class Trees:
     """The trees of all owners, who are users or groups."""
 
-    def __init__(self, table: Table, environment: Environment, quotas: Quotas) -> None:
+    def __init__(self, table: Table, environment: Environment, jobs: Jobs, quotas: Quotas) -> None:
         self.table = table
         self.environment = environment
         self.blobs = Blobs(table, environment)
         self.names = NameSearch(environment.run_in_thread)
+        self._jobs = jobs
         self._quotas = quotas
 
     def tree(self, owner: str, actor: str = "") -> FileTree:
         """Return the files that belong to an owner. `actor` is who changes them, if that is somebody else."""
-        return FileTree(self.table, self.environment, self.blobs, self._quotas, owner, actor=actor)
+        return FileTree(
+            self.table,
+            self.environment,
+            self.blobs,
+            self._jobs,
+            owner,
+            quotas=self._quotas,
+            actor=actor,
+        )
 
     def shares(self, owner: str) -> Shares:
         return Shares(self.table, self.environment, owner)

@@ -12,6 +12,7 @@ from penncloud.platform.environment import Environment
 from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter, UploadExpired
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
+from penncloud.services.base.jobs import Jobs
 from penncloud.services.files.aside import SAVING_S, Aside, find_aside
 from penncloud.services.files.entries import (
     AlreadyStored,
@@ -31,7 +32,7 @@ from penncloud.services.files.tree import (
     RECENT,
     TREE,
     UPLOADED,
-    Tree,
+    WritableTree,
     if_name_unchanged,
     new_id,
     put_entry,
@@ -121,7 +122,7 @@ class RecentUpload:
     entry: Entry
 
 
-class UploadTree(Tree):
+class UploadTree(WritableTree):
     """A user's tree to which files can be added. `actor` is who does that: a user, or `VISITOR`."""
 
     def __init__(
@@ -129,18 +130,16 @@ class UploadTree(Tree):
         table: Table,
         environment: Environment,
         blobs: Blobs,
-        quotas: Quotas,
+        jobs: Jobs,
         user: str,
         *,
+        quotas: Quotas,
         actor: str = "",
     ) -> None:
-        super().__init__(table, user)
-        self.trash = Trash(self, blobs, environment)
+        super().__init__(table, environment, blobs, jobs, user)
+        self.trash = Trash(self)
         self.actor = actor or user
-        self.space = Space(self, self.trash, blobs, quotas, is_owner=self.actor == user)
-        self._environment = environment
-        self._blobs = blobs
-        self.now = environment.now
+        self.space = Space(self, self.trash, quotas, is_owner=self.actor == user)
         self._uploads = IdempotencyMarks(table, self.row, UPLOADED, environment.now)
 
     async def upload(
@@ -162,9 +161,9 @@ class UploadTree(Tree):
         file = NewFile(folder_id, clean_name(name), started=self.now(), **options)
         replaced_bytes = await self._check_upload(file, upload_id)
         free_bytes = await self.space.check(size_bytes, replaced_bytes)
-        writer = await self._blobs.create(self.row)
+        writer = await self.create_blob()
         return Upload(
-            upload_id or new_id(self._environment), writer, file, free_bytes, replaced_bytes, self
+            upload_id or new_id(self.environment), writer, file, free_bytes, replaced_bytes, self
         )
 
     async def _check_upload(self, file: NewFile, upload_id: str) -> int:
@@ -188,8 +187,8 @@ class UploadTree(Tree):
         `upload_id` returns the first file.
         """
         file = NewFile(folder_id, clean_name(name), **options)
-        blob = self._blobs.create_inline(self.row, content)
-        return await self.store_file(file, upload_id or new_id(self._environment), blob.ref, blob)
+        blob = self.blobs.create_inline(self.row, content)
+        return await self.store_file(file, upload_id or new_id(self.environment), blob.ref, blob)
 
     async def uploaded(self, upload_id: str) -> Entry | None:
         """Return the file that an upload created in the last days, as it was then, or None."""
@@ -232,6 +231,14 @@ class UploadTree(Tree):
             del ids[:count]
         return found
 
+    async def forget_old_uploads(self) -> float | None:
+        """Delete the records of old uploads. Return the Unix time when the next one expires, if any."""
+        latest = await self._recent(_RECENT_UPLOADS)
+        if latest.more:
+            await delete_all(self.table, self.row, RECENT, latest.cells[-1].col)
+        await self._uploads.delete_expired()
+        return await self._uploads.next_expiry()
+
     @retry_on_conflict
     async def store_file(
         self, file: NewFile, upload_id: str, content: BlobRef, uploaded: UploadedContent
@@ -268,7 +275,7 @@ class UploadTree(Tree):
             raise NameTaken(aside.entry)  # `Home` stores it in the tree of the owner.
         now = self.now()
         entry = Entry(
-            new_id(self._environment) if replaced is None else replaced.id,
+            new_id(self.environment) if replaced is None else replaced.id,
             name,
             "file",
             now if file.modified is None else file.modified,
@@ -300,7 +307,7 @@ class UploadTree(Tree):
                 created=replaced.created if file.created is None else file.created,
             )
         elif aside is not None:
-            entry, operations = aside.hand_over(entry, new_id(self._environment), now)
+            entry, operations = aside.hand_over(entry, new_id(self.environment), now)
             sizes.append((aside.folder, 0))
         recent = add_to_recent(entry, now)
         operations += [
@@ -314,7 +321,7 @@ class UploadTree(Tree):
             *add_to_used(added_bytes, usage.maximum(FILES)),
         ]
         try:
-            result = await self.table.mutate(self.row, operations)
+            result = await self.mutate(operations)
         except Conflict:
             await uploaded.check_not_expired()
             raise
@@ -333,12 +340,12 @@ class UploadTree(Tree):
         if replaced.has_versions:
             versions = await read_versions(self.table, self.row, replaced.id)
             for version in superfluous_versions(versions, now)[:_MAX_DELETED_VERSIONS]:
-                operations += delete_version(replaced.id, version, self._blobs)
+                operations += delete_version(replaced.id, version, self.blobs)
         if keeps_version:
             return [*operations, append_version(replaced, now)]
         return [
             *operations,
-            *self._blobs.delete_operations(replaced.blob),
+            *self.blobs.delete_operations(replaced.blob),
             *add_to_used(-replaced.size),
         ]
 
@@ -379,11 +386,6 @@ class UploadTree(Tree):
         return await self.table.scan(
             self.row, RECENT, prefix_stop(RECENT), limit=limit, reverse=True
         )
-
-    async def _delete_old_recent(self) -> None:
-        latest = await self._recent(_RECENT_UPLOADS)
-        if latest.more:
-            await delete_all(self.table, self.row, RECENT, latest.cells[-1].col)
 
     async def _check_not_stored(self, upload_id: str) -> None:
         entry = await self.uploaded(upload_id) if upload_id else None

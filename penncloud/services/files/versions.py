@@ -16,6 +16,7 @@ import msgspec
 
 from penncloud.services.base.blobs import BlobRef, Blobs
 from penncloud.services.files.entries import Entry
+from penncloud.services.files.tree import WritableTree
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import (
     AppendCell,
@@ -82,13 +83,11 @@ async def all_versions(table: Table, row: bytes) -> AsyncIterator[tuple[str, Fil
         yield cell.col.split(b"/")[1].decode(), _decode(cell)
 
 
-async def delete_versions(
-    table: Table, row: bytes, versions: Sequence[tuple[str, FileVersion]], blobs: Blobs
-) -> None:
+async def delete_versions(tree: WritableTree, versions: Sequence[tuple[str, FileVersion]]) -> None:
     """Delete versions, given with the ids of their files. Raises Conflict if one no longer exists."""
     for start in range(0, len(versions), _DELETED_AT_ONCE):
         batch = versions[start : start + _DELETED_AT_ONCE]
-        await table.mutate(row, [step for each in batch for step in delete_version(*each, blobs)])
+        await tree.mutate([step for each in batch for step in delete_version(*each, tree.blobs)])
 
 
 def delete_version(file_id: str, version: FileVersion, blobs: Blobs) -> list[SubOperation]:

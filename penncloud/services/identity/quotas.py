@@ -4,15 +4,12 @@ A row whose kind `is_counted` has the counter `used`, which every mutation chang
 A mutation changes only one row, so a counter's maximum is what the other features left when the usage was
 read. Writes to different features at the same time can thus exceed the quota, and so can mail, which is
 checked before it is received. The quota itself is a field of the account or group.
-
-Version 0.2 had no counters. `compute_used` computes one, and then writes the empty cell `counted`.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property
-from typing import Final
 
 from attrs import evolve, frozen
 
@@ -33,10 +30,6 @@ from penncloud.store.table import (
     Table,
 )
 from penncloud.store.wire.limits import MAX_COUNTER
-
-_COUNTED: Final = b"counted"
-# The sizes are added up again if they change meanwhile, at most so many times. Then the next cleanup tries.
-_ATTEMPTS: Final = 5
 
 
 class QuotaExceeded(PennCloudError):
@@ -169,27 +162,6 @@ class Quotas:
 def add_to_used(size_bytes: int, maximum: int = MAX_COUNTER) -> list[SubOperation]:
     """Return the operations that count added data, or removed data if the size is negative.
 
-    Moving data within its row needs them too, with 0, so that `compute_used` notices it.
+    Moving data within its row needs them too, with 0, so that a migration that sums it up notices that.
     """
     return [AddToCell(USED, size_bytes, maximum)]
-
-
-async def compute_used(table: Table, row: bytes, sizes: Callable[[], AsyncIterator[int]]) -> None:
-    """Compute the counter of a row if that was not done before. `sizes` yields all sizes."""
-    if await table.get(row, _COUNTED) is not None:
-        return
-    for _ in range(_ATTEMPTS):
-        used = await table.get(row, USED)
-        total = 0
-        async for size in sizes():
-            total += size
-        operations: list[SubOperation] = [
-            IfVersion(USED, 0 if used is None else used.version),
-            PutCell(USED, str(total).encode()),
-            PutCell(_COUNTED, b""),
-        ]
-        try:
-            await table.mutate(row, operations)
-        except Conflict:
-            continue  # Data was added, moved or removed meanwhile.
-        return

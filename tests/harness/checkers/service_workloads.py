@@ -123,9 +123,7 @@ class Files(Registers):
         self._keys = [f"{n}.txt" for n in range(rng.choice((1, 3, 8)))]
 
     def _tree(self, access: Access) -> FileTree:
-        table, environment = access.table, access.environment
-        blobs = Blobs(table, environment)
-        return FileTree(table, environment, blobs, cloud_on(table).quotas, self._user)
+        return cloud_on(access.table, access.environment).files.tree(self._user)
 
     async def step(self, user: User) -> None:
         key = user.rng.choice(self._keys)
