@@ -202,7 +202,6 @@ class OneClientMachine(RuleBasedStateMachine):
         if not hasattr(self, "both"):
             return
         world = self.both.world
-        run_now(world.migrate())
         run_now(world.home.trash.empty())
         run_now(world.files.clean_up("ann"))
         world.time += 5 * 86_400
@@ -218,12 +217,13 @@ class OneClientMachine(RuleBasedStateMachine):
         size = sum(len(entry.data or b"") for entry in entries)
         assert usage.total == size + sum(versions)
         assert run_now(world.home.root()).size == size
-        others = (b"tree", b"used", b"counted", b"recent", b"sizes-counted", b"version", b"content")
+        others = (b"tree", b"used", b"recent", b"version", b"content")
         columns = [col for col in columns if col.partition(b"/")[0] not in others]
         counters = {col for col in columns if col.startswith(b"size")}
         columns = [col for col in columns if not (col.endswith(b"\0") and col[:-1] in counters)]
         folders = sum(entry.data is None for entry in entries)
-        assert len(columns) == 1 + 2 * len(entries) + folders, columns
+        columns = [col for col in columns if col != b"size"]
+        assert len(columns) == 2 * len(entries) + folders, columns
 
     async def version_sizes(self) -> list[int]:
         return [size async for size in version_sizes(self.both.world.table, ROW)]
