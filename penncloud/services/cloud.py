@@ -8,7 +8,7 @@ from typing import Final
 
 from argon2 import PasswordHasher
 
-from penncloud.platform.config import Cluster, Role
+from penncloud.platform.config import Cluster, Http, Role
 from penncloud.platform.environment import Environment
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.feature import BaseFeature
@@ -18,6 +18,7 @@ from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.common import Common
 from penncloud.services.files.feature import FilesFeature
+from penncloud.services.files.sharing import Sharing
 from penncloud.services.identity.administration import UserAdministration
 from penncloud.services.identity.api_tokens import ApiTokens
 from penncloud.services.identity.feature import IdentityFeature
@@ -25,6 +26,7 @@ from penncloud.services.identity.names import next_owners
 from penncloud.services.leaving.feature import LeavingFeature
 from penncloud.services.mail.administration import MailAdministration
 from penncloud.services.mail.feature import MailFeature
+from penncloud.services.mail.sending import Sending
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 
@@ -37,6 +39,7 @@ FEATURES: Final = (
     LeavingFeature,
 )
 DECLARATIONS: Final[Sequence[type[Feature]]] = (BaseFeature, IdentityFeature, *FEATURES)
+FEATURE_SCOPES: Final = tuple(each.name for each in FEATURES if each.has_pages)
 
 
 def find_row_kind(row: bytes) -> RowKind | None:
@@ -75,8 +78,15 @@ class Cloud(Common):
         self.chat = self.feature(ChatFeature).room
         self.deletions = self.feature(LeavingFeature).deletions
         self.exports = self.feature(LeavingFeature).exports
-        scopes = [each.name for each in self.features if each.has_pages]
-        self.api_tokens = ApiTokens(table, environment, self.audit, scopes)
+        self.sharing = Sharing(
+            self.files,
+            self.accounts.passwords,
+            self.throttle,
+            self.mail.notices.send_to_user,
+            (role if isinstance(role, Http) else Http()).lb_url,
+        )
+        self.sending = Sending(environment, self.mail.delivery, self.mail.outbox)
+        self.api_tokens = ApiTokens(table, environment, self.audit, FEATURE_SCOPES)
         self.user_admin = UserAdministration(
             self.accounts,
             self.authenticator,

@@ -11,8 +11,7 @@ from urllib.parse import urlencode
 from twisted.internet.defer import Deferred
 
 from penncloud.services.base.throttle import Limit
-from penncloud.services.files import ROOT
-from penncloud.web.files import _shares
+from penncloud.services.files import ROOT, sharing
 from tests.web.frontend import Answer, Browser
 from tests.web.test_files import Client, FilesCase
 from tests.web.test_files_pages import HTML, trash_ids
@@ -108,7 +107,7 @@ class DialogTests(SharingCase):
 
     async def test_number_of_mails_is_limited(self) -> None:
         """Sharing again and again does not fill the mailbox of another user."""
-        self.patch(_shares, "_NOTICE_LIMIT", Limit("share-notice", events=2, window_s=86_400))
+        self.patch(sharing, "NOTICE_LIMIT", Limit("share-notice", events=2, window_s=86_400))
         for _ in range(4):
             await self.share("share", user="bob")
             await self.share("unshare", user="bob")

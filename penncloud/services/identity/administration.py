@@ -18,6 +18,7 @@ from penncloud.services.base.audit import AuditLog
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.base.times import utc_time
 from penncloud.services.identity.accounts import (
+    ADMIN,
     Account,
     Accounts,
     NoSuchAccount,
@@ -36,6 +37,10 @@ class OwnAccount(PennCloudError):
 
     def __init__(self) -> None:
         super().__init__("You cannot do this with your own account.")
+
+
+class AlwaysAdministrator(PennCloudError):
+    """The account `admin` has its rights through its name."""
 
 
 class Storage(msgspec.Struct, frozen=True):
@@ -58,6 +63,19 @@ class User(msgspec.Struct, frozen=True):
     groups: list[str]
     quota_bytes: int | None
     storage: Storage
+
+
+class UserGroup(msgspec.Struct, frozen=True):
+    """A group of users, which is also a mail address."""
+
+    name: str
+    description: str
+    members: tuple[str, ...]
+
+
+def public_group(group: Group) -> UserGroup:
+    """Return the form for scripts, in the API and in `--json`."""
+    return UserGroup(group.name, group.description, group.members)
 
 
 @frozen
@@ -139,9 +157,13 @@ class UserAdministration:
         return account
 
     async def set_administrator(self, actor: str, name: str, administrator: bool) -> None:
-        """Raises OwnAccount."""
+        """Raises OwnAccount, AlwaysAdministrator."""
         if name == actor and not administrator:
             raise OwnAccount
+        if name == ADMIN and not administrator:
+            raise AlwaysAdministrator(
+                f"{ADMIN} is always an administrator. You can disable the account."
+            )
         await self._accounts.set_administrator(name, administrator)
         action = f"{'grant' if administrator else 'remove'} administrator rights"
         await self._audit.record(actor, action, name)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Final, Literal, get_args
 
+import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
@@ -17,6 +18,13 @@ from penncloud.services.mail.queue import Item, NotChanged, Queue
 
 QueueAction = Literal["retry", "hold", "release", "delete"]
 QUEUE_ACTIONS: Final[tuple[QueueAction, ...]] = get_args(QueueAction)
+
+
+class MailAlias(msgspec.Struct, frozen=True):
+    """An address whose mail goes to the users and groups `targets`. Without a domain, it exists in all."""
+
+    address: str
+    targets: tuple[str, ...]
 
 
 class NotQueued(NotChanged):
@@ -31,6 +39,10 @@ class MailAdministration:
     _aliases: Aliases
     _queue: Queue
     _audit: AuditLog
+
+    async def aliases(self) -> list[MailAlias]:
+        """Return all aliases in the form for scripts, in the API and in `--json`."""
+        return [MailAlias(str(each), each.targets) for each in await self._aliases.all()]
 
     async def put_alias(
         self,

@@ -63,10 +63,7 @@ class AddressPages:
         name = user_name(name, self.domains) if kind == "group" else bare_address(name)
         try:
             members = [] if action == "delete" else user_names(typed_members, self.domains)
-            if kind == "group":
-                await self._change_group(action, name, members, request.login.name)
-            else:
-                await self._change_alias(action, name, members)
+            await self._change(request.login.name, f"{action} {kind}", name, members)
         except NotConfirmed:
             return see_other(request, f"/admin/deletions/{name}")
         except _REFUSALS as error:
@@ -75,26 +72,22 @@ class AddressPages:
             return await self._page(
                 request, error, {"kind": kind, "action": action, "name": name, "members": entered}
             )
-        if (kind, action) != ("group", "delete"):
-            await self.context.cloud.audit.record(request.login.name, f"{action} {kind}", name)
         return see_other(request, f"/admin/addresses?done={action}")
 
-    async def _change_group(self, action: str, name: str, members: list[str], actor: str) -> None:
+    async def _change(self, actor: str, action: str, name: str, members: list[str]) -> None:
+        cloud = self.context.cloud
         match action:
-            case "create":
-                await self.groups.create(name, members=members)
-            case "save":
-                await self.groups.set_members(name, members)
-            case "delete":
-                await self.context.cloud.deletions.delete_group(name, actor=actor)
-
-    async def _change_alias(self, action: str, address: str, targets: list[str]) -> None:
-        if action == "delete":
-            await self.aliases.delete(address)
-            return
-        if action == "create" and address in map(str, await self.aliases.all()):
-            raise BadAlias(f"there is already an alias {address}")
-        await self.aliases.put(address, targets, self.domains)
+            case "create group":
+                await cloud.user_admin.create_group(actor, name, members=members)
+            case "save group":
+                await cloud.user_admin.set_members(actor, name, members)
+            case "delete group":
+                await cloud.deletions.delete_group(name, actor=actor)
+            case "create alias" | "save alias":
+                is_new = action == "create alias"
+                await cloud.mail_admin.put_alias(actor, name, members, self.domains, is_new=is_new)
+            case "delete alias":
+                await cloud.mail_admin.delete_alias(actor, name)
 
     async def _page(
         self,

@@ -25,7 +25,7 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE, Rights
 from penncloud.services.identity.sessions import Session
 from penncloud.services.identity.user_names import user_name
-from penncloud.web.core.application import FORM_BYTES, Application, json_response
+from penncloud.web.core.application import FORM_BYTES, Application, json_response, send_zip_file
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.endpoints import Download, Endpoint, Refusal
 from penncloud.web.core.errors import WebError, sentence
@@ -178,7 +178,7 @@ def _responder(context: WebContext, endpoint: Endpoint) -> Callable[..., Awaitab
         try:
             result = await endpoint.function(Call(context, request.session.rights), **arguments)
             if isinstance(result, Download):
-                await _send(request, result)
+                await send_zip_file(request, result.name, result.pieces)
                 return None
         except PennCloudError as error:
             for refusal in endpoint.refusals:
@@ -224,14 +224,3 @@ def _convert(subject: str, text: str, kind: Any) -> Any:
         return msgspec.convert(text, kind, strict=False)
     except msgspec.ValidationError as error:
         raise WebError(400, f"Invalid {subject}: {error}") from error
-
-
-async def _send(request: WebRequest, download: Download) -> None:
-    # Before the headers, so that an early error gets an ordinary response.
-    first = await anext(download.pieces, b"")
-    request.setHeader("content-type", "application/zip")
-    request.setHeader("content-disposition", f'attachment; filename="{download.name}"')
-    await request.send(first)
-    if request.method != b"HEAD":
-        async for piece in download.pieces:
-            await request.send(piece)

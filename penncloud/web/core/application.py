@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import contextlib
 import math
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from typing import Any, Final, Literal, TypeVar, cast
 from urllib.parse import quote, unquote
 
@@ -377,6 +377,21 @@ class Application(Klein):
 def json_response(request: WebRequest, value: Any) -> bytes:
     request.setHeader(b"content-type", b"application/json")
     return msgspec.json.encode(value)
+
+
+async def send_zip_file(
+    request: WebRequest, name: str, pieces: AsyncGenerator[bytes, None]
+) -> None:
+    """Send a download while it is written. If it fails after its first piece, the connection is aborted."""
+    async with contextlib.aclosing(pieces):
+        # Before the headers, so that an early failure gets an ordinary response.
+        first = await anext(pieces)
+        request.setHeader("content-type", "application/zip")
+        request.setHeader("content-disposition", f'attachment; filename="{name}"')
+        await request.send(first)
+        async for piece in pieces:
+            await request.send(piece)
+    request.finish()
 
 
 def see_other(request: WebRequest, path: str) -> bytes:

@@ -5,7 +5,7 @@
 - `_previews.py`: thumbnails and the viewer
 - `_uploads.py`: uploads in one request
 - `_tus.py`: resumable uploads
-- `_shares.py`: sharing with others, and the public pages of links
+- `_shares.py`, `_api.py`: sharing with others, also in the JSON API, and the public pages of links
 - `_zip.py`, `_zip_format.py`: downloads of folders and selections
 - `_trash.py`, `_search.py`: the pages "Trash", "Recent" and search results
 - `_details.py`: details of a file or folder, the versions of a file, and the page "Storage"
@@ -21,6 +21,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.topics import RowHint
 from penncloud.web.files._actions import Actions
+from penncloud.web.files._api import api
 from penncloud.web.files._details import Details
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import (
@@ -33,7 +34,7 @@ from penncloud.web.files._entries import (
 )
 from penncloud.web.files._previews import MAX_TEXT_BYTES, Previews
 from penncloud.web.files._search import SearchPages
-from penncloud.web.files._shares import LinkPages, ShareDialog, end_of_day, send_share_notice
+from penncloud.web.files._shares import LinkPages, ShareDialog, parse_day
 from penncloud.web.files._trash import TrashActions
 from penncloud.web.files._tus import Tus
 from penncloud.web.files._uploads import Uploads, aborted_on_error
@@ -44,13 +45,12 @@ __all__ = [
     "Previews",
     "aborted_on_error",
     "describe",
-    "end_of_day",
     "has_thumbnail",
     "icon",
     "media_type",
     "mount",
+    "parse_day",
     "send_content",
-    "send_share_notice",
     "url_of",
 ]
 
@@ -97,6 +97,7 @@ def mount(app: Application, context: WebContext) -> None:
     ):
         route(f"/file/{name}", action, methods=["POST"])
 
+    api.mount(app, context)
     dialog = ShareDialog(context, files)
     app.route("/file/share")(dialog.show)
     app.route("/file/share", methods=["POST"])(dialog.change)

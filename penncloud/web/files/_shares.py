@@ -8,15 +8,14 @@ from datetime import date
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-import msgspec
 from attrs import define, field
+from msgspec import UNSET
 
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
 from penncloud.services.files import (
     VISITOR,
-    CannotShare,
     Entry,
     Files,
     FilesError,
@@ -43,28 +42,8 @@ from penncloud.web.files._zip import send_zip
 _DAY_S: Final = 86_400
 _PAGE_ENTRIES: Final = 500
 _SUGGESTED_USERS: Final = 200
-_MAX_USERS_AT_ONCE: Final = 100
-# Mails that one user can cause by sharing files.
-_NOTICE_LIMIT: Final = Limit("share-notice", events=100, window_s=86_400)
 # Wrong passwords for one link from one address.
 _PASSWORD_LIMIT: Final = Limit("link-password", events=10, window_s=600)
-
-
-async def send_share_notice(context: WebContext, owner: str, user: str, entry: Entry) -> None:
-    """Send a mail to a user with whom a file or folder was shared, unless `owner` has caused too many."""
-    throttle = context.cloud.throttle
-    try:
-        await throttle.check(_NOTICE_LIMIT, owner)
-    except TooManyAttempts:
-        return
-    await throttle.add(_NOTICE_LIMIT, owner)
-    kind = "folder" if entry.is_folder else "file"
-    context.cloud.mail.notices.send_to_user(
-        user,
-        f"{owner} shared “{entry.name}” with you",
-        f"{owner} has shared the {kind} “{entry.name}” with you. You find it in your files:\n\n"
-        f"{context.config.lb_url.rstrip('/')}/files/\n",
-    )
 
 
 class ShareDialog:
@@ -92,53 +71,39 @@ class ShareDialog:
         return await self._respond(request, form)
 
     async def _change(self, request: WebRequest, form: Form) -> None:
-        shares = self._files.shares(request.login.name)
+        owner, sharing = request.login.name, self._context.cloud.sharing
+        shares = self._files.shares(owner)
+        password, can_upload = form.text("password", ""), form.text("access", "") == "upload"
         match form.text("do"):
             case "share":
-                await self._share(request, form)
+                entry = await self._entry(request, form)
+                users = user_names(form.text("user", ""), self._context.cluster.domains)
+                if not users:
+                    raise WebError(400, "Enter a username.")
+                await sharing.share(owner, entry, users, can_edit=form.text("role", "") == "edit")
             case "unshare":
                 user = self._context.cloud.mail.delivery.user_name(form.text("user", ""))
                 await shares.unshare((await self._entry(request, form)).id, user)
             case "create-link":
-                await shares.create_link(
-                    await self._entry(request, form), **await self._link_settings(form)
+                await sharing.create_link(
+                    owner,
+                    await self._entry(request, form),
+                    last_day=parse_day(form.text("expires", "")),
+                    password=password,
+                    can_upload=can_upload,
                 )
             case "change-link":
-                link = await shares.find_link(form.text("token"))
-                settings = await self._link_settings(form, link.password_hash)
-                await shares.change_link(msgspec.structs.replace(link, **settings))
+                await sharing.change_link(
+                    owner,
+                    form.text("token"),
+                    last_day=parse_day(form.text("expires", "")),
+                    password=password if password or form.text("remove_password", "") else UNSET,
+                    can_upload=can_upload,
+                )
             case "delete-link":
                 await shares.delete_link(form.text("token"))
             case _:
                 raise WebError(400, "Unknown action.")
-
-    async def _share(self, request: WebRequest, form: Form) -> None:
-        """Share with all users in the field `user`, or with nobody if one of them does not exist."""
-        owner = request.login.name
-        entry = await self._entry(request, form)
-        users = user_names(form.text("user", ""), self._context.cluster.domains)
-        if not users:
-            raise WebError(400, "Enter a username.")
-        if len(users) > _MAX_USERS_AT_ONCE:
-            raise CannotShare(f"enter at most {_MAX_USERS_AT_ONCE} users at a time")
-        shares = self._files.shares(owner)
-        for user in users:
-            await shares.check_recipient(user)
-        for user in users:
-            if await shares.share(entry, user, can_edit=form.text("role", "") == "edit"):
-                await send_share_notice(self._context, owner, user, entry)
-
-    async def _link_settings(self, form: Form, password_hash: str = "") -> dict[str, Any]:
-        """Return the fields of a `Link` that the form sets. Without a new password, it keeps the old one."""
-        if password := form.text("password", ""):
-            password_hash = await self._context.cloud.accounts.passwords.hash(password)
-        elif form.text("remove_password", ""):
-            password_hash = ""
-        return {
-            "expires": end_of_day(form.text("expires", "")),
-            "password_hash": password_hash,
-            "can_upload": form.text("access", "") == "upload",
-        }
 
     async def _entry(self, request: WebRequest, form: Form) -> Entry:
         home = self._files.home(request.login.name)
@@ -343,12 +308,9 @@ def _cookie_name(token: str) -> str:
     return f"link-{token[:8]}"
 
 
-def end_of_day(text: str) -> float | None:
-    """Return the end of a day as a Unix time, or None for an empty text. Raises WebError."""
-    if not text:
-        return None
+def parse_day(text: str) -> date | None:
+    """Return a date, or None for an empty text. Raises WebError."""
     try:
-        day = date.fromisoformat(text)
+        return date.fromisoformat(text) if text else None
     except ValueError as error:
         raise WebError(400, "Enter the date as YYYY-MM-DD.") from error
-    return (day - date(1970, 1, 1)).days * _DAY_S + float(_DAY_S)

@@ -7,6 +7,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.topics import RowHint
 from penncloud.web.mail import _apps
+from penncloud.web.mail._api import api
 from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages
@@ -35,6 +36,7 @@ def mount(app: Application, context: WebContext) -> None:
     compose_pages = ComposePages(context, outbox, mail.drafts, messages, suggestions, composer)
 
     _apps.mount(app, context)
+    api.mount(app, context)
     message_path = "/mail/<folder_id>/<int:uid>"
     app.route("/mail")(mailbox_pages.inbox)
     app.route("/mail/search")(SearchPages(context, local_delivery).search)

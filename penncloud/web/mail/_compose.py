@@ -13,7 +13,6 @@ from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import (
-    BadAddress,
     NamedAddress,
     parse_address,
 )
@@ -21,7 +20,6 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail import mime, plain_text
 from penncloud.services.mail.compose import OutgoingMessage, compose
-from penncloud.services.mail.directions import with_directions
 from penncloud.services.mail.drafts import AlreadySent, Drafts
 from penncloud.services.mail.folders import DRAFTS, INBOX, TRASH
 from penncloud.services.mail.html import embedded_images
@@ -30,12 +28,12 @@ from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.outbox import (
     MailboxesFull,
     Outbox,
-    Submission,
     TooLarge,
     UnknownRecipients,
     max_attachment_bytes,
 )
 from penncloud.services.mail.recipients import RecipientSuggestions
+from penncloud.services.mail.sending import InvalidMessage
 from penncloud.services.mail.sending_limits import TooManyRecipients
 from penncloud.services.mail.typed_addresses import one_line
 from penncloud.web.core.application import json_response, see_other
@@ -49,9 +47,9 @@ from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._draft import TOKEN, Draft, DraftForm
 from penncloud.web.mail._messages import MessageNotFound, Messages, ParsedMessage
-from penncloud.web.mail._outgoing import Composer, InvalidMessage
+from penncloud.web.mail._outgoing import Composer
 from penncloud.web.mail._prefill import OriginalText, StoredAttachment, stored_attachments
-from penncloud.web.mail._recipients import Recipients, draft_recipients, read_recipients
+from penncloud.web.mail._recipients import draft_recipients, read_recipients
 
 # Time in which sending a message can be undone.
 UNDO_S: Final = 10.0
@@ -243,11 +241,14 @@ class ComposePages:
         user = request.login.name
         stored: list[StoredAttachment] = []
         try:
-            recipients = await read_recipients(self._context, draft)
+            recipients = await read_recipients(self._context, [draft.to], [draft.cc], [draft.bcc])
             # If the browser has not received the first response, the draft is already deleted.
             if not await self._outbox.was_sent(user, draft.send_token):
                 stored = await self._stored_attachments(user, draft)
-                await self._send(user, draft, recipients, form, stored)
+                message = await self._composer.message(user, draft, form, stored)
+                await self._context.cloud.sending.send(
+                    user, draft.send_token, draft.sender, recipients, message, delay_s=UNDO_S
+                )
         except _REFUSALS as error:
             return await self._error_response(request, draft, stored, error)
         try:
@@ -367,33 +368,6 @@ class ComposePages:
         request.setResponseCode(422)
         return await self._page(request, draft, stored, sentence(problem))
 
-    async def _send(
-        self,
-        user: str,
-        draft: Draft,
-        recipients: Recipients,
-        form: DraftForm,
-        stored: Sequence[StoredAttachment],
-    ) -> None:
-        sender = await self._sender(user, draft)
-        settings = await self._mailbox(user).settings.read()
-        message = await self._composer.message(user, draft, form, stored)
-        message = evolve(
-            message,
-            html=await self._context.environment.run_in_thread(with_directions, message.html),
-            sender=NamedAddress(settings.sender_name, sender),
-            to=recipients.to,
-            cc=recipients.cc,
-        )
-
-        def write(message_id: str) -> AsyncIterator[bytes]:
-            full_id = f"<{message_id}@{self._context.cluster.domain}>"
-            return self._write(evolve(message, message_id=full_id))
-
-        bcc = ", ".join(map(str, recipients.bcc))
-        submission = Submission(user, sender, recipients.addresses, write, UNDO_S, bcc)
-        await self._outbox.send(draft.send_token, submission)
-
     def _write(self, message: OutgoingMessage) -> AsyncIterator[bytes]:
         return compose(message, self._context.environment.entropy(12).hex())
 
@@ -411,18 +385,6 @@ class ComposePages:
             return False
         words = message.text.split()
         return not words or words == (await self._signature(user)).split()
-
-    async def _sender(self, user: str, draft: Draft) -> str:
-        """Return the sender's address. Raises InvalidMessage."""
-        if draft.sender in ("", self._address(user)):
-            return self._address(user)
-        try:
-            address = parse_address(draft.sender)
-        except BadAddress as error:
-            raise InvalidMessage(f"“{draft.sender}” is not a mail address: {error}") from error
-        if not await self._context.cloud.mail.delivery.can_send_from(user, address):
-            raise InvalidMessage(f"you cannot send mail from {draft.sender}")
-        return str(address)
 
     # -- saved drafts ----------------------------------------------------------------------------
 

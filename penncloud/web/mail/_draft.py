@@ -25,10 +25,10 @@ from penncloud.web.core.forms import (
 from penncloud.web.core.request import WebRequest
 
 # Bytes of all fields together, most of them in the text of the message.
-_MAX_FIELDS_BYTES = 2 * 1024 * 1024
+MAX_FIELDS_BYTES = 2 * 1024 * 1024
 _MAX_FIELDS = 700
 # Files of one form.
-_MAX_FILES = 100
+MAX_FILES = 100
 # Images in the text have a random name, which is also their Content-ID.
 _IMAGE = re.compile(r"[0-9a-f]{32}\.(?:png|jpeg|gif|webp)")
 # A header field that somebody has added to the value which a script sends. Browsers send no line breaks.
@@ -100,7 +100,7 @@ class DraftForm:
 
     async def read_fields(self) -> Draft:
         """Return the fields, which come before the files."""
-        draft, remaining_bytes, count = Draft(), _MAX_FIELDS_BYTES, 0
+        draft, remaining_bytes, count = Draft(), MAX_FIELDS_BYTES, 0
         while True:
             part = await self._peek()
             if not isinstance(part, PartBegins) or part.filename is not None:
@@ -152,8 +152,8 @@ class DraftForm:
         part = await self._next()
         assert isinstance(part, PartBegins), "has_uploads returned True without a file"
         self._files += 1
-        if self._files > _MAX_FILES:
-            raise WebError(413, f"A message has at most {_MAX_FILES} attachments.")
+        if self._files > MAX_FILES:
+            raise WebError(413, f"A message has at most {MAX_FILES} attachments.")
         name = part.filename or ""
         content_id = name if part.name == "images" and _IMAGE.fullmatch(name) else ""
         return Upload(name, part.content_type, self._pieces(), content_id)

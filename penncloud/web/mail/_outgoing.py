@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator, Sequence
-from typing import Final
+from typing import Final, Protocol
 
 from attrs import frozen
 
@@ -18,10 +18,11 @@ from penncloud.services.mail.compose import (
     OutgoingMessage,
 )
 from penncloud.services.mail.folders import DRAFTS
+from penncloud.services.mail.sending import InvalidMessage
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.files import media_type
-from penncloud.web.mail._draft import Draft, DraftForm, Upload
+from penncloud.web.mail._draft import Draft, Upload
 from penncloud.web.mail._messages import Messages
 from penncloud.web.mail._prefill import StoredAttachment, stored_attachments
 
@@ -29,8 +30,16 @@ _MESSAGE_ID: Final = re.compile(r"<[!-;=?-~]{1,900}>")
 _CONTENT_TYPE: Final = re.compile(r"[a-z0-9][a-z0-9!#$&^_.+-]*/[a-z0-9][a-z0-9!#$&^_.+-]*")
 
 
-class InvalidMessage(Exception):
-    """The user has to correct the message before it can be sent or saved. The text tells what is wrong."""
+class Uploads(Protocol):
+    """The files of a request: first the images in the text, then the attachments. See `DraftForm`."""
+
+    async def has_images(self) -> bool: ...
+
+    async def has_uploads(self) -> bool: ...
+
+    def images(self) -> AsyncIterator[Upload]: ...
+
+    def uploads(self) -> AsyncIterator[Upload]: ...
 
 
 @frozen
@@ -69,7 +78,7 @@ class Composer:
         return found
 
     async def message(
-        self, user: str, draft: Draft, form: DraftForm, stored: Sequence[StoredAttachment]
+        self, user: str, draft: Draft, form: Uploads, stored: Sequence[StoredAttachment]
     ) -> OutgoingMessage:
         """Return the message without its addresses and Message-ID. Raises InvalidMessage."""
         if len(draft.subject) > MAX_SUBJECT_CHARS:
@@ -119,7 +128,7 @@ class Composer:
         user: str,
         stored: Sequence[ForwardedPart],
         files: Sequence[Entry],
-        form: DraftForm,
+        form: Uploads,
     ) -> AsyncIterator[Attachment | ForwardedPart]:
         """Yield the stored attachments, the files of the cloud, and then the uploads as they arrive."""
         for part in stored:
@@ -132,7 +141,7 @@ class Composer:
 
 
 async def _images(
-    stored: Sequence[ForwardedPart], form: DraftForm
+    stored: Sequence[ForwardedPart], form: Uploads
 ) -> AsyncIterator[Attachment | ForwardedPart]:
     for part in stored:
         yield part

@@ -20,13 +20,12 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.names import find_name
 from penncloud.services.mail.outbox import MAX_RECIPIENTS, UnknownRecipients
 from penncloud.services.mail.recipients import RecipientSuggestions
+from penncloud.services.mail.sending import InvalidMessage, Recipients
 from penncloud.services.mail.typed_addresses import MAX_TYPED_BYTES, as_typed, read_typed
 from penncloud.web.core.application import json_response
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
-from penncloud.web.mail._draft import Draft
-from penncloud.web.mail._outgoing import InvalidMessage
 
 # Domains of one field that are looked up.
 _MAX_LOOKUPS: Final = 10
@@ -34,16 +33,6 @@ _MAX_LOOKUPS: Final = 10
 _MAX_NAME_CHARS: Final = 64
 # Problems of one field that are shown at a time.
 _MAX_PROBLEMS: Final = 3
-
-
-@frozen
-class Recipients:
-    """Recipients of a message. `addresses` are those of all."""
-
-    to: tuple[NamedAddress, ...]
-    cc: tuple[NamedAddress, ...]
-    bcc: tuple[NamedAddress, ...]
-    addresses: tuple[Address, ...]
 
 
 @frozen
@@ -129,14 +118,20 @@ async def _read_field(context: WebContext, text: str) -> tuple[Sequence[NamedAdd
     return typed.entries, list(dict.fromkeys(each.text for each in asked))
 
 
-async def read_recipients(context: WebContext, draft: Draft) -> Recipients:
-    """Return the recipients of a message, each in the first field that has it. Raises InvalidMessage."""
+async def read_recipients(context: WebContext, *typed: Sequence[str]) -> Recipients:
+    """Return the recipients of a message, each in the first field that has it. Raises InvalidMessage.
+
+    `typed` are the texts of To, Cc and Bcc.
+    """
     addresses: dict[str, Address] = {}
     fields: list[tuple[NamedAddress, ...]] = []
-    for text in (draft.to, draft.cc, draft.bcc):
-        entries, problems = await _read_field(context, text)
-        if problems:
-            raise InvalidMessage(problems[0])
+    for texts in typed:
+        entries: list[NamedAddress] = []
+        for text in texts:
+            found, problems = await _read_field(context, text)
+            if problems:
+                raise InvalidMessage(problems[0])
+            entries += found
         field = []
         for each in entries:
             shown, address = _complete(each, context.cluster.domain)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import hashlib
-from datetime import UTC, datetime
+from datetime import date
 from typing import Any, Final
 from urllib.parse import quote
 
-import msgspec
+from msgspec import UNSET
 
 from penncloud.services.files import (
     ROOT,
@@ -20,12 +20,13 @@ from penncloud.services.files import (
     Shares,
     list_all,
 )
+from penncloud.services.files.sharing import last_day_of
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
-from penncloud.web.files import end_of_day, media_type, send_share_notice
+from penncloud.web.files import media_type, parse_day
 from penncloud.web.nextcloud._addresses import base_url
 from penncloud.web.nextcloud._files import BY_LINK, WITH_USER
 from penncloud.web.nextcloud._ids import file_number
@@ -41,6 +42,7 @@ class ShareRoutes:
     def __init__(self, context: WebContext) -> None:
         self._context = context
         self._files = context.cloud.files
+        self._sharing = context.cloud.sharing
 
     def mount(self, app: Application) -> None:
         ocs_route(app, f"{_URL}/shares")(self.show_all)
@@ -81,16 +83,17 @@ class ShareRoutes:
         share: Grant | Link
         try:
             if kind == BY_LINK:
-                share = await shares.create_link(
+                share = await self._sharing.create_link(
+                    user,
                     entry,
-                    expires=_expiry(form),
-                    password_hash=await self._password_hash(form.text("password", "")),
+                    last_day=_last_day(form),
+                    password=form.text("password", ""),
                     can_upload=_is_upload_only(permissions),
                 )
             elif kind == WITH_USER:
                 recipient = self._context.cloud.mail.delivery.user_name(form.text("shareWith"))
-                if await shares.share(entry, recipient, can_edit=_can_edit(permissions or _CHANGE)):
-                    await send_share_notice(self._context, user, recipient, entry)
+                can_edit = _can_edit(permissions or _CHANGE)
+                await self._sharing.share(user, entry, [recipient], can_edit=can_edit)
                 share = await self._grant(shares, entry.id, recipient)
             else:
                 raise WebError(400, "Files can only be shared with users and by links.")
@@ -111,15 +114,13 @@ class ShareRoutes:
                     await shares.share(entry, share.user, can_edit=_can_edit(permissions))
                 share = await self._grant(shares, share.entry_id, share.user)
             else:
-                if permissions:
-                    can_upload = _is_upload_only(permissions)
-                    share = msgspec.structs.replace(share, can_upload=can_upload)
-                if "password" in form.fields:
-                    password_hash = await self._password_hash(form.text("password"))
-                    share = msgspec.structs.replace(share, password_hash=password_hash)
-                if "expireDate" in form.fields:
-                    share = msgspec.structs.replace(share, expires=_expiry(form))
-                await shares.change_link(share)
+                share = await self._sharing.change_link(
+                    request.login.name,
+                    share.token,
+                    can_upload=_is_upload_only(permissions) if permissions else UNSET,
+                    password=form.text("password") if "password" in form.fields else UNSET,
+                    last_day=_last_day(form) if "expireDate" in form.fields else UNSET,
+                )
         except FilesError as error:
             raise _web_error(error) from error
         return await self._described(request, share)
@@ -169,9 +170,6 @@ class ShareRoutes:
         except FilesError as error:
             raise WebError(404, sentence(error)) from error
 
-    async def _password_hash(self, password: str) -> str:
-        return await self._context.cloud.accounts.passwords.hash(password) if password else ""
-
     async def _described(self, request: WebRequest, share: Grant | Link) -> dict[str, Any]:
         described = await self._describe(request, share)
         if described is None:
@@ -194,14 +192,14 @@ class ShareRoutes:
                 "share_with_displayname": share.user,
                 "permissions": _permissions(entry, can_edit=share.can_edit),
             }
-        expires = None if share.expires is None else datetime.fromtimestamp(share.expires - 1, UTC)
+        last_day = last_day_of(share)
         return described | {
             "share_type": BY_LINK,
             # Clients see here that there is a password.
             "share_with": "***" if share.password_hash else None,
             "password": "***" if share.password_hash else None,
             "permissions": _ADD if share.can_upload else _READ,
-            "expiration": expires and f"{expires:%Y-%m-%d} 00:00:00",
+            "expiration": last_day and f"{last_day} 00:00:00",
             "token": share.token,
             "url": f"{base_url(request)}/s/{quote(share.token)}",
         }
@@ -281,9 +279,9 @@ def _is_upload_only(permissions: int) -> bool:
     return bool(permissions & _ADD)
 
 
-def _expiry(form: Form) -> float | None:
+def _last_day(form: Form) -> date | None:
     # Some clients send a time, too.
-    return end_of_day(form.text("expireDate", "")[:10])
+    return parse_day(form.text("expireDate", "")[:10])
 
 
 def _web_error(error: FilesError) -> WebError:

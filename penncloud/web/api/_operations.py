@@ -1,0 +1,154 @@
+"""Endpoints for running the cloud: servers, the queue of outgoing mail, and jobs."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final
+
+import msgspec
+
+from penncloud.services.base.job_administration import JobState
+from penncloud.services.base.jobs import NoSuchJob
+from penncloud.services.base.times import utc_time
+from penncloud.services.cluster.admin import Action, ActionFailed, NotApplicable, NotConfirmed
+from penncloud.services.identity.api_tokens import ADMIN_SCOPE
+from penncloud.services.mail.administration import NotQueued, QueueAction, queue_position
+from penncloud.services.mail.queue import Item, NotChanged
+from penncloud.store.client.directory import NoSuchNode
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+
+api = Endpoints(ADMIN_SCOPE)
+
+_NOT_QUEUED: Final = Refusal(404, "no_such_message", NotQueued)
+
+
+class Server(msgspec.Struct):
+    """A server, and the `actions` that are possible now.
+
+    `state` is live, suspected, dead, drained or stopped. If `stale` is true, the coordinators do not answer
+    and this is the last known state. A frontend gets new clients only if it is `enabled`.
+    """
+
+    id: str
+    role: str
+    address: str
+    state: str
+    stale: bool
+    enabled: bool
+    actions: tuple[Action, ...]
+
+
+class QueuedRecipient(msgspec.Struct):
+    """A recipient with the enhanced status code and the reply of the last attempt, or empty texts."""
+
+    address: str
+    status: str
+    reply: str
+
+
+class QueuedMessage(msgspec.Struct):
+    """A message that waits for the mail server of one domain."""
+
+    id: str
+    sender: str
+    domain: str
+    recipients: list[QueuedRecipient]
+    created: datetime
+    attempts: int
+    on_hold: bool
+    next_attempt: datetime | None
+
+
+class Job(msgspec.Struct):
+    """Work in the background. `server` is running it, and `error` is that of its last failure."""
+
+    kind: str
+    key: str
+    purpose: str
+    state: JobState
+    due: datetime
+    failures: int
+    error: str
+    server: str
+
+
+class JobName(Body, frozen=True):
+    kind: Name
+    key: str = ""
+
+
+@api.route("GET", "/servers")
+async def list_servers(call: Call, paging: Paging) -> Page[Server]:
+    """List the servers in the order of their ids."""
+    overview = await call.context.administration.overview()
+    servers = (
+        Server(one.id, one.role, one.address, one.state, overview.stale, one.enabled, one.actions)
+        for one in overview.servers
+    )
+    return paging.cut(servers, lambda each: each.id)
+
+
+@api.route(
+    "POST",
+    "/servers/{id}/{action}",
+    Refusal(404, "no_such_server", NoSuchNode),
+    Refusal(409, "not_confirmed", NotConfirmed),
+    Refusal(409, "not_applicable", NotApplicable),
+    Refusal(502, "action_failed", ActionFailed),
+)
+async def change_server(call: Call, id: Name, action: Action, confirm: str = "") -> None:
+    """Start, stop or restart a server, or enable or disable a frontend, and wait for that.
+
+    If users can notice the action, `confirm` has to be the id of the server. Otherwise the error describes
+    the effect. A frontend that stops or restarts itself responds first.
+    """
+    await call.context.administration.request(call.user, id, action, confirm)
+
+
+@api.route("GET", "/queue", items="messages")
+async def list_queue(call: Call, paging: Paging) -> Page[QueuedMessage]:
+    """List the outgoing mail that waits for other mail servers, the oldest first."""
+    page = paging.cut(await call.cloud.mail_admin.waiting(), queue_position)
+    return Page([_describe(each) for each in page.items], page.after)
+
+
+@api.route("POST", "/queue/{id}/{action}", _NOT_QUEUED, Refusal(409, "not_applicable", NotChanged))
+async def change_queued(call: Call, id: Name, action: QueueAction, notify: bool = True) -> None:
+    """Send a message now, put it on hold, release it, or delete it.
+
+    The author is told about a deletion, unless `notify` is false.
+    """
+    await call.cloud.mail_admin.change_queued(call.user, id, action, notify=notify)
+
+
+@api.route("GET", "/jobs")
+async def list_jobs(call: Call, paging: Paging) -> Page[Job]:
+    """List the jobs: failing ones first, and then in the order of their runs."""
+    page = paging.cut(await call.cloud.job_admin.all(), lambda each: each.position)
+    jobs = [
+        Job(j.kind, j.key, j.purpose, j.state, utc_time(j.due), j.failures, j.error, j.server)
+        for j in page.items
+    ]
+    return Page(jobs, page.after)
+
+
+@api.route("POST", "/jobs/retry", Refusal(404, "no_such_job", NoSuchJob))
+async def retry_job(call: Call, body: JobName) -> None:
+    """Let a job run now, also during the pause after a failure."""
+    await call.cloud.job_admin.retry(call.user, body.kind, body.key)
+
+
+def _describe(item: Item) -> QueuedMessage:
+    return QueuedMessage(
+        id=item.id,
+        sender=item.sender,
+        domain=item.domain,
+        recipients=[
+            QueuedRecipient(each.address, each.status, each.reply) for each in item.recipients
+        ],
+        created=utc_time(item.created),
+        attempts=item.attempts,
+        on_hold=item.is_held,
+        next_attempt=None if item.is_held else utc_time(item.due),
+    )

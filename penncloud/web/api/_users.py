@@ -1,0 +1,192 @@
+"""Endpoints for accounts: the caller's own, and all of them for administrators."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from penncloud.services.identity.accounts import AccountLeaving, BadName, NameTaken, NoSuchAccount
+from penncloud.services.identity.administration import AlwaysAdministrator, OwnAccount, User
+from penncloud.services.identity.api_tokens import ACCOUNT_SCOPE, ADMIN_SCOPE, ApiToken, NoSuchToken
+from penncloud.services.identity.passwords import MAX_BYTES, MIN_CHARACTERS, BadPassword
+from penncloud.services.leaving.deletions import DeletionRefused
+from penncloud.services.leaving.status import DeletionStatus
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Body, Download, Name, Page, Paging, Refusal, matching
+from penncloud.web.core.errors import WebError
+
+own_api = Endpoints(ACCOUNT_SCOPE)
+api = Endpoints(ADMIN_SCOPE)
+
+NO_SUCH_USER: Final = Refusal(404, "no_such_user", NoSuchAccount)
+BAD_NAME: Final = Refusal(409, "bad_name", BadName)
+NAME_TAKEN: Final = Refusal(409, "name_taken", NameTaken)
+DELETION_REFUSED: Final = Refusal(409, "deletion_refused", DeletionRefused)
+_BAD_PASSWORD: Final = Refusal(409, "bad_password", BadPassword)
+_OWN_ACCOUNT: Final = Refusal(409, "own_account", OwnAccount)
+_LEAVING: Final = Refusal(409, "being_deleted", AccountLeaving)
+
+NewName = Annotated[str, matching("[A-Za-z][A-Za-z0-9._-]{0,31}", examples=["ada"])]
+_Password = Annotated[str, Meta(min_length=MIN_CHARACTERS, max_length=MAX_BYTES)]
+_Quota = Annotated[int, Meta(ge=0, le=10**18)]
+
+
+class NewUser(Body, frozen=True):
+    name: NewName
+    password: _Password
+
+
+class UserChange(Body, frozen=True):
+    """Missing fields stay as they are. `quota_bytes` is null for the default, and 0 for no limit."""
+
+    enabled: bool | UnsetType = UNSET
+    administrator: bool | UnsetType = UNSET
+    quota_bytes: _Quota | UnsetType | None = UNSET
+
+
+class NewPassword(Body, frozen=True):
+    password: _Password
+
+
+class ResetLink(msgspec.Struct):
+    url: str
+
+
+@own_api.route("GET", "/account")
+async def get_account(call: Call) -> User:
+    """Return your account, with its quota and the used space."""
+    return (await call.cloud.user_admin.user(call.user)).public
+
+
+@api.route("GET", "/users")
+async def list_users(call: Call, paging: Paging) -> Page[User]:
+    """List the users in the order of their names."""
+    names = await call.cloud.accounts.find_names("", paging.limit + 1, paging.after)
+    page = paging.cut(names, str)
+    return Page([each.public for each in await call.cloud.user_admin.users(page.items)], page.after)
+
+
+@api.route("POST", "/users", BAD_NAME, NAME_TAKEN, _BAD_PASSWORD, status=201)
+async def create_user(call: Call, body: NewUser) -> User:
+    """Create a user."""
+    await call.cloud.user_admin.create_user(call.user, call.name(body.name), body.password)
+    return await get_user(call, body.name)
+
+
+@api.route("GET", "/users/{name}", NO_SUCH_USER)
+async def get_user(call: Call, name: Name) -> User:
+    """Return a user, by name or mail address."""
+    return (await call.cloud.user_admin.user(call.name(name))).public
+
+
+@api.route(
+    "PATCH",
+    "/users/{name}",
+    NO_SUCH_USER,
+    _OWN_ACCOUNT,
+    _LEAVING,
+    Refusal(409, "always_administrator", AlwaysAdministrator),
+)
+async def change_user(call: Call, name: Name, body: UserChange) -> User:
+    """Disable or enable a user, or change the rights or the quota.
+
+    Disabling ends the user's sessions and tokens, and a change of the rights ends the sessions.
+    """
+    admin, user = call.cloud.user_admin, await get_user(call, name)
+    # First the changes that can be refused.
+    if body.administrator is not UNSET and body.administrator != user.administrator:
+        await admin.set_administrator(call.user, user.name, body.administrator)
+    if body.enabled is not UNSET and body.enabled != user.enabled:
+        await admin.set_enabled(call.user, user.name, body.enabled)
+    if body.quota_bytes is not UNSET and body.quota_bytes != user.quota_bytes:
+        await admin.set_quota(call.user, user.name, body.quota_bytes)
+    return await get_user(call, name)
+
+
+@api.route("PUT", "/users/{name}/password", NO_SUCH_USER, _BAD_PASSWORD, _LEAVING)
+async def set_password(call: Call, name: Name, body: NewPassword) -> None:
+    """Set the password of a user, and end the user's sessions."""
+    await call.cloud.user_admin.set_password(call.user, call.name(name), body.password)
+
+
+@api.route("POST", "/users/{name}/reset-link", NO_SUCH_USER, _LEAVING)
+async def create_reset_link(call: Call, name: Name) -> ResetLink:
+    """Create a link with which a user can choose a new password within a day."""
+    admin, cloud_url = call.cloud.user_admin, call.context.config.lb_url
+    return ResetLink(await admin.create_reset_link(call.user, call.name(name), cloud_url))
+
+
+@api.route("POST", "/users/{name}/reset-two-factor", NO_SUCH_USER, _OWN_ACCOUNT, _LEAVING)
+async def reset_two_factor(call: Call, name: Name) -> None:
+    """Turn off two-factor authentication for a user who has lost the second factor."""
+    await call.cloud.user_admin.turn_off_two_factor(call.user, call.name(name))
+
+
+@api.route("GET", "/users/{name}/tokens", NO_SUCH_USER)
+async def list_user_tokens(call: Call, name: Name, paging: Paging) -> Page[ApiToken]:
+    """List the tokens of a user, the oldest first."""
+    return paging.cut(await call.cloud.api_tokens.all(call.name(name)), ApiToken.position)
+
+
+@api.route(
+    "DELETE", "/users/{name}/tokens/{id}", NO_SUCH_USER, Refusal(404, "no_such_token", NoSuchToken)
+)
+async def revoke_user_token(call: Call, name: Name, id: Name) -> None:
+    """Revoke a token of a user."""
+    await call.cloud.api_tokens.revoke(call.name(name), id, actor=call.user)
+
+
+@api.route("GET", "/users/{name}/export", NO_SUCH_USER)
+async def export_user(call: Call, name: Name) -> Download:
+    """Download all data of a user as a zip file."""
+    name = (await get_user(call, name)).name
+    return Download(f"penncloud-{name}.zip", call.cloud.exports.zip(name, actor=call.user))
+
+
+@api.route("DELETE", "/users/{name}", NO_SUCH_USER, DELETION_REFUSED, _OWN_ACCOUNT, status=202)
+async def delete_user(
+    call: Call, name: Name, transfer_to: Name | UnsetType = UNSET
+) -> DeletionStatus:
+    """Lock a user and begin to delete all data, after giving files and mail to the user `transfer_to`.
+
+    The deletion continues in the background, until its stage is `deleted`.
+    """
+    if call.name(name) == call.user:
+        raise OwnAccount
+    heir = "" if transfer_to is UNSET else call.name(transfer_to)
+    if transfer_to is not UNSET and not heir:
+        # Otherwise a script with a blank variable would delete the data instead of handing it over.
+        raise NoSuchAccount("The parameter transfer_to has no name.")
+    await call.cloud.deletions.start(call.name(name), heir, actor=call.user)
+    return await get_deletion(call, name)
+
+
+@api.route("GET", "/deletions")
+async def list_deletions(call: Call, paging: Paging) -> Page[DeletionStatus]:
+    """List the users and groups that are being deleted, or whose names are still reserved."""
+    return paging.cut(
+        map(DeletionStatus.of, await call.cloud.deletions.all()), lambda each: each.name
+    )
+
+
+@api.route("GET", "/deletions/{name}")
+async def get_deletion(call: Call, name: Name) -> DeletionStatus:
+    """Return the state of a deletion."""
+    deletion = await call.cloud.deletions.get(call.name(name))
+    if deletion is None:
+        raise WebError(404, f"There is no deletion of {name}.")
+    return DeletionStatus.of(deletion)
+
+
+@api.route("POST", "/deletions/{name}/cancel", DELETION_REFUSED)
+async def cancel_deletion(call: Call, name: Name) -> None:
+    """Give up a deletion that has not deleted anything yet."""
+    await call.cloud.deletions.cancel(call.name(name), actor=call.user)
+
+
+@api.route("POST", "/deletions/{name}/release", DELETION_REFUSED)
+async def release_name(call: Call, name: Name) -> None:
+    """Let the name of a deleted user or group be used again."""
+    await call.cloud.deletions.release(call.name(name), actor=call.user)

@@ -1,0 +1,126 @@
+"""Endpoint of the JSON API for sending mail."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from typing import Annotated, Final
+
+import msgspec
+from attrs import evolve, frozen
+from msgspec import Meta
+
+from penncloud.services.base.media_types import media_type
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.mail import outbox
+from penncloud.services.mail.compose import MAX_SUBJECT_CHARS, BadHeader
+from penncloud.services.mail.sending import ForeignSender, InvalidMessage
+from penncloud.services.mail.sending_limits import TooManyRecipients, TooManyToday
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Base64, Body, Refusal, matching
+from penncloud.web.mail._draft import MAX_FIELDS_BYTES, MAX_FILES, Draft, Upload
+from penncloud.web.mail._messages import Messages
+from penncloud.web.mail._outgoing import Composer
+from penncloud.web.mail._recipients import read_recipients
+
+api = Endpoints("mail")
+
+_PIECE_BYTES: Final = 256 * 1024
+_Address = Annotated[str, Meta(max_length=1000, examples=["Ada Lovelace <ada@example.org>"])]
+_Addresses = Annotated[list[_Address], Meta(max_length=outbox.MAX_RECIPIENTS)]
+_Text = Annotated[str, Meta(max_length=MAX_FIELDS_BYTES)]
+_Key = Annotated[str, matching("[!-~]{1,255}", description="a unique text for this message")]
+
+
+class Attachment(Body, frozen=True):
+    """A file with its `content` in base64. Without `content_type`, that follows from the name."""
+
+    name: Annotated[str, Meta(max_length=1000)]
+    content: Base64
+    content_type: Annotated[str, Meta(max_length=255)] = ""
+
+
+class NewMessage(Body, frozen=True):
+    """A recipient without @ is a user of the cloud. `from` can be an address of your groups or aliases.
+
+    `html` is cleaned like that of the editor, and gives the plain text if `text` is empty. `in_reply_to` is
+    a Message-ID in angle brackets.
+    """
+
+    to: _Addresses = []
+    cc: _Addresses = []
+    bcc: _Addresses = []
+    sender: Annotated[str, Meta(max_length=254)] = msgspec.field(name="from", default="")
+    subject: Annotated[str, Meta(max_length=MAX_SUBJECT_CHARS)] = ""
+    text: _Text = ""
+    html: _Text = ""
+    in_reply_to: Annotated[str, Meta(max_length=1000)] = ""
+    attachments: Annotated[list[Attachment], Meta(max_length=MAX_FILES)] = []
+
+
+class Sent(msgspec.Struct):
+    """`repeated` is true if nothing was sent now, because a message with this Idempotency-Key was."""
+
+    repeated: bool
+
+
+@frozen
+class _Attachments:
+    """The attachments of a request as `Uploads`."""
+
+    _attachments: Sequence[Attachment]
+
+    async def has_images(self) -> bool:
+        return False
+
+    async def has_uploads(self) -> bool:
+        return bool(self._attachments)
+
+    def images(self) -> AsyncIterator[Upload]:
+        return _Attachments(()).uploads()
+
+    async def uploads(self) -> AsyncIterator[Upload]:
+        for each in self._attachments:
+            kind = each.content_type or media_type(each.name)
+            yield Upload(each.name, kind, _pieces(each.content), "")
+
+
+@api.route(
+    "POST",
+    "/mail/send",
+    Refusal(403, "foreign_sender", ForeignSender),
+    Refusal(409, "invalid_message", (InvalidMessage, BadHeader)),
+    Refusal(409, "unknown_recipients", outbox.UnknownRecipients),
+    Refusal(409, "mailbox_full", outbox.MailboxesFull),
+    Refusal(409, "quota_exceeded", QuotaExceeded),
+    Refusal(429, "daily_limit", TooManyToday),
+    Refusal(409, "too_many_recipients", TooManyRecipients),
+    Refusal(413, "too_large", outbox.TooLarge),
+    max_body_bytes=lambda cluster: cluster.max_message_bytes,
+)
+async def send_mail(call: Call, body: NewMessage, idempotency_key: _Key = "") -> Sent:
+    """Send a message, and keep a copy in your folder Sent.
+
+    With the header Idempotency-Key, you can repeat the request for two days, and it is sent only once.
+    """
+    context, mail = call.context, call.cloud.mail
+    token = f"api {idempotency_key or context.environment.entropy(16).hex()}"
+    if await mail.outbox.was_sent(call.user, token):
+        return Sent(repeated=True)
+    recipients = await read_recipients(context, body.to, body.cc, body.bcc)
+    draft = Draft(
+        subject=" ".join(body.subject.split()),
+        text=body.text,
+        html=body.html,
+        in_reply_to=body.in_reply_to,
+        references=body.in_reply_to,
+    )
+    composer = Composer(context, Messages(context.environment, mail.delivery), call.cloud.files)
+    message = await composer.message(call.user, draft, _Attachments(body.attachments), ())
+    message = evolve(message, text=body.text or message.text)
+    is_new = await call.cloud.sending.send(call.user, token, body.sender, recipients, message)
+    return Sent(repeated=not is_new)
+
+
+async def _pieces(content: bytes) -> AsyncIterator[bytes]:
+    for start in range(0, len(content), _PIECE_BYTES):
+        yield content[start : start + _PIECE_BYTES]

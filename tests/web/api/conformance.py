@@ -1,0 +1,42 @@
+"""Runs schemathesis with all its default checks against a frontend that has some data."""
+
+import os
+import sys
+import tempfile
+
+from twisted.internet.utils import getProcessOutputAndValue
+
+from penncloud.services.files import ROOT
+from penncloud.store.client.directory import ClusterView, NodeInfo
+from tests.web.api.case import ApiCase
+
+
+class ConformanceCase(ApiCase):
+    timeout = 3600
+
+    async def check(self, *options):
+        nodes = [NodeInfo("storage", "storage-1", "127.0.0.1", 8700, 12, "dead")]
+        self.frontend.directory.current = ClusterView(nodes, [], [])
+        await self.cloud.files.home("admin").create_folder(ROOT, "Photos")
+        await self.cloud.groups.create("sales", members=["grace"])
+        # The run would end its own token if it could see it.
+        tokens = self.cloud.api_tokens
+        all_tokens = tokens.all
+
+        async def other_tokens(name):
+            return [each for each in await all_tokens(name) if each.label != "test"]
+
+        self.patch(tokens, "all", other_tokens)
+        arguments = (
+            *("-m", "schemathesis.cli", "--no-color", "run"),
+            f"{self.frontend.url}/api/v1/openapi.json",
+            f"--header=Authorization: {self.admin.browser.headers['authorization']}",
+            *options,
+        )
+        with tempfile.TemporaryDirectory() as directory:
+            output, errors, code = await getProcessOutputAndValue(
+                sys.executable, arguments, os.environ | {"NO_PROXY": "127.0.0.1"}, directory
+            )
+        self.assertEqual(code, 0, (output + errors).decode())
+        self.assertIn(f"Tested: {len(self.frontend.context.endpoints)}\n", output.decode())
+        return output.decode()
