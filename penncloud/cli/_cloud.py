@@ -7,6 +7,7 @@ import getpass
 from collections.abc import Awaitable, Callable
 
 from penncloud.cli._cluster import get_cluster, with_table
+from penncloud.cli._command import DONE
 from penncloud.platform.environment import Environment
 from penncloud.services.cloud import Cloud
 from penncloud.store.table import Table
@@ -29,6 +30,15 @@ def actor() -> str:
     return f"{getpass.getuser()} (command line)"
 
 
-async def record_action(cloud: Cloud, action: str, target: str) -> None:
-    """Write an action that is done to the audit log."""
-    await cloud.audit.record(actor(), action, target)
+def change_cloud(
+    arguments: argparse.Namespace, change: Callable[[Cloud, str], Awaitable[object]]
+) -> int:
+    """Run a use case, which gets the cloud and the `actor`. Print its result if that is a text."""
+
+    async def run(cloud: Cloud) -> int:
+        result = await change(cloud, actor())
+        if isinstance(result, str):
+            print(result)
+        return DONE
+
+    return with_cloud(arguments, run)

@@ -14,11 +14,12 @@ from typing import Any
 
 from penncloud.cli._cloud import actor, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import DONE, add_command, format_table
+from penncloud.cli._command import DONE, add_command, add_json_option, format_json, format_table
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.sizes import size_text
 from penncloud.services.cloud import Cloud
 from penncloud.services.leaving.deletions import DeletionRefused, NotConfirmed
+from penncloud.services.leaving.status import DeletionStatus
 
 
 class CannotWrite(PennCloudError):
@@ -53,6 +54,7 @@ def add_user_commands(actions: Any) -> None:
         parser.add_argument("name", metavar="NAME", help="name or mail address of the account")
     export.add_argument("file", metavar="FILE.zip", type=Path, help="replaced if it exists")
     add_delete_options(delete)
+    add_json_option(deletions)
     for parser in (export, delete, release, deletions):
         add_cluster_options(parser)
 
@@ -186,6 +188,10 @@ def _release(arguments: argparse.Namespace) -> int:
 
 def _list(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> int:
+        deletions = await cloud.deletions.all()
+        if arguments.json:
+            print(format_json(deletions=[DeletionStatus.of(each) for each in deletions]))
+            return DONE
         rows = [
             (
                 each.name,
@@ -194,7 +200,7 @@ def _list(arguments: argparse.Namespace) -> int:
                 each.state,
                 each.problem,
             )
-            for each in await cloud.deletions.all()
+            for each in deletions
         ]
         print(format_table(("NAME", "STARTED", "HEIR", "STATE", "PROBLEM"), rows))
         return DONE

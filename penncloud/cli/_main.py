@@ -30,6 +30,7 @@ _MODULES: Final = (
     "user",
     "group",
     "alias",
+    "token",
     "mail",
     "import_mail",
     "backup",

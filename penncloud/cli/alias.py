@@ -5,13 +5,20 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from penncloud.cli._cloud import record_action, with_cloud
+from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import (
     add_cluster_options,
     get_cluster,
     get_user_names,
 )
-from penncloud.cli._command import DONE, add_command, add_group, format_table
+from penncloud.cli._command import (
+    DONE,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.user_names import bare_address
 
@@ -36,6 +43,7 @@ def add_to(commands: Any) -> None:
     remove = add_command(actions, "remove", "remove an address", _remove)
     remove.add_argument("address", metavar="ADDRESS", type=bare_address)
     list_ = add_command(actions, "list", "list all addresses with their users and groups", _list)
+    add_json_option(list_)
     for parser in (put, remove, list_):
         add_cluster_options(parser)
 
@@ -45,28 +53,24 @@ def _put(arguments: argparse.Namespace) -> int:
     # The coordinators do not know the domains.
     domains = None if arguments.coordinators else cluster.domains
     targets = get_user_names(arguments, arguments.targets)
-
-    async def run(cloud: Cloud) -> int:
-        await cloud.mail.aliases.put(arguments.address, targets, domains)
-        await record_action(cloud, "save alias", arguments.address)
-        return DONE
-
-    return with_cloud(arguments, run)
+    return change_cloud(
+        arguments,
+        lambda cloud, by: cloud.mail_admin.put_alias(by, arguments.address, targets, domains),
+    )
 
 
 def _remove(arguments: argparse.Namespace) -> int:
-    async def run(cloud: Cloud) -> int:
-        await cloud.mail.aliases.delete(arguments.address)
-        await record_action(cloud, "delete alias", arguments.address)
-        return DONE
-
-    return with_cloud(arguments, run)
+    return change_cloud(
+        arguments, lambda cloud, by: cloud.mail_admin.delete_alias(by, arguments.address)
+    )
 
 
 def _list(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> int:
-        rows = [(str(each), " ".join(each.targets)) for each in await cloud.mail.aliases.all()]
-        print(format_table(("ADDRESS", "USERS AND GROUPS"), rows))
+        aliases = await cloud.mail_admin.aliases()
+        rows = [(each.address, " ".join(each.targets)) for each in aliases]
+        header = ("ADDRESS", "USERS AND GROUPS")
+        print(format_json(aliases=aliases) if arguments.json else format_table(header, rows))
         return DONE
 
     return with_cloud(arguments, run)

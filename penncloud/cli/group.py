@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Awaitable, Callable
 from typing import Any
 
-from penncloud.cli._cloud import record_action, with_cloud
+from penncloud.cli._cloud import change_cloud, with_cloud
 from penncloud.cli._cluster import (
     add_cluster_options,
     get_user_name,
     get_user_names,
 )
-from penncloud.cli._command import DONE, add_command, add_group, format_table
+from penncloud.cli._command import (
+    DONE,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
 from penncloud.cli._leaving import add_delete_options, delete_group
 from penncloud.services.cloud import Cloud
-from penncloud.services.identity.accounts import check_not_foreign
-from penncloud.services.identity.groups import Groups
+from penncloud.services.identity.administration import public_group
 
 
 def add_to(commands: Any) -> None:
@@ -34,6 +39,7 @@ def add_to(commands: Any) -> None:
     add = add_command(actions, "add", "add users to a group", _add)
     remove = add_command(actions, "remove", "remove users from a group", _remove)
     list_ = add_command(actions, "list", "list groups with their members", _list)
+    add_json_option(list_)
     for parser in (create, delete, add, remove):
         parser.add_argument("group", metavar="GROUP", help="name of the group")
     for parser in (add, remove):
@@ -44,56 +50,33 @@ def add_to(commands: Any) -> None:
         add_cluster_options(parser)
 
 
-def _with_groups(
-    arguments: argparse.Namespace, command: Callable[[Groups], Awaitable[object]], action: str = ""
-) -> int:
-    """Run a command. `action` is its name in the audit log if it changes a group."""
-    if action:
-        arguments.group = get_user_name(arguments, arguments.group)
-
-    async def run(cloud: Cloud) -> int:
-        await command(cloud.groups)
-        if action:
-            await record_action(cloud, action, arguments.group)
-        return DONE
-
-    return with_cloud(arguments, run)
-
-
 def _create(arguments: argparse.Namespace) -> int:
-    return _with_groups(
-        arguments,
-        lambda groups: groups.create(arguments.group, arguments.description),
-        "create group",
+    name, description = get_user_name(arguments, arguments.group), arguments.description
+    return change_cloud(
+        arguments, lambda cloud, by: cloud.user_admin.create_group(by, name, description)
     )
 
 
 def _add(arguments: argparse.Namespace) -> int:
     users = get_user_names(arguments, arguments.users)
-    return _with_groups(
-        arguments,
-        lambda groups: groups.add(arguments.group, *users),
-        f"add {', '.join(users)} to group",
-    )
+    name = get_user_name(arguments, arguments.group)
+    return change_cloud(arguments, lambda cloud, by: cloud.user_admin.add_members(by, name, users))
 
 
 def _remove(arguments: argparse.Namespace) -> int:
     users = get_user_names(arguments, arguments.users)
-    for user in users:
-        check_not_foreign(user)
-    return _with_groups(
-        arguments,
-        lambda groups: groups.remove(arguments.group, *users),
-        f"remove {', '.join(users)} from group",
+    name = get_user_name(arguments, arguments.group)
+    return change_cloud(
+        arguments, lambda cloud, by: cloud.user_admin.remove_members(by, name, users)
     )
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def show(groups: Groups) -> None:
-        rows = [
-            (group.name, " ".join(group.members) or "-", group.description)
-            for group in await groups.all()
-        ]
-        print(format_table(("GROUP", "MEMBERS", "DESCRIPTION"), rows))
+    async def show(cloud: Cloud) -> int:
+        groups = [public_group(each) for each in await cloud.groups.all()]
+        rows = [(each.name, " ".join(each.members) or "-", each.description) for each in groups]
+        header = ("GROUP", "MEMBERS", "DESCRIPTION")
+        print(format_json(groups=groups) if arguments.json else format_table(header, rows))
+        return DONE
 
-    return _with_groups(arguments, show)
+    return with_cloud(arguments, show)

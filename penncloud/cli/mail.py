@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Sequence
 from datetime import UTC, datetime
-from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 from attrs import frozen
 
-from penncloud.cli._cloud import record_action, with_cloud
+from penncloud.cli._cloud import actor, with_cloud
 from penncloud.cli._cluster import (
     add_cluster_options,
     get_cluster,
@@ -138,13 +137,7 @@ def _run_queue(arguments: argparse.Namespace) -> int:
 
 def _run_change(arguments: argparse.Namespace) -> int:
     async def change(cloud: Cloud) -> int:
-        queue = cloud.mail.queue
-        operations: dict[str, Callable[[str], Coroutine[Any, Any, Item]]] = {
-            "retry": queue.retry,
-            "hold": queue.hold,
-            "release": queue.release,
-            "delete": partial(queue.delete, notify=not arguments.no_notice),
-        }
+        queue, notify = cloud.mail.queue, not arguments.no_notice
         ids = arguments.ids
         if arguments.all:
             ids = [item.id async for item in queue.all() if _applies(arguments.change, item)]
@@ -152,11 +145,11 @@ def _run_change(arguments: argparse.Namespace) -> int:
 
         async def change_one(item_id: str) -> None:
             try:
-                item = await operations[arguments.change](item_id)
+                await cloud.mail_admin.change_queued(
+                    actor(), item_id, arguments.change, notify=notify
+                )
             except NotChanged as error:
                 problems.append(f"{item_id}: {error}")
-            else:
-                await record_action(cloud, f"{arguments.change} queued mail", item.envelope_text)
 
         pool = TaskPool(_CONCURRENT_CHANGES)
         for item_id in ids:

@@ -5,15 +5,14 @@ from __future__ import annotations
 import argparse
 import getpass
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any
-from urllib.parse import urlencode
 
-from penncloud.cli._cloud import record_action, with_cloud
+from penncloud.cli._cloud import actor, change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import DONE, add_command, add_group
+from penncloud.cli._command import DONE, add_command, add_group, add_json_option, format_json
 from penncloud.cli._leaving import add_user_commands
 from penncloud.deploy.configuration import public_url, read_topology
 from penncloud.deploy.layout import Layout
@@ -21,7 +20,7 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.sizes import GB, parse_quota, quota_text
 from penncloud.platform.typed_text import read_stdin_line
 from penncloud.services.cloud import Cloud
-from penncloud.services.identity.accounts import Account, Accounts, NoSuchAccount
+from penncloud.services.identity.accounts import Account
 
 
 def add_to(commands: Any) -> None:
@@ -42,6 +41,7 @@ def add_to(commands: Any) -> None:
         _list,
         details="Prints name, creation time and state, separated by tabs.",
     )
+    add_json_option(list_)
     disable = add_command(actions, "disable", "disable an account and log the user out", _disable)
     disable.add_argument("--undo", action="store_true", help="enable the account again")
     admin = add_command(actions, "admin", "let a user administer the cloud", _admin)
@@ -59,6 +59,7 @@ def add_to(commands: Any) -> None:
         help='a number of GB, or a size such as "500 MB"; "none": no limit,'
         ' "default": the value of quota_gb in [cluster]',
     )
+    add_json_option(quota)
     app_password = add_command(
         actions,
         "app-password",
@@ -124,46 +125,31 @@ def read_password(name: str) -> str:
         print("The passwords do not match. Try again.")
 
 
-def _with_accounts(
-    arguments: argparse.Namespace,
-    command: Callable[[Accounts], Awaitable[object]],
-    action: str = "",
-) -> int:
-    """Run a command. `action` is its name in the audit log if it changes an account."""
-
-    async def run(cloud: Cloud) -> int:
-        await command(cloud.accounts)
-        if action:
-            await record_action(cloud, action, arguments.name)
-        return DONE
-
-    return with_cloud(arguments, run)
-
-
 def _add(arguments: argparse.Namespace) -> int:
     password = read_password(arguments.name)
-    return _with_accounts(
-        arguments,
-        lambda accounts: accounts.create(arguments.name, password, reserved_names=True),
-        "create account",
+    return change_cloud(
+        arguments, lambda cloud, by: cloud.user_admin.create_user(by, arguments.name, password)
     )
 
 
 def _passwd(arguments: argparse.Namespace) -> int:
     password = read_password(arguments.name)
-    return _with_accounts(
-        arguments,
-        lambda accounts: accounts.set_password(arguments.name, password),
-        "change password",
+    return change_cloud(
+        arguments, lambda cloud, by: cloud.user_admin.set_password(by, arguments.name, password)
     )
 
 
 def _list(arguments: argparse.Namespace) -> int:
-    async def show(accounts: Accounts) -> None:
-        async for account in accounts.all():
-            print(format_account(account))
+    async def show(cloud: Cloud) -> int:
+        if arguments.json:
+            users = await cloud.user_admin.users([name async for name in cloud.accounts.names()])
+            print(format_json(users=[each.public for each in users]))
+        else:
+            async for account in cloud.accounts.all():
+                print(format_account(account))
+        return DONE
 
-    return _with_accounts(arguments, show)
+    return with_cloud(arguments, show)
 
 
 def format_account(account: Account) -> str:
@@ -172,88 +158,71 @@ def format_account(account: Account) -> str:
 
 
 def _disable(arguments: argparse.Namespace) -> int:
-    async def change(accounts: Accounts) -> None:
-        account = await accounts.set_enabled(arguments.name, arguments.undo)
-        if account.is_admin and not await accounts.administrators():
+    async def change(cloud: Cloud, by: str) -> None:
+        account = await cloud.user_admin.set_enabled(by, arguments.name, arguments.undo)
+        if account.is_admin and not await cloud.accounts.administrators():
             print(
                 "No administrator can log in now. To enable the account again:"
                 f" penncloud user disable --undo {account.name}",
                 file=sys.stderr,
             )
 
-    return _with_accounts(
-        arguments, change, "enable account" if arguments.undo else "disable account"
-    )
+    return change_cloud(arguments, change)
 
 
 def _admin(arguments: argparse.Namespace) -> int:
-    return _with_accounts(
-        arguments,
-        lambda accounts: accounts.set_administrator(arguments.name, not arguments.undo),
-        "remove administrator rights" if arguments.undo else "grant administrator rights",
+    name, is_admin = arguments.name, not arguments.undo
+    return change_cloud(
+        arguments, lambda cloud, by: cloud.user_admin.set_administrator(by, name, is_admin)
     )
 
 
 def _quota(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> int:
-        accounts = cloud.accounts
         if arguments.set is not None:
-            await accounts.set_quota(arguments.name, parse_quota(arguments.set))
-            await record_action(cloud, "change quota", arguments.name)
-        account = await accounts.get(arguments.name)
-        if account is None:
-            raise NoSuchAccount(f"There is no account {arguments.name}.")
-        usage = await cloud.quotas.usage(arguments.name)
-        print(f"{usage.total / GB:.3f} GB used, quota: {quota_text(account.quota)}")
+            await cloud.user_admin.set_quota(actor(), arguments.name, parse_quota(arguments.set))
+        user = (await cloud.user_admin.user(arguments.name)).public
+        if arguments.json:
+            print(format_json(quota_bytes=user.quota_bytes, storage=user.storage))
+        else:
+            used_gb = user.storage.used_bytes / GB
+            print(f"{used_gb:.3f} GB used, quota: {quota_text(user.quota_bytes)}")
         return DONE
 
     return with_cloud(arguments, run)
 
 
 def _app_password(arguments: argparse.Namespace) -> int:
-    async def create(cloud: Cloud) -> int:
-        print(await cloud.authenticator.app_passwords.create(arguments.name, arguments.label))
-        await record_action(cloud, "create app password", arguments.name)
-        return DONE
-
-    return with_cloud(arguments, create)
+    name, label = arguments.name, arguments.label
+    return change_cloud(
+        arguments, lambda cloud, by: cloud.user_admin.create_app_password(by, name, label)
+    )
 
 
 def _reset(arguments: argparse.Namespace) -> int:
     url = _cloud_url(arguments)
-
-    async def create(accounts: Accounts) -> None:
-        token = await accounts.create_reset_token(arguments.name)
-        print(f"{url}reset?{urlencode({'name': arguments.name, 'token': token})}")
-
-    return _with_accounts(arguments, create, "reset password")
+    return change_cloud(
+        arguments, lambda cloud, by: cloud.user_admin.create_reset_link(by, arguments.name, url)
+    )
 
 
 def _reset_two_factor(arguments: argparse.Namespace) -> int:
-    async def reset(cloud: Cloud) -> int:
-        await cloud.authenticator.two_factor.turn_off(arguments.name)
-        await record_action(cloud, "turn off two-factor authentication", arguments.name)
-        return DONE
-
-    return with_cloud(arguments, reset)
+    return change_cloud(
+        arguments, lambda cloud, by: cloud.user_admin.turn_off_two_factor(by, arguments.name)
+    )
 
 
 def _invite(arguments: argparse.Namespace) -> int:
     url = _cloud_url(arguments)
-
-    async def create(cloud: Cloud) -> int:
-        token = await cloud.invitations.create("administrator", arguments.note)
-        print(f"{url}signup?{urlencode({'invitation': token})}")
-        await record_action(cloud, "invite", arguments.note)
-        return DONE
-
-    return with_cloud(arguments, create)
+    return change_cloud(
+        arguments, lambda cloud, by: cloud.user_admin.invite(by, arguments.note, url)
+    )
 
 
 def _cloud_url(arguments: argparse.Namespace) -> str:
-    """Return the address of the cloud in browsers, with a slash at the end. Raises ConfigurationError."""
+    """Return the address of the cloud in browsers. Raises ConfigurationError."""
     if arguments.url:
-        return f"{arguments.url.strip().rstrip('/')}/"
+        return str(arguments.url).strip()
     layout = Layout.at(arguments.data)
     topology = None if arguments.coordinators or arguments.config else read_topology(layout)
     if topology is None:

@@ -3,19 +3,23 @@ from __future__ import annotations
 import argparse
 import contextlib
 import io
+import json
 import sys
 
 from twisted.internet.defer import Deferred
+from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.cli import alias, group, user
+from penncloud.cli import _cloud
 from penncloud.cli._cluster import TableCommand
 from penncloud.cli._main import parser
 from penncloud.deploy.configuration import write_configuration
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import Options, plan_topology
+from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.audit import AuditLog
+from penncloud.services.identity.api_tokens import TokenRefused
 from tests.services.mail_world import MailWorld
 
 
@@ -24,15 +28,15 @@ class CommandCase(SynchronousTestCase):
 
     def setUp(self) -> None:
         self.world = MailWorld()
-        for module in (alias, group, user):
-            self.patch(module, "with_table", self.with_table)
+        self.patch(_cloud, "with_table", self.with_table)
+        self.patch(_cloud, "get_cluster", lambda _: Cluster())
 
     def with_table(self, arguments: argparse.Namespace, command: TableCommand) -> int:
-        async def run() -> int:
-            return await command(self.world.table, self.world.environment)
-
-        code: int = self.successResultOf(Deferred.fromCoroutine(run()))
-        return code
+        ran = Deferred.fromCoroutine(command(self.world.table, self.world.environment))
+        outcome = self.successResultOf(ran.addBoth(lambda result: [result]))[0]
+        if isinstance(outcome, Failure):
+            outcome.raiseException()
+        return outcome
 
     def run_command(self, *command: str) -> str:
         """Run a command, which has to succeed, and return its output."""
@@ -57,6 +61,45 @@ class LinkTests(CommandCase):
     def test_address_of_another_cluster_is_required(self) -> None:
         parsed = parser().parse_args(["user", "invite", "--coordinators=a:1"])
         self.assertRaises(ConfigurationError, parsed.run, parsed)
+
+
+class ListTests(CommandCase):
+    def setUp(self):
+        super().setUp()
+        self.patch(sys, "stdin", io.StringIO("correct horse\n"))
+        self.run_command("user", "add", "ada")
+
+    def listed(self, command):
+        return json.loads(self.run_command(*command.split(), "--json"))
+
+    def test_json(self):
+        for command in ("group create board", "alias set info ada --coordinators a:1"):
+            self.run_command(*command.split())
+        self.assertEqual(self.listed("user quota ada --set 2")["quota_bytes"], 2 * 10**9)
+        ada = self.listed("user list")["users"][0]
+        self.assertEqual(
+            (ada["name"], ada["enabled"], ada["quota_bytes"]), ("ada", True, 2 * 10**9)
+        )
+        group = {"name": "board", "description": "", "members": []}
+        self.assertEqual(self.listed("group list"), {"groups": [group]})
+        alias = {"address": "info", "targets": ["ada"]}
+        self.assertEqual(self.listed("alias list"), {"aliases": [alias]})
+        self.run_command("user", "delete", "ada", "--yes")
+        (deletion,) = self.listed("user deletions")["deletions"]
+        self.assertEqual((deletion["name"], deletion["stage"]), ("ada", "deleted"))
+
+    def test_tokens(self):
+        token = self.run_command("token", "create", "Ada", "--scope=Mail, files", "--days=1")
+        self.assertRegex(token, r"^penncloud_ada_\w+\n$")
+        (listed,) = self.listed("token list ada")["tokens"]
+        self.assertEqual(listed["scopes"], ["files", "mail"])
+        line = f"{listed['id']} +files,mail +{listed['expires']} +never"
+        self.assertRegex(self.run_command("token", "list", "ada"), line)
+        self.run_command("token", "revoke", "ada", listed["id"])
+        self.assertEqual(self.listed("token list ada"), {"tokens": []})
+        for option in ("--scope=admin", "--scope=nothing", "--days=0"):
+            with self.assertRaises(TokenRefused):
+                self.run_command("token", "create", "ada", "--scope=mail", option)
 
 
 class AuditLogTests(CommandCase):

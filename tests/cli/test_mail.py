@@ -8,9 +8,10 @@ import io
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.cli import mail
+from penncloud.cli import _cloud, mail
 from penncloud.cli._cluster import TableCommand
 from penncloud.cli._main import parser
+from penncloud.platform.config import Cluster
 from penncloud.services.base.audit import AuditLog
 from penncloud.services.mail.queue import Item
 from tests.services.mail_world import MailWorld
@@ -24,7 +25,8 @@ class QueueTests(SynchronousTestCase):
         sending = self.world.outbox.send("t", self.world.submission("x@a.org", "y@b.org"))
         self.successResultOf(Deferred.fromCoroutine(sending))
         self.first, self.second = (item.id for item in self.items())
-        self.patch(mail, "with_table", self.with_table)
+        self.patch(_cloud, "with_table", self.with_table)
+        self.patch(_cloud, "get_cluster", lambda _: Cluster())
 
     def with_table(self, arguments: argparse.Namespace, command: TableCommand) -> int:
         async def run() -> int:

@@ -1,0 +1,87 @@
+"""`penncloud token`: manage tokens for the JSON API."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from datetime import datetime
+from typing import Any
+
+from penncloud.cli._cloud import actor, change_cloud, with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_user_name
+from penncloud.cli._command import (
+    DONE,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
+from penncloud.services.cloud import FEATURE_SCOPES, Cloud
+
+
+def add_to(commands: Any) -> None:
+    actions = add_group(commands, "token", "manage tokens for the JSON API")
+    create = add_command(
+        actions,
+        "create",
+        "create a token with which a script acts for a user",
+        _create,
+        details="It is printed once.",
+        example="penncloud token create admin --scope admin --label provisioning --days 90",
+    )
+    list_ = add_command(actions, "list", "list the tokens of a user", _list)
+    revoke = add_command(actions, "revoke", "revoke a token", _revoke)
+    for parser in (create, list_, revoke):
+        parser.add_argument("name", metavar="USER", help="name or mail address of the account")
+        add_cluster_options(parser)
+    create.add_argument(
+        "--scope",
+        action="append",
+        required=True,
+        help=f"what it can use: account, {', '.join(FEATURE_SCOPES)}, tokens or admin; may be repeated",
+    )
+    create.add_argument("--label", default="Created by the administrator", help="name of the token")
+    create.add_argument(
+        "--days", type=int, metavar="N", help="days until it expires (default: never)"
+    )
+    add_json_option(list_)
+    revoke.add_argument("id", metavar="ID", help="id in `penncloud token list`")
+
+
+def _create(arguments: argparse.Namespace) -> int:
+    name = get_user_name(arguments, arguments.name)
+    scopes = re.findall(r"[^\s,;]+", " ".join(arguments.scope).lower())
+
+    async def run(cloud: Cloud) -> int:
+        label, days = arguments.label, arguments.days
+        token, _ = await cloud.api_tokens.create(name, label, scopes, days, actor=actor())
+        print(token)
+        return DONE
+
+    return with_cloud(arguments, run)
+
+
+def _list(arguments: argparse.Namespace) -> int:
+    name = get_user_name(arguments, arguments.name)
+
+    async def show(cloud: Cloud) -> int:
+        tokens = await cloud.api_tokens.all(name)
+        rows = [
+            (each.id, ",".join(each.scopes), _time(each.expires), _time(each.last_used), each.label)
+            for each in tokens
+        ]
+        header = ("ID", "SCOPES", "EXPIRES", "LAST USED", "LABEL")
+        print(format_json(tokens=tokens) if arguments.json else format_table(header, rows))
+        return DONE
+
+    return with_cloud(arguments, show)
+
+
+def _revoke(arguments: argparse.Namespace) -> int:
+    name, id_ = get_user_name(arguments, arguments.name), arguments.id.strip().lower()
+    return change_cloud(arguments, lambda cloud, by: cloud.api_tokens.revoke(name, id_, actor=by))
+
+
+def _time(value: datetime | None) -> str:
+    return "never" if value is None else f"{value:%Y-%m-%dT%H:%M:%SZ}"
