@@ -33,6 +33,7 @@ _MODULES: Final = (
     "token",
     "mail",
     "import_mail",
+    "job",
     "backup",
     "node",
     "lb",

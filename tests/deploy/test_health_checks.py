@@ -7,7 +7,9 @@ from penncloud.deploy.health_checks import (
     ServerReport,
     check_certificate,
     check_cluster,
+    check_data,
     check_disk,
+    check_jobs,
     check_public_certificate,
     check_servers,
     max_value,
@@ -15,6 +17,7 @@ from penncloud.deploy.health_checks import (
     server_version,
     worst_level,
 )
+from penncloud.services.base.job_administration import DataStatus, JobInfo
 from penncloud.services.cluster.certificates import PublicCertificate, RenewalState
 from penncloud.store.client.directory import (
     ClusterView,
@@ -171,6 +174,26 @@ class ServerTests(SynchronousTestCase):
         self.assertEqual(samples["x"], 1.5)
         self.assertEqual(server_version(samples), "1.2")
         self.assertEqual(server_version({}), "")
+
+
+class JobTests(SynchronousTestCase):
+    def test_repeated_failures_and_jobs_that_nobody_runs_are_reported(self) -> None:
+        for due, failures, server, level, text in (
+            (10_000, 1, "", "ok", "1 waiting"),
+            (10_000, 3, "", "warn", "1 failing, such as tidy ann: no primary"),
+            (5000, 0, "", "warn", "1 overdue"),
+            (5000, 0, "http-1", "ok", "1 waiting or running"),
+        ):
+            job = JobInfo("tidy", "ann", "", "waiting", due, failures, "no primary", server)
+            (finding,) = check_jobs([job], 10_000)
+            self.assertEqual(finding.level, level)
+            self.assertIn(text, finding.text)
+
+    def test_a_migration_that_waits_for_servers_is_reported(self) -> None:
+        self.assertEqual(check_data(DataStatus(0, 4, ["Converts."], [])).level, "ok")
+        finding = check_data(DataStatus(0, 4, ["Converts."], ["imap-1"]))
+        self.assertEqual(finding.level, "warn")
+        self.assertIn("imap-1", finding.text)
 
 
 class HostTests(SynchronousTestCase):

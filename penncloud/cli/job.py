@@ -1,0 +1,72 @@
+"""`penncloud job`: show background work, and retry what has failed."""
+
+from __future__ import annotations
+
+import argparse
+from datetime import UTC, datetime
+from typing import Any
+
+from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cluster import add_cluster_options
+from penncloud.cli._command import (
+    DONE,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
+from penncloud.services.base.job_administration import JobInfo
+from penncloud.services.cloud import Cloud
+
+
+def add_to(commands: Any) -> None:
+    actions = add_group(commands, "job", "show background work, and retry what has failed")
+    list_ = add_command(actions, "list", "list the jobs, failing ones first", _list)
+    list_.add_argument("--failing", action="store_true", help="only jobs whose last run has failed")
+    add_json_option(list_)
+    retry = add_command(
+        actions,
+        "retry",
+        "let a frontend run a job now",
+        _retry,
+        details="Without arguments, all failing jobs are retried.",
+        example="penncloud job retry owner-migration ann",
+    )
+    retry.add_argument("kind", metavar="KIND", nargs="?", help="as in the list")
+    retry.add_argument("key", metavar="KEY", nargs="?", default="", help="as in the list, if any")
+    for parser in (list_, retry):
+        add_cluster_options(parser)
+
+
+def _list(arguments: argparse.Namespace) -> int:
+    async def show(cloud: Cloud) -> int:
+        jobs = [job for job in await cloud.job_admin.all() if job.failures or not arguments.failing]
+        if arguments.json:
+            print(format_json(jobs=jobs))
+        else:
+            header = ("KIND", "KEY", "STATE", "NEXT RUN", "FAILURES", "LAST ERROR")
+            print(format_table(header, [_row(job) for job in jobs]))
+        return DONE
+
+    return with_cloud(arguments, show)
+
+
+def _row(job: JobInfo) -> tuple[object, ...]:
+    due = datetime.fromtimestamp(job.due, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
+    when = f"now, in {job.server}" if job.server else due
+    return job.kind, job.key or "-", job.state, when, job.failures, " ".join(job.error.split())
+
+
+def _retry(arguments: argparse.Namespace) -> int:
+    async def retry(cloud: Cloud) -> int:
+        if arguments.kind is None:
+            count = await cloud.job_admin.retry_failing(actor())
+            print(f"{count} failing {'job runs' if count == 1 else 'jobs run'} now")
+        else:
+            key = "" if arguments.key == "-" else arguments.key
+            await cloud.job_admin.retry(actor(), arguments.kind, key)
+            print("The job runs now")
+        return DONE
+
+    return with_cloud(arguments, retry)
