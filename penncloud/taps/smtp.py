@@ -15,6 +15,7 @@ def create_server(options: RoleOptions) -> RoleServer:
     def build(server: RoleServer) -> list[Node]:
         from penncloud.smtp.node import SmtpNode
         from penncloud.store.client.connect import connect_directory, connect_table
+        from penncloud.taps._data_guard import DataGuard
 
         cluster, environment = options.cluster, server.environment
         table = connect_table(environment, cluster)
@@ -27,7 +28,7 @@ def create_server(options: RoleOptions) -> RoleServer:
             directory=connect_directory(environment, cluster, table),
             waits_for_port=options.other_section("http").smtp_standby,
         )
-        return [node]
+        return [node, DataGuard(environment.reactor, node.cloud.migrations, server.fail)]
 
     return RoleServer(options, build)
 

@@ -9,10 +9,12 @@ after each release:
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import smtplib
 import subprocess
+import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -24,7 +26,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.configuration import to_toml
 from tests.certificates import TestAuthority
-from tests.processes.cluster import ROOT, free_ports
+from tests.processes.cluster import ROOT, free_ports, program_environment
 from tests.processes.role_process import start_role
 from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
@@ -33,7 +35,7 @@ RELEASE = Path(__file__).parent / "penncloud-0.3.0.tar.xz"
 PASSWORD = "alice's password"
 STORE = ("coordinator", "storage")
 # Roles of each machine. They have the loopback addresses 127.0.0.1, 127.0.0.2 ...
-MACHINES = (STORE, (*STORE, "http", "smtp", "lb"), STORE)
+MACHINES = (STORE, (*STORE, "http", "smtp", "lb"), (*STORE, "imap"))
 ATTEMPT_S = 5.0
 
 _Result = TypeVar("_Result")
@@ -68,6 +70,18 @@ class Machine:
             start_role(role, ["--config", str(self._configuration)], self._directory, code=code)
             for role in self.roles
         ]
+
+    def data_finding(self) -> str:
+        """Return what `penncloud doctor` says about the version of the data."""
+        options = ["doctor", "--json", "--config", str(self._configuration)]
+        output = subprocess.run(
+            [sys.executable, "-m", "penncloud.cli", *options],
+            env=program_environment(ROOT),
+            capture_output=True,
+            check=False,
+        ).stdout
+        findings = json.loads(output)["findings"]
+        return "".join(each["text"] for each in findings if each["subject"] == "data")
 
     def stop(self) -> None:
         for process in self._processes:
@@ -151,7 +165,7 @@ class UpgradeTests(SynchronousTestCase):
 
     def create_machines(self) -> list[Machine]:
         first_port = free_ports()
-        ports = {role: first_port + index for index, role in enumerate(MACHINES[1])}
+        ports = {role: first_port + index for index, role in enumerate((*MACHINES[1], "imap"))}
         numbers = range(1, len(MACHINES) + 1)
         cluster = {
             "coordinators": [f"127.0.0.{number}:{ports['coordinator']}" for number in numbers],
@@ -176,9 +190,13 @@ class UpgradeTests(SynchronousTestCase):
         self.addCleanup(load.stop)
         self.wait_for_rounds(load)
         for machine in self.machines:
+            if "imap" in machine.roles:
+                # The only frontend is upgraded by now, and could migrate.
+                self.assertRegex(machine.data_finding(), "version 0; .* older release: .*imap-3")
             machine.stop()
             machine.start(ROOT)
             self.wait_for_rounds(load)
+        wait_until(lambda: "the latest" in second.data_finding(), "not migrated", PATIENCE_S, 2.0)
         load.stop()
 
         confirmed = {str(number) for number in range(load.confirmed)}
