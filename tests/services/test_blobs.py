@@ -1,13 +1,13 @@
 from __future__ import annotations
 
 import random
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import Coroutine
 from contextlib import aclosing
 from typing import Any, TypeVar
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from twisted.internet.defer import CancelledError, Deferred
+from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
@@ -20,7 +20,6 @@ from penncloud.services.base.blobs import (
     Blobs,
     UploadExpired,
 )
-from penncloud.services.base.cleanup import PeriodicCleanup
 from penncloud.store.table import Conflict, PutCell, Unavailable
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import environment_for
@@ -390,47 +389,3 @@ class LifecycleTests(BlobsCase):
         self.assertIn(b'"removed":1024', cell.value)
         self.assertEqual(self.run_now(self.collect()), 1)
         self.assertEqual(self.table.chunk_rows(), [])
-
-
-class CleanupTests(BlobsCase):
-    def test_every_account_is_cleaned_up_in_every_round(self) -> None:
-        """An error for one account does not affect the others."""
-        visited: list[str] = []
-        errors = (Unavailable("not now"), ValueError("damaged data"))
-
-        async def names() -> AsyncIterator[str]:
-            for name in ("ann", "bob", "cyd"):
-                yield name
-
-        async def clean_up(name: str) -> None:
-            visited.append(name)
-            if name == "bob":
-                raise errors[len(visited) % 2]
-
-        cleanup = PeriodicCleanup(self.environment, names, [clean_up], round_s=100, pause_s=1)
-        cleanup.start()
-        self.clock.pump([10] * 40)
-        rounds = len(visited) // 3
-        self.assertGreaterEqual(rounds, 2)
-        self.assertTrue(self.flushLoggedErrors(ValueError))
-        self.assertEqual(visited[:3], ["ann", "bob", "cyd"])
-        cleanup.stop()
-        self.clock.pump([10] * 40)
-        self.assertEqual(len(visited) // 3, rounds)
-        self.assertEqual(self.clock.getDelayedCalls(), [])
-
-    def test_stop_during_a_request(self) -> None:
-        async def names() -> AsyncIterator[str]:
-            yield "ann"
-
-        async def clean_up(name: str) -> None:
-            try:
-                await Deferred()
-            except CancelledError as error:
-                raise Unavailable("connection closed") from error
-
-        cleanup = PeriodicCleanup(self.environment, names, [clean_up], round_s=100)
-        cleanup.start()
-        self.clock.advance(150)
-        cleanup.stop()
-        self.assertEqual(self.clock.getDelayedCalls(), [])

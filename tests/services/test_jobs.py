@@ -6,6 +6,7 @@ import itertools
 from collections import Counter
 
 from attrs import evolve
+from prometheus_client import CollectorRegistry
 from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
@@ -19,6 +20,7 @@ from penncloud.services.base.job_runner import (
 )
 from penncloud.services.base.jobs import MARGIN_S, MAX_REQUESTS, JobKind, Jobs, NoSuchJob
 from penncloud.store.table import PutCell, Unavailable
+from penncloud.web.job_metrics import JobMetrics
 from tests.harness.environment import environment
 from tests.harness.jobs import run_due_jobs
 from tests.services.unreliable_table import UnreliableTable
@@ -179,7 +181,7 @@ class SchedulingTests(JobsCase):
 
 class ChangeTests(JobsCase):
     def change(self, jobs):
-        self.do(jobs.mutate(b"row", [PutCell(b"mark", b"")], KIND, "ann"))
+        self.do(jobs.mutate(b"files/ann", [PutCell(b"mark", b"")], KIND, "ann"))
 
     def test_further_changes_cost_only_their_own_mutation(self):
         writer = Server(self, "smtp-1", [])
@@ -214,14 +216,14 @@ class ChangeTests(JobsCase):
 
     def test_the_job_is_stored_before_the_change(self):
         self.table.mutations_left = 1
-        change = self.jobs.mutate(b"row", [PutCell(b"mark", b"")], KIND, "ann")
+        change = self.jobs.mutate(b"files/ann", [PutCell(b"mark", b"")], KIND, "ann")
         self.failureResultOf(Deferred.fromCoroutine(change), Unavailable)
         self.assertIsNotNone(self.job("ann"))
 
     def test_a_change_succeeds_without_the_row_of_jobs_and_the_next_one_schedules(self):
         self.table.is_row_unavailable = lambda row: row == KIND.row
         self.change(self.jobs)
-        self.assertEqual(self.table.columns(b"row"), [b"mark"])
+        self.assertEqual(self.table.columns(b"files/ann"), [b"mark"])
         self.table.is_row_unavailable = lambda row: False
         self.change(self.jobs)
         self.assertIsNotNone(self.job("ann"))
@@ -271,6 +273,18 @@ class FailureTests(JobsCase):
         self.advance(10)
         self.assertEqual(sorted(self.keys()), ["ann", "bob"])
         self.assertEqual(self.table.columns(KIND.row), [])
+
+    def test_metrics_show_failures_and_the_backlog(self):
+        self.outcomes = {"ann": [Unavailable("no")] * 9, "bob": [Deferred()], "cyd": [Deferred()]}
+        for key in ("ann", "bob", "cyd", "dan"):
+            self.do(self.jobs.schedule(KIND, key))
+        registry = CollectorRegistry()
+        registry.register(JobMetrics(self.serve().runner, self.environment.now))
+        self.advance(100)
+        kind, value = {"kind": "tidy"}, registry.get_sample_value
+        self.assertEqual(value("penncloud_job_runs_total", kind | {"outcome": "failure"}), 1)
+        self.assertEqual(value("penncloud_jobs_failing", kind), 1)
+        self.assertEqual(value("penncloud_jobs_delay_seconds", kind), 100)
 
     def test_long_jobs_are_limited_and_block_no_other_kind(self):
         for number in range(10):

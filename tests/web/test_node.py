@@ -11,8 +11,10 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.errors import ConfigurationError
+from penncloud.services.base.migrations import DataVersion
 from penncloud.services.identity.accounts import Accounts
 from penncloud.store.placement.tablets import TabletMap
+from penncloud.web.job_metrics import JobMetrics
 from penncloud.web.node import HttpNode, ensure_admin, is_loopback_only
 from penncloud.web.server import Backend, SiteServer
 from tests.harness.memory_directory import MemoryDirectory
@@ -142,6 +144,27 @@ class HttpNodeTests(TestCase):
         self.assertEqual(self.notes, ["start"])
         await node.stop()
         self.assertEqual(self.notes, ["start", "stop"])
+
+    async def test_runs_jobs_and_migrates(self) -> None:
+        node = self.node(MemoryTable())
+        registry = CollectorRegistry()
+        registry.register(JobMetrics(node.cloud.job_runner, node.cloud.environment.now))
+        await node.start()
+        labels = {"kind": "owner-migration", "outcome": "success"}
+        while not registry.get_sample_value("penncloud_job_runs_total", labels):
+            await _turn()
+        await node.stop()
+        migrations = node.cloud.migrations
+        self.assertEqual((await migrations.version()).begun, migrations.latest)
+
+    async def test_refuses_newer_data(self) -> None:
+        table = MemoryTable()
+        node = self.node(table)
+        await node.cloud.migrations.advance(DataVersion(begun=1000))
+        with self.assertRaisesRegex(ConfigurationError, "the data has version 1000"):
+            await node.start()
+        await node.stop()
+        self.assertEqual(list(table.rows()), [b"migrations"])
 
     async def test_can_be_stopped_while_it_waits_for_the_store(self) -> None:
         table = MemoryTable(unavailable=True)
