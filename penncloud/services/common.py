@@ -19,6 +19,7 @@ from penncloud.services.base.throttle import Throttle
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.authentication import Authenticator
 from penncloud.services.identity.feature import IdentityFeature
+from penncloud.services.identity.grants import Grants
 from penncloud.services.identity.groups import Groups
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.quotas import Quotas
@@ -59,13 +60,19 @@ class Common:
         self.authenticator = Authenticator(table, environment, self.accounts)
         session_hours = (role if isinstance(role, Http) else Http()).session_hours
         self.sessions = Sessions(table, environment, session_hours * 3600)
-        self.groups = Groups(table, self.accounts)
+        self.groups = Groups(table, self.accounts, self.jobs, self.migrations, self.features)
+        self.grants = Grants(table, environment, self.accounts, self.groups, self.features)
         self.invitations = Invitations(table, environment)
         self.quotas = Quotas(table, self.features, cluster.quota_bytes)
         self.features += [
             BaseFeature(table, self.jobs),
             IdentityFeature(
-                table, self.accounts, self.authenticator, self.groups, self.invitations
+                table,
+                self.accounts,
+                self.authenticator,
+                self.groups,
+                self.invitations,
+                grants=self.grants,
             ),
         ]
 

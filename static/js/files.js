@@ -55,7 +55,21 @@ async function refreshFailed(error) {
   }
 }
 
+let followed = { shared: "", stop: () => {} };
+
+/** Also follow the changes of others if the open folder is shared with the user. Its id is then SHARED:ID. */
+function followShare() {
+  const shared = listing.folder.includes(":") ? listing.folder.split(":")[0] : "";
+  if (shared !== followed.shared) {
+    followed.stop();
+    // If another tab has the topic already, only its position arrives.
+    const handlers = { onEvent: refreshSoon, onPosition: refreshSoon, onDenied: refreshSoon };
+    followed = { shared, stop: shared ? subscribe(`share:${shared}`, handlers) : () => {} };
+  }
+}
+
 subscribe("files", { onEvent: refreshSoon });
+followShare();
 uploads.addEventListener("stored", refreshSoon);
 
 // Actions on entries
@@ -310,6 +324,7 @@ async function show(folder, url, { push = true } = {}) {
     if (push) {
       history.pushState({ folder }, "", url);
     }
+    followShare();
     showCrumbs(page.crumbs);
     document.title = `${page.crumbs.at(-1).name} · PennCloud`;
     scrollTo(0, 0);

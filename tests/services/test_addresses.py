@@ -6,8 +6,8 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.services.base.addresses import parse_address
 from penncloud.services.identity.accounts import Accounts, NameTaken
-from penncloud.services.identity.groups import Groups
 from penncloud.services.mail.aliases import Aliases, BadAlias
+from tests.harness.clouds import cloud_on
 from tests.services.mail_world import MailWorld
 
 
@@ -16,8 +16,7 @@ class AddressTests(TestCase):
         self.world = MailWorld()
         self.world.local_delivery.other_domains = ["example.net"]
         self.aliases = Aliases(self.world.table)
-        accounts = Accounts(self.world.table, self.world.environment)
-        groups = Groups(self.world.table, accounts)
+        groups = cloud_on(self.world.table).groups
         await groups.create("sales")
         for name in ("bob", "carol"):
             await groups.add("sales", name)
@@ -95,7 +94,7 @@ class AddressTests(TestCase):
         await self.aliases.put("info@example.net", ["bob"])
         accounts = Accounts(self.world.table, self.world.environment)
         with self.assertRaises(NameTaken):
-            await Groups(self.world.table, accounts).create("info")
+            await cloud_on(self.world.table).groups.create("info")
         for name in ("info", "sales"):
             with self.assertRaises(NameTaken):
                 await accounts.create(name, "a long password")

@@ -15,7 +15,7 @@ from penncloud.services.files import (
     ReadOnly,
     SharedEntry,
 )
-from penncloud.services.files import shares as shares_module
+from penncloud.services.identity import grants as grants_module
 from penncloud.services.identity.accounts import Accounts
 from tests.services.files_case import FilesCase
 
@@ -247,7 +247,7 @@ class UserShareTests(SharingCase):
         self.run_now(self.bob.list(error.entry.id))
 
     def test_right_can_be_changed_at_the_maximum_of_shares(self) -> None:
-        self.patch(shares_module, "MAX_GRANTS", 1)
+        self.patch(grants_module, "MAX_GRANTS", 1)
         self.share(self.photos, can_edit=True)
         self.share(self.photos, can_edit=False)
         self.assertTrue(self.seen_by_bob("photos").is_read_only)

@@ -4,7 +4,8 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.identity.accounts import Accounts, BadName, NameTaken, NoSuchAccount
-from penncloud.services.identity.groups import Groups, NoSuchGroup
+from penncloud.services.identity.groups import NoSuchGroup
+from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import MemoryTable
 from tests.store.table_contract import raised
 from tests.web.frontend import QUICK, environment_for
@@ -16,7 +17,7 @@ class GroupTests(TestCase):
         accounts = Accounts(table, environment_for(Clock()), QUICK)
         for name in ("anna", "berta"):
             await accounts.create(name, "correct horse")
-        self.groups = Groups(table, accounts)
+        self.groups = cloud_on(table).groups
 
     async def test_members(self) -> None:
         await self.groups.create("board", "Meets on Mondays")

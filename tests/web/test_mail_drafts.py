@@ -9,7 +9,6 @@ from typing import Any
 
 from twisted.internet import reactor
 
-from penncloud.services.identity.groups import Groups
 from penncloud.services.mail.aliases import Aliases
 from tests.web.frontend import Answer, Browser, start_frontend
 from tests.web.test_mail import Files, MailCase, multipart
@@ -206,7 +205,7 @@ class DraftTests(MailCase):
         """Users can send only from their own addresses."""
         context = self.frontend.context
         self.assertNotIn('name="sender"', (await self.alice.get("/mail/compose")).text)
-        groups = Groups(context.table, context.cloud.accounts)
+        groups = context.cloud.groups
         await groups.create("sales")
         await groups.add("sales", "alice")
         await Aliases(context.table).put("offers", ["sales"])

@@ -7,7 +7,6 @@ import email.policy
 import html
 import json
 
-from penncloud.services.identity.groups import Groups
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.aliases import Aliases
 from penncloud.services.mail.summary import summarize
@@ -136,7 +135,7 @@ class ReplyTests(MailCase):
 
     async def test_aliases_and_groups(self):
         await Aliases(self.frontend.table).put("info", ["bob"])
-        groups = Groups(self.frontend.table, self.frontend.context.cloud.accounts)
+        groups = self.frontend.context.cloud.groups
         await groups.create("sales")
         await groups.add("sales", "bob")
         path = await self.check(
@@ -152,7 +151,7 @@ class ReplyTests(MailCase):
     async def test_reply_to_all_reaches_the_others_who_share_an_address(self):
         await Aliases(self.frontend.table).put("info", ["bob"])
         await Aliases(self.frontend.table).put("desk", ["bob", "alice"])
-        groups = Groups(self.frontend.table, self.frontend.context.cloud.accounts)
+        groups = self.frontend.context.cloud.groups
         await groups.create("team")
         for user in ("alice", "bob"):
             await groups.add("team", user)

@@ -96,6 +96,8 @@ class Feature:
     rows: ClassVar[Sequence[RowKind]] = ()
     usage_label: ClassVar[str] = ""  # what users call its data in counted rows; by default, `name`
     references: ClassVar[type[ReferenceFinder] | None] = None  # if its cells refer to blobs
+    # The rows whose cells `grant/ITEM/GRANTEE` are its grants, if they are not where `Grants` puts them.
+    grant_rows: ClassVar[RowKind | None] = None
     has_pages: ClassVar[bool] = False  # its package in `web` has a function `mount(app, context)`
 
     def __init__(self, table: Table) -> None:
@@ -115,6 +117,9 @@ class Feature:
         cells = await gather(self._table.get(row, USED) for row in rows)
         # A counter is negative if data was deleted that version 0.2 has not counted.
         return sum(max(0, int(cell.value)) for cell in cells if cell is not None)
+
+    async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
+        """Update what a user sees who has joined or left a group. Access itself needs nothing of this."""
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         """Yield all data of an owner. By default, each row becomes a JSON object of its cells.

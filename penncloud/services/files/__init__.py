@@ -53,7 +53,7 @@ from penncloud.services.files.partial_uploads import (
     WrongSize,
 )
 from penncloud.services.files.service import Files
-from penncloud.services.files.shares import CannotShare, Grant, Link, NoSuchLink, OpenLink, Shares
+from penncloud.services.files.shares import CannotShare, Link, NoSuchLink, OpenLink, Share, Shares
 from penncloud.services.files.trash import TrashedEntry
 from penncloud.services.files.tree import files_row
 from penncloud.services.files.uploads import VISITOR, NewFile, Upload, UploadedContent
@@ -75,7 +75,6 @@ __all__ = [
     "Files",
     "FilesError",
     "Folder",
-    "Grant",
     "Home",
     "IntoItself",
     "Item",
@@ -90,6 +89,7 @@ __all__ = [
     "PartialUpload",
     "PartialUploads",
     "ReadOnly",
+    "Share",
     "SharedEntry",
     "Shares",
     "TooDeep",

@@ -40,7 +40,7 @@ _TREE: Final = RowKind(
         "part/KEY/NUMBER": "a part of the upload with this key, `Part` as JSON",
         "waiting/OWNER": "counter: size of the parts for OWNER that count in no quota yet",
         "received/BLOB": "empty; another user's upload in parts has become a file here",
-        "grant/ID/USER": "the right of another user to a file or folder, as JSON",
+        "grant/ID/GRANTEE": "JSON: the right to an entry of a user, or of a group as `@NAME`",
         "mount/ID": "name of the owner who shares this file or folder with this user",
         "link/TOKEN": "a public link, `Link` as JSON",
         "favourite/ID": "empty; this file or folder is a favourite of the user",
@@ -85,12 +85,15 @@ class FilesFeature(Feature):
     name = "files"
     rows = _ROWS
     usage_label = "files with versions and trash"
+    grant_rows = _TREE
     has_pages = True
     references = FileReferences
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
-        self.files = Files(common.table, common.environment, common.jobs, common.quotas)
+        self.files = Files(
+            common.table, common.environment, common.jobs, common.quotas, common.grants
+        )
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {CLEANUP: self.files.clean_up}
@@ -100,3 +103,10 @@ class FilesFeature(Feature):
             _USED: lambda owner: count_used(self.files.tree(owner)),
             _FOLDER_SIZES: lambda owner: count_folder_sizes(self.files.tree(owner)),
         }
+
+    async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
+        for grant in await self.files.grants.received(self.name, group, is_group=True):
+            shares = self.files.shares(grant.owner)
+            await (shares.mount_for_member if is_member else shares.unmount_if_ended)(
+                grant.item, user
+            )

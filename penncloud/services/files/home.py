@@ -25,13 +25,11 @@ from penncloud.services.files.entries import (
     NameTaken,
     NoSuchEntry,
     NotOwner,
-    ReadOnly,
     clean_name,
 )
 from penncloud.services.files.file_tree import BatchResult, Item
 from penncloud.services.files.places import SEPARATOR, Place, Places
 from penncloud.services.files.restored_folders import reunite
-from penncloud.services.files.shares import valid_grant
 from penncloud.services.files.transfers import Transfers
 from penncloud.services.files.trash import Trash, TrashPage
 from penncloud.services.files.tree import MOUNTS, Listing, Tree
@@ -48,20 +46,19 @@ _LISTED_AT_ONCE: Final = 1000
 class _SharedUpload(Upload):
     """Upload to a shared folder, or of a new content for a shared file.
 
-    It can take hours, so the right of `user` is checked again at the end.
+    It can take hours, so the right of the user is checked again at the end.
     """
 
-    user: str
+    places: Places
     place: Place
     root_name: str  # of a shared file in the user's root; "" for a file in a shared folder
 
     async def finish_with(self, ref: BlobRef, content: UploadedContent) -> Entry:
         tree, shared = self.place.tree, self.place.shared
-        grant = await valid_grant(tree.table, tree.user, shared, self.user)
-        if grant is None:
-            raise NoSuchEntry("this is no longer shared with you")
-        if not grant.can_edit:
-            raise ReadOnly
+        current = await self.places.shared(shared)
+        if current.tree.user != tree.user:
+            raise NoSuchEntry("this has another owner now")
+        current.check_edit()
         if self.root_name:
             # The owner can have renamed or moved the file.
             _, original = await tree.find_id(shared)
@@ -87,7 +84,7 @@ class Home:
         self._trees = trees
         self._user = user
         self._own = trees.tree(user)
-        self._places = Places(self._own, trees.tree)
+        self._places = Places(self._own, trees)
         self._transfers = Transfers(self._places, trees.shares)
 
     @property
@@ -123,6 +120,11 @@ class Home:
     async def can_edit(self, folder_id: str) -> bool:
         """Return whether the user may change the contents of a folder."""
         return (await self._places.place(folder_id)).can_edit
+
+    async def owner_of_shared(self, entry_id: str) -> str | None:
+        """Return who shares a file or folder with the user, or None if the user has no access."""
+        place = await self._places.find_shared(entry_id)
+        return None if place is None else place.tree.user
 
     async def usage(self, folder_id: str) -> Usage:
         """Return the quota of the user who owns a folder, and what is used of it."""
@@ -361,7 +363,7 @@ class Home:
             upload.free_bytes,
             upload.replaced_bytes,
             upload.tree,
-            user=self._user,
+            places=self._places,
             place=place,
             root_name=name if folder_id == ROOT else "",
         )

@@ -26,8 +26,9 @@ from penncloud.services.files.entries import (
     ReadOnly,
 )
 from penncloud.services.files.file_tree import BatchResult, FileTree, Item
-from penncloud.services.files.shares import valid_grant
 from penncloud.services.files.tree import MOUNTS
+from penncloud.services.files.trees import Trees
+from penncloud.services.identity.grants import Right
 
 SEPARATOR: Final = ":"
 
@@ -82,10 +83,10 @@ class Place:
 
 @frozen
 class Places:
-    """The places of one user, whose tree is `own`. `tree_of` is `Files.tree`."""
+    """The places of one user, whose tree is `own`."""
 
     own: FileTree
-    _tree_of: Callable[[str, str], FileTree]
+    _trees: Trees
 
     async def place(self, folder_id: str, *, to_edit: bool = False) -> Place:
         """Return where a folder is, if the user may read it, and with `to_edit` may change it."""
@@ -101,12 +102,11 @@ class Places:
 
     async def shared(self, shared: str) -> Place:
         """Return the shared folder, or the one of a shared file. Raises NoSuchEntry if access has ended."""
-        owner = await self.own.table.get(self.own.row, MOUNTS + shared.encode())
-        if owner is not None:
-            tree = self._tree_of(owner.value.decode(), self.own.user)
-            grant = await valid_grant(tree.table, owner.value.decode(), shared, self.own.user)
-            if grant is not None:
-                return Place(tree, shared, shared, grant.can_edit)
+        mount = await self.own.table.get(self.own.row, MOUNTS + shared.encode())
+        if mount is not None:
+            owner, user = mount.value.decode(), self.own.user
+            if right := await self._trees.shares(owner).right(shared, user):
+                return Place(self._trees.tree(owner, user), shared, shared, right >= Right.EDIT)
         raise NoSuchEntry("this is no longer shared with you")
 
     async def find_shared(self, shared: str) -> Place | None:

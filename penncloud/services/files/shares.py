@@ -1,52 +1,51 @@
-"""Sharing files and folders with other users and by links.
+"""Sharing files and folders with users and groups, and by links.
 
 A share refers to the id of a file or folder, so it survives renames and moves. It ends when the entry is
 deleted, and works again when it is restored. Likewise, it does not work while its owner is disabled.
 
-Sharing with a user
-    The file or folder appears in the root of that user's files, as an entry with the name of its owner.
+A share with a user or group is a grant, see `identity.grants`. It is *mounted* in the root of each user to
+whom it applies: an entry there has the name of the owner, and so has the cell `mount/ID`. The user can rename
+the entry.
 
-    files/OWNER    grant/ID/USER    `Grant`; without it USER has no access
-    files/USER     mount/ID         name of the owner
-    files/USER     e/root/...       the entry in the root; USER can rename it
-
-Links
-    Everyone who knows the address of a link has access, unless it has a password.
-
-    files/OWNER    link/TOKEN       `Link`; without it the link does not work
-    link/TOKEN     owner            name of the owner
+Everyone who knows the address of a link has access, unless it has a password. The row `link/TOKEN` names its
+owner.
 
 Rights are stored with the owner only, so one mutation revokes them. The other cells only help to find them.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable, Coroutine, Iterable, Sequence
+from contextlib import suppress
+from typing import Any, Final
 
 import msgspec
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base import base64url
-from penncloud.services.base.concurrency import both, retry_on_conflict
-from penncloud.services.files.entries import ROOT, Entry, FilesError, NoSuchEntry
+from penncloud.services.base.concurrency import TaskPool, both, retry_on_conflict
+from penncloud.services.files.entries import ROOT, Entry, FilesError, NameTaken, NoSuchEntry
 from penncloud.services.files.folder_sizes import add_to_sizes
+from penncloud.services.files.space import FILES
 from penncloud.services.files.trash import take_from_trash
 from penncloud.services.files.tree import (
     MOUNTS,
     Tree,
     delete_entry,
     delete_node,
-    files_row,
     if_name_unchanged,
     if_unchanged,
     put_entry,
 )
 from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.grants import CannotGrant, Grants, Right
+from penncloud.services.identity.groups import find_group, group_members
 from penncloud.store.table import (
     Cell,
     Conflict,
     DeleteCell,
+    IfValue,
     IfVersion,
     PutCell,
     SubOperation,
@@ -55,10 +54,9 @@ from penncloud.store.table import (
 )
 
 MAX_LINKS: Final = 1000
-MAX_GRANTS: Final = 1000
 _LINKS: Final = b"link/"
-_GRANTS: Final = b"grant/"
 _OWNER: Final = b"owner"
+_USERS_AT_ONCE: Final = 8
 
 
 class CannotShare(FilesError):
@@ -72,13 +70,15 @@ class NoSuchLink(FilesError):
         super().__init__("this link does not exist or has expired")
 
 
-class Grant(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The right of one user to access a file or folder."""
+@frozen
+class Share:
+    """A grant of a file or folder. `user` is the name of a user, or with `is_group` that of a group."""
 
+    entry_id: str
+    user: str
+    is_group: bool
+    can_edit: bool
     created: float  # Unix seconds
-    can_edit: bool = False
-    entry_id: str = ""  # not stored
-    user: str = ""  # not stored
 
 
 class Link(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -105,53 +105,117 @@ class OpenLink:
 
 
 class Shares:
-    """The files and folders that one user shares."""
+    """The files and folders that one owner shares. The item of a grant is the id of an entry."""
 
-    def __init__(self, table: Table, environment: Environment, user: str) -> None:
+    def __init__(self, table: Table, environment: Environment, grants: Grants, owner: str) -> None:
         self._table = table
         self._environment = environment
-        self._user = user
-        self._tree = Tree(table, user)
+        self._grants = grants
+        self._owner = owner
+        self._tree = Tree(table, owner)
         self._row = self._tree.row
 
-    async def grants(self) -> list[Grant]:
-        """Return the rights that the user has given to others."""
-        found = []
-        async for cell in scan_all(self._table, self._row, _GRANTS):
-            entry_id, _, user = cell.col.removeprefix(_GRANTS).decode().partition("/")
-            grant = msgspec.json.decode(cell.value, type=Grant)
-            found.append(msgspec.structs.replace(grant, entry_id=entry_id, user=user))
-        return found
+    async def grants(self) -> list[Share]:
+        """Return the rights that the owner has given to others."""
+        return [
+            Share(each.item, each.grantee, each.is_group, each.can_edit, each.created)
+            for each in await self._grants.given(FILES, self._owner)
+        ]
 
-    async def check_recipient(self, user: str) -> None:
-        """Raise CannotShare unless this is the name of another user."""
-        if user == self._user:
+    async def right(self, entry_id: str, user: str) -> Right:
+        """Return what a user may do with a shared file or folder, and with everything in it."""
+        return await self._grants.right(FILES, self._owner, entry_id, user)
+
+    async def check_recipient(self, name: str, *, is_group: bool = False) -> None:
+        """Raise CannotShare unless this is the name of another user, or of another group."""
+        if name == self._owner:
             raise CannotShare("this file or folder is yours")
-        if await find_account(self._table, user) is None:
-            raise CannotShare(f"there is no user “{user}”")
+        if await (find_group if is_group else find_account)(self._table, name) is None:
+            raise CannotShare(f"there is no {'group' if is_group else 'user'} “{name}”")
 
-    async def share(self, entry: Entry, user: str, *, can_edit: bool) -> bool:
-        """Share a file or folder with a user, or change the right that the user has.
+    async def share(
+        self, entry: Entry, name: str, *, can_edit: bool, is_group: bool = False
+    ) -> bool:
+        """Share a file or folder with a user or group, or change its right.
 
-        Return whether the user had no access before.
-        Raises CannotShare, NoSuchEntry, NameTaken.
+        Return whether the share is new. Raises CannotShare, NoSuchEntry, NameTaken.
         """
         if entry.owner or entry.id == ROOT:
             raise CannotShare("only your own files and folders can be shared")
-        await self.check_recipient(user)
-        existing = await find_grant(self._table, self._user, entry.id, user)
-        if existing is None and len(await self.grants()) >= MAX_GRANTS:
-            raise CannotShare(f"at most {MAX_GRANTS} shares are possible")
+        await self.check_recipient(name, is_group=is_group)
         entry = await self._with_node(entry)
-        grant = Grant(self._environment.now(), can_edit)
-        await self._table.put(self._row, _grant_column(entry.id, user), msgspec.json.encode(grant))
-        await self._mount(entry, Tree(self._table, user))
-        return existing is None
+        try:
+            is_new = await self._grants.give(FILES, self._owner, entry.id, name, can_edit=can_edit)
+        except CannotGrant as error:
+            raise CannotShare(str(error)) from error
+        if is_group:
+            await _for_each(await group_members(self._table, name), self.mount_for_member, entry.id)
+        else:
+            await self._mount(entry, Tree(self._table, name))
+        return is_new
 
-    async def unshare(self, entry_id: str, user: str) -> None:
-        """End the access of a user, and remove the file or folder from the user's root."""
-        await self._table.delete(self._row, _grant_column(entry_id, user))
-        await unmount(Tree(self._table, user), entry_id)
+    async def unshare(self, entry_id: str, name: str) -> None:
+        """End a share with a user or group, and unmount it for those who have no other."""
+        await self._grants.revoke(FILES, self._owner, entry_id, name)
+        await _for_each(await self._users(name), self.unmount_if_ended, entry_id)
+
+    async def mount_for_member(self, entry_id: str, user: str) -> None:
+        """Mount a file or folder for a member of a group with which it is shared."""
+        if user != self._owner:
+            # A member whose root has no free name must not keep the others from getting it.
+            with suppress(NoSuchEntry, NameTaken):
+                await self._mount(await self._tree.outline(entry_id), Tree(self._table, user))
+
+    async def unmount_if_ended(self, entry_id: str, user: str) -> None:
+        """Unmount a file or folder for a user, unless another grant still applies."""
+        if not await self._grants.granted(FILES, self._owner, entry_id, user):
+            await self._unmount(entry_id, user)
+
+    async def hand_over(self, heir: str) -> None:
+        """Let shares and links lead to the heir's copies, which have the same ids. This can be repeated."""
+        copies = Tree(self._table, heir)
+        grants, links = await both(self.grants(), self.links())
+        copied = {}
+        for entry_id in {grant.entry_id for grant in grants} | {link.entry_id for link in links}:
+            with suppress(NoSuchEntry):
+                if not (await copies.find_id(entry_id))[1].owner:
+                    copied[entry_id] = entry_id
+        await self._grants.hand_over(FILES, self._owner, heir, copied)
+        for grant in grants:
+            if grant.entry_id in copied:
+                await _for_each(await self._users(grant.user), self._redirect, grant.entry_id, heir)
+        for link in links:
+            if link.entry_id in copied:
+                await self._table.put(copies.row, _LINKS + link.token.encode(), _stored(link))
+                await self._table.put(_link_row(link.token), _OWNER, heir.encode())
+
+    async def delete_all(self) -> None:
+        """End all shares and links, and delete their cells in other rows unless an heir has them now."""
+        for grant in await self.grants():
+            await _for_each(await self._users(grant.user), self._unmount, grant.entry_id)
+        await self._grants.delete_given(FILES, self._owner)
+        for link in await self.links():
+            operations: list[SubOperation] = [
+                IfValue(_OWNER, self._owner.encode()),
+                DeleteCell(_OWNER),
+            ]
+            with suppress(Conflict):
+                await self._table.mutate(_link_row(link.token), operations)
+            await self._table.delete(self._row, _LINKS + link.token.encode())
+
+    @property
+    def watched_rows(self) -> tuple[bytes, ...]:
+        """The rows whose changes can change a `state`. The first has the grants, and is the owner's tree."""
+        return self._grants.watched_rows(FILES, self._owner)
+
+    async def state(self, entry_id: str) -> tuple[str, str]:
+        """Return the ETag of a shared entry, "" while it is deleted, and then the `Grants.stamp` of it."""
+        try:
+            _, entry = await self._tree.find_id(entry_id)
+            etag = (await self._tree.with_size(entry)).etag
+        except NoSuchEntry:
+            etag = ""
+        return etag, await self._grants.stamp(FILES, self._owner, entry_id)
 
     async def links(self) -> list[Link]:
         """Return the user's links, also expired ones."""
@@ -195,8 +259,8 @@ class Shares:
             password_hash=password_hash,
             can_upload=can_upload,
         )
-        await self._table.put(_link_row(token), _OWNER, self._user.encode())
-        await self._table.put(self._row, _LINKS + token.encode(), msgspec.json.encode(link))
+        await self._table.put(_link_row(token), _OWNER, self._owner.encode())
+        await self._table.put(self._row, _LINKS + token.encode(), _stored(link))
         return msgspec.structs.replace(link, token=token)
 
     async def change_link(self, link: Link) -> None:
@@ -208,11 +272,8 @@ class Shares:
         _, entry = await self._tree.find_id(link.entry_id)
         if link.can_upload and not entry.is_folder:
             raise CannotShare("only folders can receive files from others")
-        stored = msgspec.structs.replace(link, token="")
         try:
-            await self._table.put_if_version(
-                self._row, column, cell.version, msgspec.json.encode(stored)
-            )
+            await self._table.put_if_version(self._row, column, cell.version, _stored(link))
         except Conflict as conflict:
             raise CannotShare("this link was changed at the same time") from conflict
 
@@ -242,29 +303,57 @@ class Shares:
         if mount is not None:
             return
         name = await recipient.free_name(ROOT, entry.name)
-        mounted = Entry(entry.id, name, entry.kind, entry.modified, folder=ROOT, owner=self._user)
+        mounted = Entry(entry.id, name, entry.kind, entry.modified, folder=ROOT, owner=self._owner)
         operations = [
             IfVersion(column, 0),
-            PutCell(column, self._user.encode()),
+            PutCell(column, self._owner.encode()),
             *if_name_unchanged(ROOT, name, None),
             *put_entry(mounted),
             *add_to_sizes((await recipient.folder(ROOT), 0), now=self._environment.now()),
         ]
         await self._table.mutate(recipient.row, operations)
 
+    async def _users(self, name: str) -> Sequence[str]:
+        """Return the users who can have mounts through a share with a user or group."""
+        return await group_members(self._table, name) or [name]
 
-async def find_grant(table: Table, owner: str, entry_id: str, user: str) -> Grant | None:
-    """Return the right of a user to access a file or folder, or None."""
-    cell = await table.get(files_row(owner), _grant_column(entry_id, user))
-    return None if cell is None else msgspec.json.decode(cell.value, type=Grant)
+    async def _unmount(self, entry_id: str, user: str) -> None:
+        recipient = Tree(self._table, user)
+        if await self._is_mounted(entry_id, recipient):
+            await unmount(recipient, entry_id)
+
+    @retry_on_conflict
+    async def _redirect(self, entry_id: str, heir: str, user: str) -> None:
+        """Let a user's mount name the heir. It keeps its name, also in the trash."""
+        recipient = Tree(self._table, user)
+        if user == heir or not await self._is_mounted(entry_id, recipient):
+            return
+        column = MOUNTS + entry_id.encode()
+        operations: list[SubOperation] = [
+            IfValue(column, self._owner.encode()),
+            PutCell(column, heir.encode()),
+        ]
+        with suppress(NoSuchEntry):
+            _, entry = await recipient.find_id(entry_id)
+            operations += [
+                if_unchanged(entry),
+                *put_entry(msgspec.structs.replace(entry, owner=heir)),
+            ]
+        await self._table.mutate(recipient.row, operations)
+
+    async def _is_mounted(self, entry_id: str, recipient: Tree) -> bool:
+        mount = await self._table.get(recipient.row, MOUNTS + entry_id.encode())
+        return mount is not None and mount.value == self._owner.encode()
 
 
-async def valid_grant(table: Table, owner: str, entry_id: str, user: str) -> Grant | None:
-    """Return the right of a user like `find_grant`, but None while the owner is disabled."""
-    grant, is_disabled = await both(
-        find_grant(table, owner, entry_id, user), _is_disabled(table, owner)
-    )
-    return None if is_disabled else grant
+async def _for_each(
+    users: Iterable[str], change: Callable[..., Coroutine[Any, Any, None]], *arguments: str
+) -> None:
+    """Call `change(*arguments, user)` for all users, a few at a time."""
+    pool = TaskPool(_USERS_AT_ONCE)
+    for user in users:
+        await pool.start(change, *arguments, user)
+    await pool.finish()
 
 
 async def unmount(recipient: Tree, entry_id: str) -> None:
@@ -321,8 +410,8 @@ def _link(cell: Cell) -> Link:
     return msgspec.structs.replace(link, token=cell.col.removeprefix(_LINKS).decode())
 
 
-def _grant_column(entry_id: str, user: str) -> bytes:
-    return _GRANTS + f"{entry_id}/{user}".encode()
+def _stored(link: Link) -> bytes:
+    return msgspec.json.encode(msgspec.structs.replace(link, token=""))
 
 
 def _link_row(token: str) -> bytes:

@@ -221,6 +221,14 @@ class Tree:
                     return folder, entry
         raise NoSuchEntry("this file or folder has been deleted")
 
+    async def outline(self, entry_id: str) -> Entry:
+        """Return an entry with only its id, name and kind, also from the trash. Raises NoSuchEntry."""
+        cell = await self.table.get(self.row, _node_column(entry_id))
+        if cell is None:
+            raise NoSuchEntry("this file or folder has been deleted")
+        node = msgspec.json.decode(cell.value, type=_Node)
+        return Entry(entry_id, node.name, node.kind, 0.0)
+
     async def complete_id(self, id_prefix: str) -> str:
         """Return the id of a file or folder, given its first characters. Raises NoSuchEntry."""
         start = _node_column(id_prefix)

@@ -10,6 +10,7 @@ from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.name_search import NameSearch
 from penncloud.services.files.shares import OpenLink, Shares, open_link
 from penncloud.services.files.tree import files_row
+from penncloud.services.identity.grants import Grants
 from penncloud.services.identity.quotas import Quotas
 from penncloud.store.table import Table
 
@@ -17,13 +18,16 @@ from penncloud.store.table import Table
 class Trees:
     """The trees of all owners, who are users or groups."""
 
-    def __init__(self, table: Table, environment: Environment, jobs: Jobs, quotas: Quotas) -> None:
+    def __init__(
+        self, table: Table, environment: Environment, jobs: Jobs, quotas: Quotas, grants: Grants
+    ) -> None:
         self.table = table
         self.environment = environment
         self.blobs = Blobs(table, environment)
         self.names = NameSearch(environment.run_in_thread)
         self._jobs = jobs
         self._quotas = quotas
+        self.grants = grants
 
     def tree(self, owner: str, actor: str = "") -> FileTree:
         """Return the files that belong to an owner. `actor` is who changes them, if that is somebody else."""
@@ -38,7 +42,7 @@ class Trees:
         )
 
     def shares(self, owner: str) -> Shares:
-        return Shares(self.table, self.environment, owner)
+        return Shares(self.table, self.environment, self.grants, owner)
 
     def locks(
         self, owner: str, root: Path = (), seen_root: Path = (), *, can_edit: bool = True

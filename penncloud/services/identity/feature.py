@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 
 import msgspec
 
 from penncloud.services.base.declarations import ExportedFile, Feature, RowKind
+from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.times import utc_time
 from penncloud.services.identity.accounts import Account, Accounts
 from penncloud.services.identity.app_logins import delete_app_logins
 from penncloud.services.identity.authentication import Authenticator
-from penncloud.services.identity.groups import Groups, find_group
+from penncloud.services.identity.grants import GRANT_ROWS, Grants
+from penncloud.services.identity.groups import (
+    FOLLOW_MEMBERS,
+    INDEX_MEMBERSHIPS,
+    MEMBERSHIP_ROWS,
+    Groups,
+    find_group,
+)
 from penncloud.services.identity.invitations import Invitations
 from penncloud.store.table import Table
 
@@ -37,7 +46,9 @@ class IdentityFeature(Feature):
             },
         ),
         RowKind("users/index", "The names of all accounts.", {"NAME": "empty"}),
-        RowKind("groups", "All groups.", {"NAME": "JSON: members and description"}),
+        RowKind("groups", "All groups.", {"NAME": "JSON: members, description and quota"}),
+        MEMBERSHIP_ROWS,
+        GRANT_ROWS,
         RowKind(
             "invitations",
             "Links with which one person each can sign up.",
@@ -57,12 +68,21 @@ class IdentityFeature(Feature):
         authenticator: Authenticator,
         groups: Groups,
         invitations: Invitations,
+        *,
+        grants: Grants,
     ) -> None:
         super().__init__(table)
         self._accounts = accounts
         self._authenticator = authenticator
         self._groups = groups
+        self._grants = grants
         self._invitations = invitations
+
+    def jobs(self) -> Mapping[JobKind, Handler]:
+        return {FOLLOW_MEMBERS: self._groups.follow}
+
+    def migrations(self) -> Mapping[Migration, Conversion]:
+        return {INDEX_MEMBERSHIPS: self._groups.follow}
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         account = await self._accounts.get(owner)
@@ -76,6 +96,9 @@ class IdentityFeature(Feature):
         await self._authenticator.forget_failures(owner)
         if await find_group(self._table, owner) is not None:
             await self._groups.delete(owner)
+        # Members' mounts are found through the grants to their group.
+        await self._groups.follow(owner)
+        await self._grants.delete(owner)
         await self._accounts.delete(owner)
 
     async def _account_as_json(self, account: Account) -> AsyncIterator[bytes]:
@@ -91,7 +114,7 @@ class IdentityFeature(Feature):
             "quota_bytes": account.quota,
             "recovery_address": account.recovery_address,
             "two_factor": account.two_factor,
-            "groups": [each.name for each in await self._groups.all() if name in each.members],
+            "groups": await self._groups.of(name),
             "app_passwords": [
                 {"label": each.label, "created": utc_time(each.created)}
                 for each in await self._authenticator.app_passwords.all(name)

@@ -1,18 +1,22 @@
 """Groups of users.
 
-Cell in the row `groups`
-    NAME     `Group` as JSON, without its name
+The cell of a group decides who is a member. After each change, `follow` brings the index of memberships and
+the features in line with it. A job repeats that, in case the process dies in between.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from typing import Final
 
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.concurrency import TaskPool, gather, retry_on_conflict
+from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.jobs import JobKind, Jobs
+from penncloud.services.base.migrations import Migration, Migrations
 from penncloud.services.identity.accounts import (
     Accounts,
     BadName,
@@ -23,9 +27,29 @@ from penncloud.services.identity.accounts import (
     is_valid_name,
 )
 from penncloud.services.identity.names import GROUPS, find_name
-from penncloud.store.table import Cell, Conflict, DeleteCell, IfVersion, Table, scan_all
+from penncloud.store.table import (
+    Cell,
+    Conflict,
+    DeleteCell,
+    IfVersion,
+    PutCell,
+    Table,
+    Unavailable,
+    scan_all,
+)
 
+MEMBERSHIP_ROWS: Final = RowKind(
+    "memberships",
+    "An index of the groups' members, as far as all features have been told about them.",
+    {"user/USER/GROUP": "empty", "group/GROUP/USER": "empty"},
+)
+FOLLOW_MEMBERS: Final = JobKind(
+    "group-members", "Shows the members of a group what is shared with it.", is_per_owner=True
+)
+INDEX_MEMBERSHIPS: Final = Migration(4, "Indexes the groups of each user.")
 _ROW: Final = GROUPS
+_INDEX: Final = MEMBERSHIP_ROWS.pattern.encode()
+_MEMBERS_AT_ONCE: Final = 8
 
 
 class NoSuchGroup(PennCloudError):
@@ -56,9 +80,19 @@ async def group_members(table: Table, name: str) -> tuple[str, ...]:
 class Groups:
     """All groups. Every method raises Unavailable."""
 
-    def __init__(self, table: Table, accounts: Accounts) -> None:
+    def __init__(
+        self,
+        table: Table,
+        accounts: Accounts,
+        jobs: Jobs,
+        migrations: Migrations,
+        features: Sequence[Feature],
+    ) -> None:
         self._table = table
         self._accounts = accounts
+        self._jobs = jobs
+        self._migrations = migrations
+        self._features = features
 
     async def create(
         self, name: str, description: str = "", members: Collection[str] = ()
@@ -77,12 +111,12 @@ class Groups:
         if await find_group(self._table, name) is None:
             await check_not_reserved(self._table, name)
         await self._check_accounts(members)
-        group = Group(tuple(sorted({*members})), description)
+        group = Group(tuple(sorted({*members})), description, name=name)
         try:
-            await self._table.put_if_version(_ROW, name.encode(), 0, msgspec.json.encode(group))
+            await self._store(name, 0, group)
         except Conflict as conflict:
             raise NameTaken(f"There is already a group {name}.") from conflict
-        return msgspec.structs.replace(group, name=name)
+        return group
 
     async def get(self, name: str) -> Group:
         """Return a group. Raises NoSuchGroup."""
@@ -91,6 +125,16 @@ class Groups:
     async def all(self) -> list[Group]:
         """Return all groups in the order of their names."""
         return [_group(cell) async for cell in scan_all(self._table, _ROW)]
+
+    async def of(self, user: str) -> list[str]:
+        """Return the names of a user's groups in alphabetical order."""
+        groups: Sequence[Group | None]
+        if await self._migrations.is_done(INDEX_MEMBERSHIPS):
+            names = await self._indexed(f"user/{user}/")
+            groups = await gather(find_group(self._table, name) for name in names)
+        else:
+            groups = await self.all()  # Servers of version 0.3 do not write the index.
+        return [group.name for group in groups if group is not None and user in group.members]
 
     async def add(self, name: str, *users: str) -> Group:
         """Add users to a group. Raises NoSuchGroup, NoSuchAccount."""
@@ -118,25 +162,51 @@ class Groups:
     async def set_quota(self, name: str, quota: int | None) -> None:
         """Set how many bytes a group may store (0: no limit, None: the default). Raises NoSuchGroup."""
         group, version = await self._read(name)
-        await self._put(msgspec.structs.replace(group, quota=quota), version)
+        await self._store(name, version, msgspec.structs.replace(group, quota=quota))
 
     @retry_on_conflict
     async def delete(self, name: str) -> None:
         """Delete a group. Its members keep their accounts. Raises NoSuchGroup."""
         _, version = await self._read(name)
-        column = name.encode()
-        await self._table.mutate(_ROW, [IfVersion(column, version), DeleteCell(column)])
+        await self._store(name, version, None)
+
+    async def follow(self, name: str) -> None:
+        """Tell the features who has joined or left a group since the last call, and update the index."""
+        indexed = set(await self._indexed(f"group/{name}/"))
+        members = set(await group_members(self._table, name))
+        pool = TaskPool(_MEMBERS_AT_ONCE)
+        for user in sorted(indexed ^ members):
+            await pool.start(self._follow_member, name, user, user in members)
+        await pool.finish()
+
+    async def _follow_member(self, name: str, user: str, is_member: bool) -> None:
+        for feature in self._features:
+            await feature.membership_changed(name, user, is_member=is_member)
+        columns = f"user/{user}/{name}".encode(), f"group/{name}/{user}".encode()
+        changes = [PutCell(each, b"") if is_member else DeleteCell(each) for each in columns]
+        await self._table.mutate(_INDEX, changes)
+
+    async def _indexed(self, prefix: str) -> list[str]:
+        cells = scan_all(self._table, _INDEX, prefix.encode())
+        return [cell.col.decode().removeprefix(prefix) async for cell in cells]
 
     @retry_on_conflict
     async def _change(self, name: str, change: Callable[[tuple[str, ...]], set[str]]) -> Group:
         group, version = await self._read(name)
         changed = msgspec.structs.replace(group, members=tuple(sorted(change(group.members))))
-        await self._put(changed, version)
+        await self._store(name, version, changed)
         return changed
 
-    async def _put(self, group: Group, version: int) -> None:
-        value = msgspec.json.encode(msgspec.structs.replace(group, name=""))
-        await self._table.put_if_version(_ROW, group.name.encode(), version, value)
+    async def _store(self, name: str, version: int, group: Group | None) -> None:
+        """Write a group, or delete it if it is None. Raises Conflict unless its cell has this version."""
+        column = name.encode()
+        change: PutCell | DeleteCell = DeleteCell(column)
+        if group is not None:
+            change = PutCell(column, msgspec.json.encode(msgspec.structs.replace(group, name="")))
+        await self._jobs.mutate(_ROW, [IfVersion(column, version), change], FOLLOW_MEMBERS, name)
+        # The change is valid even if the row of a member is unavailable. The job does the rest.
+        with suppress(Unavailable):
+            await self.follow(name)
 
     async def _check_accounts(self, names: Collection[str]) -> None:
         for name in names:

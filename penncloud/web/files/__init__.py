@@ -3,6 +3,7 @@
 - `_actions.py`, `_downloads.py`: `/files/PATH`, a folder's page or a file's content, and the actions at
   `/file/...`
 - `_previews.py`: thumbnails and the viewer
+- `_live.py`: live updates of shared folders
 - `_uploads.py`: uploads in one request
 - `_tus.py`: resumable uploads
 - `_shares.py`, `_api.py`: sharing with others, also in the JSON API, and the public pages of links
@@ -32,6 +33,7 @@ from penncloud.web.files._entries import (
     url_of,
     with_error_responses,
 )
+from penncloud.web.files._live import ShareTopic
 from penncloud.web.files._previews import MAX_TEXT_BYTES, Previews
 from penncloud.web.files._search import SearchPages
 from penncloud.web.files._shares import LinkPages, ShareDialog, parse_day
@@ -60,6 +62,7 @@ def mount(app: Application, context: WebContext) -> None:
     context.navigation.add("Files", "/files", icon="files")
     # Pages reload the list of files after changes by other tabs and devices.
     context.events.add("files", RowHint(lambda session: files_row(session.name)))
+    context.events.add("share", ShareTopic(files))
 
     def route(url: str, function: Callable[..., Awaitable[bytes | None]], **options: Any) -> None:
         app.route(url, **options)(with_error_responses(function))

@@ -145,18 +145,18 @@ async def _path(call: Call, entry_id: str) -> str | None:
     return "/" + "/".join((*folder.names, entry.name))
 
 
-def _share_id(grant: files.Grant) -> str:
+def _share_id(grant: files.Share) -> str:
     return f"{grant.entry_id}:{grant.user}"
 
 
-async def _grant(call: Call, share_id: str) -> files.Grant:
+async def _grant(call: Call, share_id: str) -> files.Share:
     for grant in await call.cloud.files.shares(call.user).grants():
         if _share_id(grant) == share_id:
             return grant
     raise WebError(404, "This share does not exist.")
 
 
-async def _share(call: Call, grant: files.Grant) -> Share:
+async def _share(call: Call, grant: files.Share) -> Share:
     path = await _path(call, grant.entry_id)
     return Share(_share_id(grant), path, grant.user, grant.can_edit, utc_time(grant.created))
 

@@ -14,9 +14,9 @@ from penncloud.services.files import (
     Entry,
     FilesError,
     Folder,
-    Grant,
     Link,
     NoSuchEntry,
+    Share,
     Shares,
     list_all,
 )
@@ -80,7 +80,7 @@ class ShareRoutes:
         shares = self._files.shares(user)
         kind = form.integer("shareType", -1, -1, 100)
         permissions = form.integer("permissions", 0, 0, 31)
-        share: Grant | Link
+        share: Share | Link
         try:
             if kind == BY_LINK:
                 share = await self._sharing.create_link(
@@ -108,7 +108,7 @@ class ShareRoutes:
         share = await self._find(request, number)
         permissions = form.integer("permissions", 0, 0, 31)
         try:
-            if isinstance(share, Grant):
+            if isinstance(share, Share):
                 if permissions:
                     _, entry = await self._files.tree(request.login.name).find_id(share.entry_id)
                     await shares.share(entry, share.user, can_edit=_can_edit(permissions))
@@ -128,7 +128,7 @@ class ShareRoutes:
     async def delete(self, request: WebRequest, number: str) -> list[str]:
         share = await self._find(request, number)
         shares = self._files.shares(request.login.name)
-        if isinstance(share, Grant):
+        if isinstance(share, Share):
             await shares.unshare(share.entry_id, share.user)
         else:
             await shares.delete_link(share.token)
@@ -148,17 +148,17 @@ class ShareRoutes:
         nobody: dict[str, Any] = {"groups": [], "remotes": [], "emails": [], "circles": []}
         return {"exact": {"users": exact, **nobody}, "users": others, **nobody}
 
-    async def _all(self, user: str) -> list[Grant | Link]:
+    async def _all(self, user: str) -> list[Share | Link]:
         shares = self._files.shares(user)
         return [*await shares.grants(), *await shares.links()]
 
-    async def _find(self, request: WebRequest, number: str) -> Grant | Link:
+    async def _find(self, request: WebRequest, number: str) -> Share | Link:
         for share in await self._all(request.login.name):
             if str(_share_number(share)) == number:
                 return share
         raise WebError(404, "This share does not exist.")
 
-    async def _grant(self, shares: Shares, entry_id: str, user: str) -> Grant:
+    async def _grant(self, shares: Shares, entry_id: str, user: str) -> Share:
         for grant in await shares.grants():
             if (grant.entry_id, grant.user) == (entry_id, user):
                 return grant
@@ -170,13 +170,13 @@ class ShareRoutes:
         except FilesError as error:
             raise WebError(404, sentence(error)) from error
 
-    async def _described(self, request: WebRequest, share: Grant | Link) -> dict[str, Any]:
+    async def _described(self, request: WebRequest, share: Share | Link) -> dict[str, Any]:
         described = await self._describe(request, share)
         if described is None:
             raise WebError(404, "The file or folder has been deleted.")
         return described
 
-    async def _describe(self, request: WebRequest, share: Grant | Link) -> dict[str, Any] | None:
+    async def _describe(self, request: WebRequest, share: Share | Link) -> dict[str, Any] | None:
         """Return a share for clients, or None if its file or folder is in the trash."""
         user = request.login.name
         try:
@@ -185,7 +185,7 @@ class ShareRoutes:
             return None
         described = _describe_entry(entry, folder, user)
         described |= {"id": str(_share_number(share)), "stime": int(share.created)}
-        if isinstance(share, Grant):
+        if isinstance(share, Share):
             return described | {
                 "share_type": WITH_USER,
                 "share_with": share.user,
@@ -255,9 +255,9 @@ def _describe_entry(entry: Entry, folder: Folder, owner: str) -> dict[str, Any]:
     }
 
 
-def _share_number(share: Grant | Link) -> int:
+def _share_number(share: Share | Link) -> int:
     """Return the id of a share, which has to be a number."""
-    key = f"{share.entry_id} {share.user}" if isinstance(share, Grant) else share.token
+    key = f"{share.entry_id} {share.user}" if isinstance(share, Share) else share.token
     return int(hashlib.sha256(key.encode()).hexdigest()[:15], 16)
 
 

@@ -1,0 +1,242 @@
+"""Grants: who may read or change what belongs to an owner, in all features.
+
+An owner is a user or a group. A feature names what can be shared, its *items*, with any text, and asks
+`Grants.right` at each request. Nothing is cached, so access ends with the grant or the membership.
+
+A grant is one cell of its owner, so one mutation revokes it. A group is written as `@NAME` there, which lets
+one scan find the groups of an item. The grantee has an index cell, which gives no right and only helps to
+find the grant. It is written first, and is missing for the grants of version 0.3.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from enum import IntEnum
+from typing import Final
+
+import msgspec
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.identity.accounts import Accounts, is_valid_name
+from penncloud.services.identity.groups import Groups, find_group, group_members
+from penncloud.services.identity.names import GROUPS
+from penncloud.store.table import Table, delete_all, scan_all
+
+MAX_GRANTS: Final = 1000
+GRANT_ROWS: Final = RowKind(
+    "grants/{owner}",
+    "The rights that an owner has given, and an index of those that it has received.",
+    {
+        "to/FEATURE/ITEM/GRANTEE": "JSON: the right of a user, or of a group as `@NAME`",
+        "from/FEATURE/OWNER/ITEM": "empty; OWNER may have given a right to ITEM",
+    },
+)
+_GROUP: Final = "@"
+
+
+class CannotGrant(PennCloudError):
+    """The grant is not possible. The message gives the reason to the user."""
+
+
+class Right(IntEnum):
+    """What a user may do with an item. Each right includes those before it."""
+
+    NONE = 0
+    READ = 1
+    EDIT = 2
+    OWN = 3  # may also share it
+
+
+class Grant(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The right of a user or group to an item. Only the first two fields are stored."""
+
+    created: float  # Unix seconds
+    can_edit: bool = False
+    owner: str = ""
+    item: str = ""
+    grantee: str = ""
+    is_group: bool = False
+
+    @property
+    def right(self) -> Right:
+        return Right.EDIT if self.can_edit else Right.READ
+
+
+class Grants:
+    """All grants. `feature` is the name of one. Every method raises Unavailable.
+
+    The methods that change grants do not check who asks: that needs `Right.OWN`.
+    """
+
+    def __init__(
+        self,
+        table: Table,
+        environment: Environment,
+        accounts: Accounts,
+        groups: Groups,
+        features: Sequence[Feature],
+    ) -> None:
+        self._table = table
+        self._environment = environment
+        self._accounts = accounts
+        self._groups = groups
+        self._features = features
+
+    async def right(self, feature: str, owner: str, item: str, user: str) -> Right:
+        """Return what a user may do with an item. This takes no read for the user's own.
+
+        The members of a group may edit what it owns. Grants do not apply while their owner is disabled.
+        """
+        if user == owner:
+            return Right.OWN
+        granted, account = await both(
+            self.granted(feature, owner, item, user), self._accounts.get(owner)
+        )
+        if account is not None:
+            return Right.NONE if account.disabled else granted
+        return Right.EDIT if user in await group_members(self._table, owner) else granted
+
+    async def granted(self, feature: str, owner: str, item: str, user: str) -> Right:
+        """Return the best right in the grants to a user and to the user's groups. Access needs `right`."""
+        own = await self._find(feature, owner, item, user)
+        best = Right.NONE if own is None else own.right
+        if best < Right.EDIT:
+            grants = await self._scan(feature, owner, f"{item}/{_GROUP}")
+            better = [each for each in grants if each.item == item and each.right > best]
+            members = await gather(group_members(self._table, each.grantee) for each in better)
+            for grant, users in zip(better, members, strict=True):
+                if user in users:
+                    best = max(best, grant.right)
+        return best
+
+    async def given(self, feature: str, owner: str) -> list[Grant]:
+        """Return the grants of an owner."""
+        return await self._scan(feature, owner, "")
+
+    async def received(self, feature: str, name: str, *, is_group: bool = False) -> list[Grant]:
+        """Return the grants to a user and the user's groups, or those to a group. Access needs `right`."""
+        groups = [name] if is_group else await self._groups.of(name)
+        found = []
+        for grantee in ([] if is_group else [name]) + [_GROUP + group for group in groups]:
+            indexed = await self._indexed(feature, grantee.removeprefix(_GROUP))
+            found += await gather(self._find(feature, *each, grantee) for each in indexed)
+        return [grant for grant in found if grant is not None]
+
+    async def give(
+        self, feature: str, owner: str, item: str, grantee: str, *, can_edit: bool
+    ) -> bool:
+        """Give a user or group a right, or change it. Return whether the grant is new. Raises CannotGrant."""
+        if grantee == owner:
+            raise CannotGrant("the owner has all rights")
+        is_group = not await self._accounts.exists(grantee)
+        if is_group and await find_group(self._table, grantee) is None:
+            raise CannotGrant(f"there is no user or group “{grantee[:100]}”")
+        grant = Grant(self._environment.now(), can_edit, owner, item, grantee, is_group)
+        is_new = await self._find(feature, owner, item, _stored_name(grant)) is None
+        if is_new and len(await self.given(feature, owner)) >= MAX_GRANTS:
+            raise CannotGrant(f"at most {MAX_GRANTS} shares are possible")
+        await self._put(feature, grant)
+        return is_new
+
+    async def revoke(self, feature: str, owner: str, item: str, grantee: str) -> None:
+        """End a grant to a user or group. Revoking it again is no error."""
+        if is_valid_name(grantee):
+            for name in (grantee, _GROUP + grantee):
+                await self._table.delete(*self._cell(feature, owner, f"{item}/{name}"))
+            await self._table.delete(*_index_cell(feature, owner, item, grantee))
+
+    async def hand_over(
+        self, feature: str, owner: str, heir: str, items: Mapping[str, str]
+    ) -> None:
+        """Let the heir give the grants that an owner has given. `items` maps the owner's to the heir's."""
+        for grant in await self.given(feature, owner):
+            if grant.item in items and grant.grantee != heir:
+                copy = msgspec.structs.replace(grant, owner=heir, item=items[grant.item])
+                await self._put(feature, copy)
+
+    async def delete_given(self, feature: str, owner: str) -> None:
+        """Delete the grants of an owner. A feature with `grant_rows` calls this before it deletes the row."""
+        for grant in await self.given(feature, owner):
+            # The index first, because a repetition finds it only through the grant.
+            await self._table.delete(*_index_cell(feature, owner, grant.item, grant.grantee))
+            await self._table.delete(
+                *self._cell(feature, owner, f"{grant.item}/{_stored_name(grant)}")
+            )
+
+    async def delete(self, name: str) -> None:
+        """Delete all grants from and to a user or group, in all features."""
+        for feature in self._features:
+            await self.delete_given(feature.name, name)
+            for owner, item in await self._indexed(feature.name, name):
+                await self.revoke(feature.name, owner, item, name)
+            if feature.grant_rows is not None:
+                async for owner in self._accounts.names():  # for grants without an index cell
+                    for grant in await self.given(feature.name, owner):
+                        if grant.grantee == name:
+                            await self.revoke(feature.name, owner, grant.item, name)
+        await delete_all(self._table, GRANT_ROWS.row(name), b"", b"")
+
+    async def stamp(self, feature: str, owner: str, item: str) -> str:
+        """Return a text that changes whenever `right` may give somebody another answer for an item."""
+        grants, account = await both(
+            self._scan(feature, owner, f"{item}/"), self._accounts.get(owner)
+        )
+        names = [each.grantee for each in grants if each.is_group] + ([] if account else [owner])
+        members = await gather(group_members(self._table, name) for name in names)
+        state = grants, members, account is not None and account.disabled
+        return hashlib.sha256(msgspec.json.encode(state)).hexdigest()
+
+    def watched_rows(self, feature: str, owner: str) -> tuple[bytes, ...]:
+        """Return the rows that change when a grant of an owner or a membership ends."""
+        return self._cell(feature, owner, "")[0], GROUPS
+
+    async def _find(self, feature: str, owner: str, item: str, name: str) -> Grant | None:
+        key = f"{item}/{name}"
+        cell = await self._table.get(*self._cell(feature, owner, key))
+        return None if cell is None else _grant(owner, key, cell.value)
+
+    async def _scan(self, feature: str, owner: str, start: str) -> list[Grant]:
+        row, prefix = self._cell(feature, owner, "")
+        return [
+            _grant(owner, cell.col.removeprefix(prefix).decode(), cell.value)
+            async for cell in scan_all(self._table, row, prefix + start.encode())
+        ]
+
+    async def _indexed(self, feature: str, grantee: str) -> list[tuple[str, str]]:
+        """Return the owners and items in the index of a user or group."""
+        cells = scan_all(self._table, GRANT_ROWS.row(grantee), f"from/{feature}/".encode())
+        columns = [cell.col.decode().split("/", 3) async for cell in cells]
+        return [(owner, item) for _, _, owner, item in columns]
+
+    async def _put(self, feature: str, grant: Grant) -> None:
+        await self._table.put(*_index_cell(feature, grant.owner, grant.item, grant.grantee), b"")
+        row, column = self._cell(feature, grant.owner, f"{grant.item}/{_stored_name(grant)}")
+        await self._table.put(
+            row, column, msgspec.json.encode(Grant(grant.created, grant.can_edit))
+        )
+
+    def _cell(self, feature: str, owner: str, key: str) -> tuple[bytes, bytes]:
+        """Return the row and column of a grant. `key` is ITEM/GRANTEE."""
+        kind = {each.name: each.grant_rows for each in self._features}[feature]
+        if kind is None:
+            return GRANT_ROWS.row(owner), f"to/{feature}/{key}".encode()
+        return kind.row(owner), f"grant/{key}".encode()
+
+
+def _index_cell(feature: str, owner: str, item: str, grantee: str) -> tuple[bytes, bytes]:
+    return GRANT_ROWS.row(grantee), f"from/{feature}/{owner}/{item}".encode()
+
+
+def _stored_name(grant: Grant) -> str:
+    return _GROUP + grant.grantee if grant.is_group else grant.grantee
+
+
+def _grant(owner: str, key: str, value: bytes) -> Grant:
+    item, _, name = key.rpartition("/")
+    stored = msgspec.json.decode(value, type=Grant)
+    grantee = name.removeprefix(_GROUP)
+    return Grant(stored.created, stored.can_edit, owner, item, grantee, is_group=grantee != name)

@@ -1,0 +1,40 @@
+"""The topic `share:ID`: changes in a file or folder that is shared with the user."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from attrs import field, frozen
+
+from penncloud.services.files import Files, Shares
+from penncloud.services.identity.sessions import Session
+from penncloud.web.core.topics import Batch, Event, Feed
+
+
+@frozen
+class ShareTopic:
+    """Its events only tell the page to reload. A stream without a current cursor begins with one."""
+
+    _files: Files
+
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        owner = await self._files.home(session.name).owner_of_shared(parameter)
+        return None if owner is None else _ShareFeed(owner, parameter, self._files.shares(owner))
+
+
+@frozen
+class _ShareFeed:
+    """The cursor is the ETag of the shared entry. So changes in the owner's other folders cause no event."""
+
+    _owner: str
+    _entry_id: str
+    _shares: Shares = field(eq=False)
+
+    @property
+    def rows(self) -> Sequence[bytes]:
+        return self._shares.watched_rows
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        etag, stamp = await self._shares.state(self._entry_id)
+        current = etag or "deleted"
+        return Batch([] if current == cursor else [Event(current, {})], stamp=stamp)
