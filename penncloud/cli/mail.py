@@ -15,7 +15,6 @@ from penncloud.cli._cluster import (
     add_cluster_options,
     get_cluster,
     get_user_name,
-    with_table,
 )
 from penncloud.cli._command import (
     DONE,
@@ -200,8 +199,8 @@ def _run_dns(arguments: argparse.Namespace) -> int:
     default_name = cluster.domain if domain in cluster.other_domains else domain
     hostname = arguments.hostname or smtp.hostname or default_name
 
-    async def show(table: Table, environment: Environment) -> int:
-        checker = record_checker(table, environment, arguments, domain, hostname)
+    async def show(cloud: Cloud) -> int:
+        checker = record_checker(cloud.table, cloud.environment, arguments, domain, hostname)
         checks = await checker.check()
         advice = await checker.advice()
         if arguments.json:
@@ -210,16 +209,17 @@ def _run_dns(arguments: argparse.Namespace) -> int:
             print(records_as_text(checks, advice))
         return DONE if all(each.status == "ok" for each in checks) else FAILED
 
-    return with_table(arguments, show)
+    return with_cloud(arguments, show)
 
 
 def _run_rotate(arguments: argparse.Namespace) -> int:
     smtp = smtp_section(arguments)
     domain = arguments.domain or get_cluster(arguments).domain
 
-    async def rotate(table: Table, environment: Environment) -> int:
+    async def rotate(cloud: Cloud) -> int:
+        environment = cloud.environment
         dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver, is_public=True))
-        keys = DkimKeys(table, environment, dns, domain)
+        keys = cloud.mail.dkim_keys(dns, domain)
         try:
             key = await keys.rotate()
         except KeyNotPublished as error:
@@ -229,7 +229,7 @@ def _run_rotate(arguments: argparse.Namespace) -> int:
         print("Keep the record of the old key for a week, for mail that is still on its way.")
         return DONE
 
-    return with_table(arguments, rotate)
+    return with_cloud(arguments, rotate)
 
 
 def record_checker(
