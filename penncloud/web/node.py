@@ -7,8 +7,8 @@ processes (`WorkerPool`).
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Final, Protocol
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from typing import Any, Final, Protocol
 
 import msgspec
 from argon2 import PasswordHasher
@@ -27,12 +27,13 @@ from penncloud.services.identity.accounts import ADMIN, Accounts, BadName, NameT
 from penncloud.services.identity.passwords import DEFAULT_PASSWORD, BadPassword
 from penncloud.services.identity.user_names import user_name
 from penncloud.store.client.directory import ServerRegistration
-from penncloud.store.table import StorageFailed
+from penncloud.store.table import StorageFailed, Unavailable
 from penncloud.web.server import Backend
 
 # Pauses between attempts to reach the store, which may start later than the frontend.
 _MIN_RETRY_S: Final = 0.25
 _MAX_RETRY_S: Final = 5.0
+_FIRST_CHECK_S: Final = 5.0
 
 _log = Logger()
 
@@ -110,6 +111,10 @@ class HttpNode:
     async def start(self) -> None:
         """Serve requests, and wait until the admin account exists. Raises ConfigurationError."""
         self._backend.start()
+        # Nothing is served from data that is too new. But if the store is down, users need the page that says
+        # so, and administrators the console.
+        if not await self._unless_stopped(self._check_data_briefly()):
+            return
         await self._server.start()
         self._registration = self._backend.directory.register(
             identity(
@@ -125,14 +130,22 @@ class HttpNode:
             workers=lambda: self._server.workers,
         )
         self._registration.start()
-        self._preparing = Deferred.fromCoroutine(self._prepare())
+        await self._unless_stopped(self._prepare())
+
+    async def _unless_stopped(self, step: Coroutine[Any, Any, None]) -> bool:
+        """Run a step of the start, and return False if `stop` has interrupted it."""
+        self._preparing = Deferred.fromCoroutine(step)
         try:
             await self._preparing
         except CancelledError:
-            return
+            return False
+        return True
+
+    async def _check_data_briefly(self) -> None:
+        with contextlib.suppress(Unavailable, StorageFailed):
+            await self.cloud.migrations.check(_FIRST_CHECK_S)
 
     async def _prepare(self) -> None:
-        # With a damaged tablet, administrators need the console most.
         with contextlib.suppress(StorageFailed):
             await _when_available(self._environment, self.cloud.migrations.check)
         await ensure_admin(self.cloud.accounts, self._environment, self._cluster, self._role)

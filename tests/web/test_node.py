@@ -163,6 +163,7 @@ class HttpNodeTests(TestCase):
         await node.cloud.migrations.advance(DataVersion(begun=1000))
         with self.assertRaisesRegex(ConfigurationError, "the data has version 1000"):
             await node.start()
+        self.assertEqual(node.readiness_error(), "not started")
         await node.stop()
         self.assertEqual(list(table.rows()), [b"migrations"])
 

@@ -58,7 +58,7 @@ class JobRunner:
         self._server = server
         self._run_ids = (f"{incarnation:x}.{number}" for number in itertools.count())
         self._watches: list[Subscription] = []
-        self._tasks: set[Deferred[None]] = set()
+        self._tasks: list[Deferred[None]] = []
         self._running: Counter[JobKind] = Counter()
         self._changed: dict[JobKind, Deferred[None]] = {}
         self._is_stopped = False
@@ -157,7 +157,7 @@ class JobRunner:
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
         task = Deferred.fromCoroutine(coroutine)
-        self._tasks.add(task)
+        self._tasks.append(task)
         task.addErrback(lambda failure: failure.trap(CancelledError))
         task.addErrback(lambda failure: _log.failure("the job runner has failed", failure))
         task.addCallback(lambda _: self._tasks.remove(task))

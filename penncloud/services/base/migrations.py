@@ -94,20 +94,20 @@ class Migrations:
         """Return the servers for which migrations wait. Dead ones count, because they can be started."""
         return [n for n in nodes if n.role in DATA_ROLES and n.data_version < self.latest]
 
-    async def version(self) -> DataVersion:
-        cell = await self._table.get(ROW, COLUMN)
+    async def version(self, deadline_s: float | None = None) -> DataVersion:
+        cell = await self._table.get(ROW, COLUMN, deadline_s=deadline_s)
         version = decode_version(None if cell is None else cell.value)
         self._complete = version.complete
         return version
 
-    async def check(self) -> DataVersion:
+    async def check(self, deadline_s: float | None = None) -> DataVersion:
         """Return the version of the data. Raises DataTooNew."""
-        version = await self.version()
+        version = await self.version(deadline_s)
         if version.begun > self.latest:
             raise DataTooNew(
                 f"the data has version {version.begun}, but this release of PennCloud knows only versions up"
-                f" to {self.latest}; install the release that the other servers have, or use `penncloud"
-                " restore --replace` with a backup from before the upgrade"
+                f" to {self.latest}; install the release that has converted it, or restore a backup from"
+                " before the upgrade"
             )
         return version
 
