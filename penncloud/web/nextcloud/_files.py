@@ -56,23 +56,23 @@ def permissions(entry: Entry) -> str:
     return letters
 
 
-def _property(value: Callable[[Entry, SyncedFiles], str | None]) -> Property:
-    return Property(lambda file, tree: value(file.entry, tree), in_allprop=False)
+def _property(value: Callable[[File, SyncedFiles], str | None]) -> Property:
+    return Property(value, in_allprop=False)
 
 
-def _share_types(entry: Entry, tree: SyncedFiles) -> str:
-    types = (kind for kind, ids in tree.shared_ids.items() if entry.id in ids)
-    return "".join(f"<oc:share-type>{each}</oc:share-type>" for each in types)
+def _share_types(file: File, tree: SyncedFiles) -> str:
+    types = [kind for kind, ids in tree.shared_ids.items() if file.entry.id in ids]
+    return "".join(f"<oc:share-type>{each}</oc:share-type>" for each in types) if types else ""
 
 
 def _owner(file: File, tree: SyncedFiles) -> str:
     return escape(file.entry.owner or file.sharer or tree.user)
 
 
-def _share_permissions(entry: Entry, _: SyncedFiles) -> str:
+def _share_permissions(file: File, _: SyncedFiles) -> str:
     """Return the sum of the rights to read (1), change (2), add (4), delete (8) and share (16)."""
-    edit = 0 if entry.is_read_only else 2 + 4 + 8 if entry.is_folder else 2
-    return str(1 + edit + (0 if is_shared(entry) else 16))
+    edit = 0 if file.entry.is_read_only else 2 + 4 + 8 if file.is_collection else 2
+    return str(1 + edit + (0 if file.share else 16))
 
 
 def _available(file: File, _: SyncedFiles) -> str | None:
@@ -86,24 +86,25 @@ CLIENT_PROPERTIES: Final[Mapping[str, Property]] = {
     # Nextcloud includes these among all properties, and libraries ask for the free space in that way.
     QUOTA_AVAILABLE: Property(_available),
     QUOTA_USED: evolve(PROPERTIES[QUOTA_USED], in_allprop=True),
-    f"{OC}id": _property(lambda entry, tree: client_id(entry, tree.user)),
-    f"{OC}fileid": _property(lambda entry, tree: str(file_number(entry, tree.user))),
-    f"{OC}size": _property(lambda entry, _: str(entry.size)),
-    f"{OC}permissions": _property(lambda entry, _: permissions(entry)),
-    OWNER_ID: Property(_owner, in_allprop=False),
-    OWNER_NAME: Property(_owner, in_allprop=False),
+    # The chunks of an upload have no id.
+    f"{OC}id": _property(lambda file, tree: file.entry.id and client_id(file.entry, tree.user)),
+    f"{OC}fileid": _property(lambda f, tree: f.entry.id and str(file_number(f.entry, tree.user))),
+    f"{OC}size": _property(lambda file, _: str(file.entry.size)),
+    f"{OC}permissions": _property(lambda file, _: permissions(file.entry)),
+    OWNER_ID: _property(_owner),
+    OWNER_NAME: _property(_owner),
     "{http://open-collaboration-services.org/ns}share-permissions": _property(_share_permissions),
     _SHARE_TYPES: _property(_share_types),
     # Changes when the server was restored from a backup, so that clients do not delete newer files.
     _FINGERPRINT: _property(lambda _, tree: tree.restore_id),
     f"{NC}upload_time": _property(
-        lambda entry, _: None if entry.uploaded is None else str(int(entry.uploaded))
+        lambda file, _: None if file.entry.uploaded is None else str(int(file.entry.uploaded))
     ),
     f"{NC}is-encrypted": _property(lambda *_: "0"),
-    f"{NC}mount-type": _property(lambda entry, _: "shared" if is_shared(entry) else ""),
-    f"{NC}is-mount-root": _property(lambda entry, _: "true" if entry.owner else "false"),
+    f"{NC}mount-type": _property(lambda file, _: "shared" if file.share else ""),
+    f"{NC}is-mount-root": _property(lambda file, _: "true" if file.entry.owner else "false"),
     f"{NC}has-preview": _property(
-        lambda entry, _: "true" if not entry.is_folder and has_thumbnail(entry) else "false"
+        lambda file, _: "true" if not file.is_collection and has_thumbnail(file.entry) else "false"
     ),
 }
 
@@ -124,7 +125,7 @@ class SyncedFiles(DavFiles):
         if resource.entry.checksum:
             self.request.setHeader("oc-checksum", resource.entry.checksum)
 
-    async def prepare(self, resources: Sequence[File], names: Collection[str]) -> Sequence[File]:
+    async def prepare(self, resources: Sequence[File], names: frozenset[str]) -> Sequence[File]:
         if not self._is_prepared:
             self._is_prepared = True
             if _SHARE_TYPES in names:

@@ -21,6 +21,12 @@ class ChunkNameTests(ClientCase):
     async def finish(self, status: int, name: str) -> None:
         await self.check(status, "MOVE", f"{_UPLOAD}/.file", destination=f"{FILES}/{name}")
 
+    async def test_chunks_can_be_listed_with_the_properties_of_files(self) -> None:
+        await self.check(201, "MKCOL", _UPLOAD)
+        await self.check(201, "PUT", f"{_UPLOAD}/1", b"abcd")
+        found = await self.list(_UPLOAD, "oc:id", "oc:fileid", "oc:size")
+        self.assertEqual([each.text for each in found[f"{_UPLOAD}/00001"].values()], [None, None, "4"])
+
     async def test_chunks_are_listed_and_joined_in_order(self) -> None:
         for number, (client, names) in enumerate(_NAMES.items()):
             await self.check(404, "DELETE", f"{_UPLOAD}/")

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any, Final
 
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.locks import Lock, Path
 from penncloud.web.core.errors import ClientGone
 from penncloud.web.dav.core.call import Call
 from penncloud.web.dav.core.errors import DavError
@@ -32,12 +33,15 @@ class Listing:
 
     async def add(self, resources: Sequence[Resource]) -> None:
         call, names = self._call, self._responses.names
+        locks: dict[Path, Sequence[Lock]] = {}
         for resource in await call.tree.prepare(resources, names):
             if LOCKDISCOVERY in names:
-                try:
-                    resource.locks = await call.locks_for(resource.share)
-                except call.tree.not_found:
-                    continue  # The share has just ended.
+                if resource.share not in locks:
+                    try:
+                        locks[resource.share] = await call.locks_for(resource.share)
+                    except call.tree.not_found:
+                        continue  # The share has just ended.
+                resource.locks = locks[resource.share]
             await self.stream.add(self._responses.response(resource))
 
 

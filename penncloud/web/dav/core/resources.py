@@ -103,7 +103,7 @@ class ResourceTree(ABC, Generic[R]):
     async def locks(self, path: Path, *, is_new: bool = False) -> Locks:
         """Return the locks for a path, which depend on its first name only. `is_new`: it will be created."""
 
-    async def prepare(self, resources: Sequence[R], names: Collection[str]) -> Sequence[R]:
+    async def prepare(self, resources: Sequence[R], names: frozenset[str]) -> Sequence[R]:
         """Read what the live properties with these names need. Return the resources that still exist."""
         return resources
 

@@ -94,11 +94,13 @@ class DavFiles(ResourceTree[File]):
     async def locks(self, path: Path, *, is_new: bool = False) -> Locks:
         return await self.home.locks(path, is_new=is_new)
 
-    async def prepare(self, resources: Sequence[File], names: Collection[str]) -> Sequence[File]:
+    async def prepare(self, resources: Sequence[File], names: frozenset[str]) -> Sequence[File]:
         if FAVOURITE in names:
             await self.favourites.load([file.entry for file in resources])
             for file in resources:
                 file.is_favourite = self.favourites.includes(file.entry)
+        if names.isdisjoint((QUOTA_AVAILABLE, QUOTA_USED, OWNER_ID, OWNER_NAME)):
+            return resources
         existing = []
         for file in resources:
             if file.share not in self._owners:
@@ -111,10 +113,10 @@ class DavFiles(ResourceTree[File]):
             existing.append(file)
         return existing
 
-    async def _read_owner(self, share: Path, names: Collection[str]) -> tuple[str, Usage | None]:
+    async def _read_owner(self, share: Path, names: frozenset[str]) -> tuple[str, Usage | None]:
         needs_usage = QUOTA_AVAILABLE in names or QUOTA_USED in names
         sharer, folder_id = "", ROOT
-        if share and (needs_usage or OWNER_ID in names or OWNER_NAME in names):
+        if share:
             top = await self.home.lookup(share)
             sharer, folder_id = top.owner, top.id
             needs_usage = needs_usage and top.is_folder
