@@ -45,14 +45,10 @@ class PreviewRoutes:
             ("/index.php/avatar/<name>/<int:size>", avatar),
             ("/index.php/avatar/<name>/<int:size>/dark", avatar),
         ):
-            app.route(url, access="program", error_body=error_body)(function)
+            app.route(url, access="program", error_body=error_body, errors={FilesError: 404})(function)
 
     async def by_number(self, request: WebRequest) -> bytes:
-        user = request.login.name
-        try:
-            _, entry = await find_number(self._files, user, request.query.text("fileId"))
-        except FilesError as error:
-            raise WebError(404, sentence(error)) from error
+        _, entry = await find_number(self._files, request.login.name, request.query.text("fileId"))
         return await self._respond(request, entry, _pixels(request))
 
     async def by_path(self, request: WebRequest) -> bytes:
@@ -64,10 +60,7 @@ class PreviewRoutes:
 
     async def _lookup(self, request: WebRequest, path: str) -> Entry:
         home = self._files.home(request.login.name)
-        try:
-            return await home.lookup([name for name in path.split("/") if name])
-        except FilesError as error:
-            raise WebError(404, sentence(error)) from error
+        return await home.lookup([name for name in path.split("/") if name])
 
     async def _respond(self, request: WebRequest, entry: Entry, pixels: int) -> bytes:
         if entry.is_folder or not has_thumbnail(entry):

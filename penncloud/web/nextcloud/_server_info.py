@@ -42,7 +42,7 @@ class ServerInfo:
         ocs_route(app, "/config", access="open")(self.config)
         ocs_route(app, "/cloud/user")(self.user)
         ocs_route(app, "/cloud/users/<name>")(self.user)
-        app.route("/index.php/f/<number>")(self.open_file)
+        app.route("/index.php/f/<number>", errors={NoSuchEntry: 404})(self.open_file)
         ocs_route(app, "/core/navigation/apps")(self.navigation)
         for version in ("v1", "v2"):
             app.route(
@@ -77,10 +77,7 @@ class ServerInfo:
 
     async def open_file(self, request: WebRequest, number: str) -> bytes:
         """Open the folder that contains a file. Clients open this address in the browser."""
-        try:
-            folder, entry = await find_number(self._files, request.login.name, number)
-        except NoSuchEntry as error:
-            raise WebError(404, sentence(error)) from error
+        folder, entry = await find_number(self._files, request.login.name, number)
         names = (*folder.names, entry.name) if entry.is_folder else folder.names
         return see_other(request, url_of(names))
 
