@@ -170,7 +170,7 @@ class TrashTests(ClientCase):
         number = await self.text(f"{FILES}/file", "oc:fileid")
         address = f"/remote.php/dav/versions/ann/versions/{number}"
         found = await self.list(address, "d:getcontentlength")
-        latest, oldest = sorted(set(found) - {f"{address}/"}, reverse=True)
+        _, latest, oldest = found
         self.assertEqual((await self.check(200, "GET", latest)).text, "22")
         destination = f"{self.frontend.url}/remote.php/dav/versions/ann/restore/{number}"
         await self.check(201, "MOVE", oldest, destination=destination)
