@@ -12,7 +12,7 @@ from penncloud.services.files import Entry, FilesError
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.errors import WebError
 from penncloud.web.core.rendering import initials, tone
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.errors import error_body
@@ -45,7 +45,9 @@ class PreviewRoutes:
             ("/index.php/avatar/<name>/<int:size>", avatar),
             ("/index.php/avatar/<name>/<int:size>/dark", avatar),
         ):
-            app.route(url, access="program", error_body=error_body, errors={FilesError: 404})(function)
+            app.route(url, access="program", error_body=error_body, errors={FilesError: 404})(
+                function
+            )
 
     async def by_number(self, request: WebRequest) -> bytes:
         _, entry = await find_number(self._files, request.login.name, request.query.text("fileId"))

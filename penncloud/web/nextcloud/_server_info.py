@@ -8,7 +8,7 @@ from urllib.parse import quote
 from penncloud.services.files import NoSuchEntry
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files import url_of
 from penncloud.web.nextcloud._addresses import base_url

@@ -25,7 +25,9 @@ class ChunkNameTests(ClientCase):
         await self.check(201, "MKCOL", _UPLOAD)
         await self.check(201, "PUT", f"{_UPLOAD}/1", b"abcd")
         found = await self.list(_UPLOAD, "oc:id", "oc:fileid", "oc:size")
-        self.assertEqual([each.text for each in found[f"{_UPLOAD}/00001"].values()], [None, None, "4"])
+        self.assertEqual(
+            [each.text for each in found[f"{_UPLOAD}/00001"].values()], [None, None, "4"]
+        )
 
     async def test_chunks_are_listed_and_joined_in_order(self) -> None:
         for number, (client, names) in enumerate(_NAMES.items()):
