@@ -15,9 +15,10 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any
 
-from penncloud.services.files import files_row
+from penncloud.services.files import FilesError, files_row
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.topics import RowHint
@@ -101,13 +102,14 @@ def mount(app: Application, context: WebContext) -> None:
         route(f"/file/{name}", action, methods=["POST"])
 
     api.mount(app, context)
+    sharing_route = partial(app.route, errors={FilesError: 404})
     dialog = ShareDialog(context, files)
-    app.route("/file/share")(dialog.show)
-    app.route("/file/share", methods=["POST"])(dialog.change)
+    sharing_route("/file/share")(dialog.show)
+    sharing_route("/file/share", methods=["POST"])(dialog.change)
     links = LinkPages(context, files)
-    app.route("/s/<token>", access="public")(links.root)
-    app.route("/s/<token>/<path:path>", access="public")(links.path)
-    app.route("/s/<token>/unlock", methods=["POST"], access="public")(links.unlock)
+    sharing_route("/s/<token>", access="public")(links.root)
+    sharing_route("/s/<token>/<path:path>", access="public")(links.path)
+    sharing_route("/s/<token>/unlock", methods=["POST"], access="public")(links.unlock)
 
     uploads = Uploads(files)
     limit = context.config.max_upload_bytes
@@ -115,7 +117,7 @@ def mount(app: Application, context: WebContext) -> None:
     route("/file/content", uploads.put, methods=["PUT"], **data)
     form: dict[str, Any] = {"methods": ["POST"], "csrf_in_body": True, **data}
     route("/file/upload", uploads.form, **form)
-    app.route("/s/<token>/upload", access="public", **form)(links.upload)
+    sharing_route("/s/<token>/upload", access="public", **form)(links.upload)
 
     tus = Tus(files, actions, limit)
     app.route("/files/tus", methods=["OPTIONS"], programs=True)(tus.options)

@@ -23,7 +23,6 @@ from penncloud.services.files import (
     Folder,
     Link,
     NoSuchEntry,
-    NoSuchLink,
     OpenLink,
 )
 from penncloud.services.files.sorting import KnownOrders, list_sorted
@@ -114,15 +113,12 @@ class ShareDialog:
 
     async def _respond(self, request: WebRequest, form: Form, problem: str = "") -> bytes:
         home = self._files.home(request.login.name)
-        try:
-            entry = await self._entry(request, form)
-            folder = await home.folder(entry.folder)
-            owner = entry.owner
-            if folder.names:
-                # Another user may share a parent folder, and then owns everything in it.
-                owner = (await home.lookup(folder.names[:1])).owner
-        except FilesError as error:
-            raise WebError(404, sentence(error)) from error
+        entry = await self._entry(request, form)
+        folder = await home.folder(entry.folder)
+        owner = entry.owner
+        if folder.names:
+            # Another user may share a parent folder, and then owns everything in it.
+            owner = (await home.lookup(folder.names[:1])).owner
         shares = self._files.shares(request.login.name)
         grants = [grant for grant in await shares.grants() if grant.entry_id == entry.id]
         links = [link for link in await shares.links() if link.entry_id == entry.id]
@@ -177,10 +173,7 @@ class LinkPages:
                 raise WebError(403, "Enter the password of the link first.")
             return self._password_page(request, opened)
         tree = self._files.tree(opened.owner)
-        try:
-            folder, found = await tree.walk(names_of(path), opened.entry.id)
-        except FilesError as error:
-            raise WebError(404, sentence(error)) from error
+        folder, found = await tree.walk(names_of(path), opened.entry.id)
         entry = found or opened.entry
         names = names_of(path)
         if opened.link.can_upload:
@@ -230,10 +223,7 @@ class LinkPages:
         return self._page(request, opened, "upload", opened.entry, stored=stored)
 
     async def _open(self, token: str) -> OpenLink:
-        try:
-            return await self._files.open_link(token)
-        except NoSuchLink as error:
-            raise WebError(404, sentence(error)) from error
+        return await self._files.open_link(token)
 
     async def _is_unlocked(self, request: WebRequest, opened: OpenLink) -> bool:
         if not opened.link.password_hash:
@@ -247,18 +237,15 @@ class LinkPages:
     async def _folder_page(
         self, request: WebRequest, opened: OpenLink, tree: FileTree, folder: Folder, entry: Entry
     ) -> bytes:
-        try:
-            listing = await list_sorted(
-                tree,
-                entry.id,
-                "name",
-                cursor=request.query.text("from", "") or None,
-                limit=_PAGE_ENTRIES,
-                known=self._orders,
-                user=opened.owner,
-            )
-        except FilesError as error:
-            raise WebError(404, sentence(error)) from error
+        listing = await list_sorted(
+            tree,
+            entry.id,
+            "name",
+            cursor=request.query.text("from", "") or None,
+            limit=_PAGE_ENTRIES,
+            known=self._orders,
+            user=opened.owner,
+        )
         return self._page(
             request,
             opened,

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Final
 
-from penncloud.web.core.application import Access, Application, json_response
+from penncloud.web.core.application import Access, Application, ErrorStatuses, json_response
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
@@ -26,6 +26,7 @@ def ocs_route(
     *,
     methods: Sequence[str] = ("GET",),
     access: Access = "program",
+    errors: ErrorStatuses | None = None,
 ) -> Callable[[Callable[..., Any]], None]:
     """Register a function that returns the data of the response: mappings, sequences, numbers and text."""
 
@@ -36,10 +37,10 @@ def ocs_route(
                 data = await data
             return _body(request, _OK[_is_v1(request)], "OK", data)
 
-        for version in ("v1", "v2"):
-            app.route(
-                f"/ocs/{version}.php{path}", methods=methods, access=access, error_body=error_body
-            )(respond)
+        for url in (f"/ocs/v1.php{path}", f"/ocs/v2.php{path}"):
+            app.route(url, methods=methods, access=access, error_body=error_body, errors=errors)(
+                respond
+            )
 
     return register
 

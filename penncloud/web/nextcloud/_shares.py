@@ -21,7 +21,7 @@ from penncloud.services.files import (
     list_all,
 )
 from penncloud.services.files.sharing import last_day_of
-from penncloud.web.core.application import Application
+from penncloud.web.core.application import Application, ErrorStatuses
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
@@ -36,6 +36,7 @@ _URL: Final = "/apps/files_sharing/api/v1"
 # Bits of `permissions`.
 _READ, _CHANGE, _ADD, _DELETE = 1, 2, 4, 8
 _SUGGESTED_USERS: Final = 50
+_ERRORS: Final[ErrorStatuses] = {NoSuchEntry: 404, FilesError: 403}
 
 
 class ShareRoutes:
@@ -46,12 +47,12 @@ class ShareRoutes:
 
     def mount(self, app: Application) -> None:
         ocs_route(app, f"{_URL}/shares")(self.show_all)
-        ocs_route(app, f"{_URL}/shares", methods=["POST"])(self.create)
+        ocs_route(app, f"{_URL}/shares", methods=["POST"], errors=_ERRORS)(self.create)
         # Shares take effect at once, and only owners can share.
         for name in ("shares/pending", "shares/inherited", "deletedshares", "remote_shares"):
             ocs_route(app, f"{_URL}/{name}")(lambda _: [])
         ocs_route(app, f"{_URL}/shares/<number>")(self.show)
-        ocs_route(app, f"{_URL}/shares/<number>", methods=["PUT"])(self.change)
+        ocs_route(app, f"{_URL}/shares/<number>", methods=["PUT"], errors=_ERRORS)(self.change)
         ocs_route(app, f"{_URL}/shares/<number>", methods=["DELETE"])(self.delete)
         ocs_route(app, f"{_URL}/sharees")(self.find_users)
         ocs_route(app, f"{_URL}/sharees_recommended")(self.find_users)
@@ -81,24 +82,21 @@ class ShareRoutes:
         kind = form.integer("shareType", -1, -1, 100)
         permissions = form.integer("permissions", 0, 0, 31)
         share: Share | Link
-        try:
-            if kind == BY_LINK:
-                share = await self._sharing.create_link(
-                    user,
-                    entry,
-                    last_day=_last_day(form),
-                    password=form.text("password", ""),
-                    can_upload=_is_upload_only(permissions),
-                )
-            elif kind == WITH_USER:
-                recipient = self._context.cloud.mail.delivery.user_name(form.text("shareWith"))
-                can_edit = _can_edit(permissions or _CHANGE)
-                await self._sharing.share(user, entry, [recipient], can_edit=can_edit)
-                share = await self._grant(shares, entry.id, recipient)
-            else:
-                raise WebError(400, "Files can only be shared with users and by links.")
-        except FilesError as error:
-            raise _web_error(error) from error
+        if kind == BY_LINK:
+            share = await self._sharing.create_link(
+                user,
+                entry,
+                last_day=_last_day(form),
+                password=form.text("password", ""),
+                can_upload=_is_upload_only(permissions),
+            )
+        elif kind == WITH_USER:
+            recipient = self._context.cloud.mail.delivery.user_name(form.text("shareWith"))
+            can_edit = _can_edit(permissions or _CHANGE)
+            await self._sharing.share(user, entry, [recipient], can_edit=can_edit)
+            share = await self._grant(shares, entry.id, recipient)
+        else:
+            raise WebError(400, "Files can only be shared with users and by links.")
         return await self._described(request, share)
 
     async def change(self, request: WebRequest, number: str) -> dict[str, Any]:
@@ -107,22 +105,19 @@ class ShareRoutes:
         shares = self._files.shares(request.login.name)
         share = await self._find(request, number)
         permissions = form.integer("permissions", 0, 0, 31)
-        try:
-            if isinstance(share, Share):
-                if permissions:
-                    _, entry = await self._files.tree(request.login.name).find_id(share.entry_id)
-                    await shares.share(entry, share.user, can_edit=_can_edit(permissions))
-                share = await self._grant(shares, share.entry_id, share.user)
-            else:
-                share = await self._sharing.change_link(
-                    request.login.name,
-                    share.token,
-                    can_upload=_is_upload_only(permissions) if permissions else UNSET,
-                    password=form.text("password") if "password" in form.fields else UNSET,
-                    last_day=_last_day(form) if "expireDate" in form.fields else UNSET,
-                )
-        except FilesError as error:
-            raise _web_error(error) from error
+        if isinstance(share, Share):
+            if permissions:
+                _, entry = await self._files.tree(request.login.name).find_id(share.entry_id)
+                await shares.share(entry, share.user, can_edit=_can_edit(permissions))
+            share = await self._grant(shares, share.entry_id, share.user)
+        else:
+            share = await self._sharing.change_link(
+                request.login.name,
+                share.token,
+                can_upload=_is_upload_only(permissions) if permissions else UNSET,
+                password=form.text("password") if "password" in form.fields else UNSET,
+                last_day=_last_day(form) if "expireDate" in form.fields else UNSET,
+            )
         return await self._described(request, share)
 
     async def delete(self, request: WebRequest, number: str) -> list[str]:
@@ -282,7 +277,3 @@ def _is_upload_only(permissions: int) -> bool:
 def _last_day(form: Form) -> date | None:
     # Some clients send a time, too.
     return parse_day(form.text("expireDate", "")[:10])
-
-
-def _web_error(error: FilesError) -> WebError:
-    return WebError(404 if isinstance(error, NoSuchEntry) else 403, sentence(error))

@@ -64,8 +64,9 @@ def notes_tree(stored):
             return [await self.lookup(path) for path in page], page[-1][-1] if has_more else None
 
         async def locks(self, path, *, is_new=False):
+            # Services may write only declared rows, and no feature declares one for notes.
             return Locks(
-                self.cloud.table, f"notes/{self.user}".encode(), self.cloud.environment.now
+                self.cloud.table, f"files/{self.user}".encode(), self.cloud.environment.now
             )
 
         async def read(self, resource):
