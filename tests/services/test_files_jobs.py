@@ -29,7 +29,7 @@ class CleanupJobTests(FilesCase):
     def kinds(self, row=ROW):
         """Return the kinds of cells in a row that an empty tree does not keep."""
         kinds = {column.partition(b"/")[0].decode() for column in self.world.table.columns(row)}
-        return kinds - {"size", "size\0", "tree", "used", "recent"}
+        return kinds - {"size", "size\0", "tree", "used", "recent", "counted", "sizes-counted"}
 
     def test_trash_expires_after_its_time(self):
         folder = self.run_now(self.home.create_folder(ROOT, "folder"))
@@ -88,6 +88,14 @@ class CleanupJobTests(FilesCase):
         self.assertEqual(self.kinds(), {"e", "n", "aside"})
         self.run_jobs()
         self.assertEqual(self.kinds(), {"e", "n"})
+
+    def test_old_data_of_an_active_owner_is_counted_before_its_migration(self):
+        self.run_now(self.home.create_file(ROOT, "a", b"12345"))
+        for column in (b"used", b"size"):
+            self.run_now(self.world.table.delete(ROW, column))
+        self.run_jobs(CLEANUP.delay_s)
+        self.assertEqual(self.run_now(self.home.usage(ROOT)).total, 5)
+        self.assertEqual(self.run_now(self.home.root()).size, 5)
 
     def test_further_uploads_make_no_request_for_the_job(self):
         self.run_now(self.home.create_file(ROOT, "first", b"small"))

@@ -35,6 +35,11 @@ class Favourites:
         # All marks up to this column are in `_marked`.
         self._read_until = b""
 
+    @property
+    def ids(self) -> list[str]:
+        """The ids of the marks that have been read."""
+        return sorted(column.removeprefix(_PREFIX).decode() for column in self._marked)
+
     def includes(self, entry: Entry) -> bool:
         """Return whether an entry is a favourite. Call `load` or `load_all` first."""
         return _column(entry) in self._marked or _has_property(entry)

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
 from typing import Final
 
-from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.declarations import ExportedFile, Feature, RowKind
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.common import Common
+from penncloud.services.files import inheritance
+from penncloud.services.files.deletion import delete_owner
+from penncloud.services.files.export import export_files
 from penncloud.services.files.migrations import count_folder_sizes, count_used
 from penncloud.services.files.references import FileReferences
 from penncloud.services.files.service import Files
@@ -21,7 +24,7 @@ _TREE: Final = RowKind(
         "e/FOLDER/d/KEY/NAME": "a subfolder, `Entry` as JSON. KEY is the case-folded name",
         "e/FOLDER/f/KEY/NAME": "a file, `Entry` as JSON",
         "n/ID": "JSON: folder and name of a file or folder. Version 0.2 wrote none for files",
-        "tree": "Unix seconds: when a folder was last moved or deleted, or a file was set aside",
+        "tree": "Unix seconds: when a folder was last moved or a file set aside; or `closed`",
         "size": "counter: size of all files. With a zero byte added: when they last changed",
         "size/FOLDER/KEY/NAME": "the same for everything below a subfolder",
         "used": "counter: size of all files, versions, trash and parts of uploads",
@@ -39,12 +42,15 @@ _TREE: Final = RowKind(
         "upload/ID": "an upload in several requests, `PartialUpload` as JSON",
         "part/KEY/NUMBER": "a part of the upload with this key, `Part` as JSON",
         "waiting/OWNER": "counter: size of the parts for OWNER that count in no quota yet",
-        "received/BLOB": "empty; another user's upload in parts has become a file here",
+        "received/BLOB": "name of the user whose upload in parts has become a file here",
         "grant/ID/GRANTEE": "JSON: the right to an entry of a user, or of a group as `@NAME`",
         "mount/ID": "name of the owner who shares this file or folder with this user",
         "link/TOKEN": "a public link, `Link` as JSON",
         "favourite/ID": "empty; this file or folder is a favourite of the user",
         "locks": "locks of WebDAV clients, a JSON list of `Lock`",
+        "heir": "who gets the files of this owner, who leaves; `Heir` as JSON",
+        "inheriting/ID": "`copying` or `visible`: the folder for the files of an owner who leaves",
+        "inheriting/ID/FOLDER": "JSON: how far a folder of that owner is copied",
     },
     is_counted=True,
 )
@@ -91,12 +97,13 @@ class FilesFeature(Feature):
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
+        self._migrations = common.migrations
         self.files = Files(
             common.table, common.environment, common.jobs, common.quotas, common.grants
         )
 
     def jobs(self) -> Mapping[JobKind, Handler]:
-        return {CLEANUP: self.files.clean_up}
+        return {CLEANUP: self._clean_up}
 
     def migrations(self) -> Mapping[Migration, Conversion]:
         return {
@@ -110,3 +117,26 @@ class FilesFeature(Feature):
             await (shares.mount_for_member if is_member else shares.unmount_if_ended)(
                 grant.item, user
             )
+
+    def export(self, owner: str) -> AsyncIterator[ExportedFile]:
+        return export_files(self.files, owner)
+
+    async def check_transfer(self, owner: str, heir: str) -> None:
+        await inheritance.check_transfer(self.files, owner, heir)
+
+    async def transfer(self, owner: str, heir: str) -> None:
+        # Two owners cannot hold the same contents, so nothing is copied while the deletion can be cancelled.
+        await self.check_transfer(owner, heir)
+
+    async def hand_over(self, owner: str, heir: str) -> None:
+        await inheritance.hand_over(self.files, owner, heir)
+
+    async def delete(self, owner: str) -> None:
+        await delete_owner(self.files, owner)
+
+    async def _clean_up(self, owner: str) -> float | None:
+        due = await self.files.clean_up(owner)
+        # Older servers understand these conversions, so owners who are active need not wait for them to go.
+        for migration, convert in self.migrations().items():
+            await self._migrations.ensure(migration, owner, convert)
+        return due

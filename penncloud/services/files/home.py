@@ -32,12 +32,11 @@ from penncloud.services.files.places import SEPARATOR, Place, Places
 from penncloud.services.files.restored_folders import reunite
 from penncloud.services.files.transfers import Transfers
 from penncloud.services.files.trash import Trash, TrashPage
-from penncloud.services.files.tree import MOUNTS, Listing, Tree
+from penncloud.services.files.tree import Listing, Tree
 from penncloud.services.files.trees import Trees
 from penncloud.services.files.uploads import RecentUpload, Upload, UploadedContent
 from penncloud.services.files.versions import FileVersion
 from penncloud.services.identity.quotas import Usage
-from penncloud.store.table import scan_all
 
 _LISTED_AT_ONCE: Final = 1000
 
@@ -175,8 +174,7 @@ class Home:
             seen = await self._as_seen(Place(self._own, folder.id), entry)
             if seen is not None:
                 return folder, seen
-        async for cell in scan_all(self._own.table, self._own.row, MOUNTS):
-            shared = cell.col.removeprefix(MOUNTS).decode()
+        for shared in await self._own.mounts():
             with suppress(NoSuchEntry):
                 place = await self._places.shared(shared)
                 folder, entry = await place.tree.find_id(await place.tree.complete_id(id_prefix))
@@ -240,8 +238,7 @@ class Home:
         """Return the files that were uploaded or replaced last, newest first, with their folders."""
         own = Place(self._own, ROOT)
         found = [(own, upload) for upload in await self._own.recent_uploads(limit)]
-        mounts = scan_all(self._own.table, self._own.row, MOUNTS)
-        shared_ids = [cell.col.removeprefix(MOUNTS).decode() async for cell in mounts]
+        shared_ids = await self._own.mounts()
         by_owner: defaultdict[str, dict[str, Place]] = defaultdict(dict)
         for place in filter(None, await gather(map(self._places.find_shared, shared_ids))):
             by_owner[place.tree.user][place.shared] = place
@@ -519,12 +516,8 @@ class Home:
 
     async def _shared_entries(self) -> Sequence[Entry]:
         """Return everything that is shared with the user."""
-        entries: Sequence[Entry | None] = await gather(
-            [
-                self._shared_entry(Entry(cell.col.removeprefix(MOUNTS).decode(), "", "folder", 0))
-                async for cell in scan_all(self._own.table, self._own.row, MOUNTS)
-            ]
-        )
+        mounts = await self._own.mounts()
+        entries = await gather(self._shared_entry(Entry(each, "", "folder", 0)) for each in mounts)
         return [entry for entry in entries if entry is not None]
 
 

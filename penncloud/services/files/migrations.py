@@ -17,7 +17,7 @@ from penncloud.services.files.partial_uploads import part_sizes
 from penncloud.services.files.trash import all_trashed
 from penncloud.services.files.tree import Tree
 from penncloud.services.files.versions import version_sizes
-from penncloud.store.table import IfVersion, PutCell
+from penncloud.store.table import IfVersion, PutCell, SubOperation
 
 _USED_IS_COUNTED: Final = b"counted"
 _SIZES_ARE_COUNTED: Final = b"sizes-counted"
@@ -49,7 +49,7 @@ async def count_folder_sizes(tree: Tree) -> None:
     cells = [*counters, PutCell(_SIZES_ARE_COUNTED, b"")]
     for start in range(0, len(cells), _COUNTED_AT_ONCE):
         root = IfVersion(ROOT_SIZE, version), PutCell(ROOT_SIZE, b"%d" % total)
-        operations = [*root, *cells[start : start + _COUNTED_AT_ONCE]]
+        operations: list[SubOperation] = [*root, *cells[start : start + _COUNTED_AT_ONCE]]
         version = (await tree.table.mutate(tree.row, operations)).version
 
 

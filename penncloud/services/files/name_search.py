@@ -112,6 +112,11 @@ class NameSearch:
         found = await gather(tree.find_key(each.folder_id, each.kind, each.key) for each in matches)
         return [entry for entries in found for entry in entries][:limit]
 
+    async def forget(self, tree: Tree) -> None:
+        """Delete the saved names of a tree, and those in this server's memory."""
+        self._users.pop(tree.user, None)
+        await delete_all(tree.table, _ROWS + tree.user.encode(), b"", b"")
+
     async def _update(self, tree: Tree, names: _UserNames) -> bool:
         """Read what has changed since the last search. Return whether anything has."""
         root = await tree.root()

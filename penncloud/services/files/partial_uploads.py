@@ -24,6 +24,7 @@ fails meanwhile, this cell tells whether there is a file.
 from __future__ import annotations
 
 import contextlib
+import math
 import re
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any, Final, Literal
@@ -348,7 +349,7 @@ class PartialUploads:
             else:
                 blob = upload.writer.id
                 await self._change(partial, state="creating", owner=upload.tree.user, blob=blob)
-                received = PutCell(_RECEIVED + blob.encode(), b"")
+                received = PutCell(_RECEIVED + blob.encode(), self._user.encode())
                 joined = _JoinedParts(upload.writer, [received])
             entry = await upload.finish_with(content, joined)
         except Conflict as conflict:
@@ -399,6 +400,24 @@ class PartialUploads:
                 due.append(self._environment.now())
         await self._delete_counters()
         return min(filter(None, due), default=None)
+
+    @retry_on_conflict
+    async def delete_all(self) -> None:
+        """Delete all uploads, and the data of those that have not created a file."""
+        await self.end_creations()
+        async for cell in scan_all(self._table, self._row, _UPLOADS):
+            upload = _upload(cell)
+            if upload.state == "open":
+                upload = await self._change(upload, state="cancelled")
+            await self._delete_parts(msgspec.structs.replace(upload, active=-math.inf))
+
+    @retry_on_conflict
+    async def end_creations(self, owner: str = "") -> None:
+        """Record whether the uploads to shared folders have created their files, if given only at `owner`."""
+        async for cell in scan_all(self._table, self._row, _UPLOADS):
+            upload = _upload(cell)
+            if upload.state == "creating" and owner in ("", upload.owner):
+                await self._end_creation(upload)
 
     # For the writers
 
@@ -588,6 +607,16 @@ class _JoinedParts:
 
     async def check_not_expired(self) -> None:
         await self._writer.check_not_expired()
+
+
+async def end_uploads_of_others(trees: Trees, owner: str) -> None:
+    """Let the users who have uploaded files to an owner record that, before the owner's row is deleted.
+
+    Otherwise they would take the parts for their own, and delete them although an heir has the file.
+    """
+    cells = scan_all(trees.table, files_row(owner), _RECEIVED)
+    for user in sorted({cell.value.decode() async for cell in cells if cell.value}):
+        await PartialUploads(trees, user).end_creations(owner)
 
 
 async def part_sizes(table: Table, row: bytes) -> AsyncIterator[int]:

@@ -67,6 +67,7 @@ from penncloud.store.table import (
 
 KEPT_S: Final = 30 * 86_400
 _TRASH: Final = b"trash/"
+_LATEST_TIME: Final = 10**11 - 2  # that fits into an id
 _ID: Final = re.compile(r"\d{11}/[0-9a-z]{1,64}")
 # Entries deleted permanently by one mutation, which may have 256 sub-operations.
 _DELETED_AT_ONCE: Final = 40
@@ -255,6 +256,14 @@ class Trash:
                 if not await self._delete_contents():
                     return True
         return False
+
+    async def delete_all(self, *, with_tree: bool) -> None:
+        """Permanently delete the trash of a closed tree, and `with_tree` all its other entries too."""
+        await self._delete_until(_LATEST_TIME)
+        if with_tree:
+            await self._tree.mutate([PutCell(DETACHED + ROOT.encode(), b"")])
+        while not await self.delete_detached():
+            pass
 
     async def size(self) -> int:
         """Return the total size of the deleted files, without their versions."""

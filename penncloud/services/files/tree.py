@@ -78,6 +78,7 @@ DETACHED: Final = b"detached/"
 MOUNTS: Final = b"mount/"
 UPLOADED: Final = b"uploaded/"
 RECENT: Final = b"recent/"
+_CLOSED: Final = b"closed"
 _LETTERS: Final = {"folder": b"d/", "file": b"f/"}
 
 # Moving a folder with subfolders can exceed the maximum depth for new folders, so reading allows more.
@@ -125,10 +126,15 @@ class Tree:
         return (await self.last_reorganized())[0]
 
     async def last_reorganized(self) -> tuple[int, int]:
-        """Return the version of the cell `tree` and its time in Unix seconds; 0 for what is missing."""
+        """Return the version of the cell `tree` and its time in Unix seconds; 0 for what is missing.
+
+        Changes begin with this, so it raises NoSuchEntry if the tree is closed.
+        """
         cell = await self.table.get(self.row, TREE)
         if cell is None:
             return 0, 0
+        if cell.value == _CLOSED:
+            raise NoSuchEntry("the owner of these files is being deleted")
         # Version 0.3 writes no time.
         return cell.version, int(cell.value) if cell.value.isdigit() else 0
 
@@ -291,6 +297,27 @@ class Tree:
         async for cell in scan_all(self.table, self.row, _entries_prefix(folder_id)):
             yield await self.with_size(_entry(folder_id, cell))
 
+    async def descendants(self, folder_id: str) -> AsyncIterator[tuple[tuple[str, ...], Entry]]:
+        """Yield the owner's entries below a folder with their paths in it, a folder before its contents."""
+        open_folders: list[tuple[tuple[str, ...], AsyncIterator[Entry]]] = [
+            ((), self.children(folder_id))
+        ]
+        while open_folders:
+            names, children = open_folders[-1]
+            entry = await anext(children, None)
+            if entry is None:
+                open_folders.pop()
+            elif not entry.owner:
+                path = (*names, entry.name)
+                yield path, entry
+                if entry.is_folder:
+                    open_folders.append((path, self.children(entry.id)))
+
+    async def mounts(self) -> dict[str, str]:
+        """Return the ids of the entries that others share with this owner, with the names of their owners."""
+        cells = scan_all(self.table, self.row, MOUNTS)
+        return {cell.col.removeprefix(MOUNTS).decode(): cell.value.decode() async for cell in cells}
+
     async def names(self, folder_id: str = "") -> AsyncIterator[StoredName]:
         """Yield the names in a folder, or with "" in all folders, also in deleted ones.
 
@@ -336,6 +363,10 @@ class WritableTree(Tree):
     async def create_blob(self) -> BlobWriter:
         await self._jobs.expect_change(CLEANUP, self.user)
         return await self.blobs.create(self.row)
+
+    async def close(self) -> None:
+        """Refuse all further changes of files and folders, also those that have begun."""
+        await self.table.put(self.row, TREE, _CLOSED)
 
 
 def new_id(environment: Environment) -> str:

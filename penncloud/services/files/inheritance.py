@@ -1,0 +1,234 @@
+"""Handing all files of an owner who leaves to an heir.
+
+The entries and versions are copied to the heir's row with their ids, and refer to the same blobs. So this
+cannot be undone: from the first step on, the leaver's tree is closed and has the cell `heir`, which keeps
+`deletion` away from these blobs. The trash is not handed over.
+
+The copy grows below a folder that has no entry yet, so nobody sees or changes it. Each folder that is not
+completely copied has a mark in the heir's row. A mutation copies some entries and advances their mark, on the
+condition that it is unchanged. So each step takes effect once, whichever servers repeat it. At the end, one
+mutation puts the folder into the heir's root.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.sizes import size_text
+from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.files.entries import ROOT, Entry, FilesError, Folder
+from penncloud.services.files.file_tree import FileTree
+from penncloud.services.files.folder_sizes import put_counter
+from penncloud.services.files.migrations import count_folder_sizes
+from penncloud.services.files.shares import unmount
+from penncloud.services.files.tree import MAX_DEPTH, Tree, new_id, put_entry, put_new_folder
+from penncloud.services.files.trees import Trees
+from penncloud.services.files.versions import FileVersion, append_version
+from penncloud.services.identity.quotas import add_to_used
+from penncloud.store.table import (
+    Cell,
+    Conflict,
+    DeleteCell,
+    IfValue,
+    IfVersion,
+    PutCell,
+    SubOperation,
+    prefix_stop,
+)
+
+HEIR: Final = b"heir"
+_COPYING: Final = b"copying"
+_VISIBLE: Final = b"visible"
+# Each entry takes up to four of the 256 sub-operations of a mutation.
+_COPIED_AT_ONCE: Final = 60
+
+
+class CannotTransfer(FilesError):
+    """The heir cannot take the files. The message is for an administrator."""
+
+
+class Heir(msgspec.Struct, frozen=True):
+    """Who gets the files of a tree, and the id of the new folder for them."""
+
+    name: str
+    folder_id: str
+    is_complete: bool = False
+
+
+class _Progress(msgspec.Struct, frozen=True, omit_defaults=True):
+    """How far a folder is copied: up to `cursor`, and so many versions of each of the next files."""
+
+    cursor: str | None = None
+    versions: int = 0
+
+
+async def find_heir(tree: Tree) -> Heir | None:
+    cell = await tree.table.get(tree.row, HEIR)
+    return None if cell is None else msgspec.json.decode(cell.value, type=Heir)
+
+
+async def check_transfer(trees: Trees, owner: str, heir: str) -> None:
+    """Raise CannotTransfer if the files of an owner are too large or too deep for the heir."""
+    tree = trees.tree(owner)
+    if await _chosen_heir(tree, heir) is not None:
+        return
+    size_bytes = 0
+    async for names, entry in tree.descendants(ROOT):
+        if not entry.is_folder:
+            size_bytes += entry.size + sum(each.size for each in await tree.versions(entry))
+        elif len(names) >= MAX_DEPTH:
+            raise CannotTransfer(
+                f"in a folder of {heir}, “{'/'.join(names)}” would be nested more than "
+                f"{MAX_DEPTH} deep"
+            )
+    usage = await trees.tree(heir).space.usage(size_bytes)
+    if size_bytes > usage.free:
+        raise CannotTransfer(
+            f"the files of {owner} need {size_text(size_bytes)}, but {heir} has only "
+            f"{size_text(usage.free)} free; raise the quota of {heir}"
+        )
+
+
+@retry_on_conflict
+async def hand_over(trees: Trees, owner: str, heir_name: str) -> None:
+    """Give the files of an owner, with their shares and links, to the heir. Neither limit is checked."""
+    source, target = trees.tree(owner), trees.tree(heir_name)
+    if not await source.exists():
+        return
+    heir = await _chosen_heir(source, heir_name)
+    if heir is None:
+        await source.close()
+        if not await _has_own_entries(source):
+            return
+        await count_folder_sizes(source)
+        heir = Heir(heir_name, new_id(trees.environment))
+        await source.table.put_if_version(source.row, HEIR, 0, msgspec.json.encode(heir))
+    if not heir.is_complete:
+        await _Copy(source, target, heir.folder_id).complete()
+        await trees.shares(owner).hand_over(heir_name)
+        stored = msgspec.json.encode(heir)
+        complete = msgspec.json.encode(msgspec.structs.replace(heir, is_complete=True))
+        await source.table.compare_and_put(source.row, HEIR, stored, complete)
+
+
+async def _chosen_heir(tree: Tree, name: str) -> Heir | None:
+    """Return the heir if the files are being handed over. Raises CannotTransfer if it has another name."""
+    heir = await find_heir(tree)
+    if heir is not None and heir.name != name:
+        raise CannotTransfer(f"the files of {tree.user} already go to {heir.name}")
+    return heir
+
+
+async def _has_own_entries(tree: Tree) -> bool:
+    async for entry in tree.children(ROOT):
+        if not entry.owner:
+            return True
+    return False
+
+
+@frozen
+class _Copy:
+    """Copies the closed tree `_source` into the new folder `_folder_id` of `_target`."""
+
+    _source: FileTree
+    _target: FileTree
+    _folder_id: str
+
+    @property
+    def _column(self) -> bytes:
+        """The cell with the state of the copy. It stays, so that a delayed server cannot begin again."""
+        return f"inheriting/{self._folder_id}".encode()
+
+    async def complete(self) -> None:
+        """Do what is left to do. Raises Conflict if another server is at the same step."""
+        table, row = self._target.table, self._target.row
+        state = await table.get(row, self._column)
+        if state is None:
+            await self._begin()
+        elif state.value == _VISIBLE:
+            return
+        marks = self._mark("")
+        while found := (await table.scan(row, marks, prefix_stop(marks), limit=1)).cells:
+            # Conflict: another server has made this step.
+            with suppress(Conflict):
+                await self._advance(found[0])
+        await self._show()
+
+    async def _begin(self) -> None:
+        # What the leaver shares with the heir has the same id in the heir's tree as its copy will.
+        owner = self._source.user
+        for entry_id, sharer in (await self._target.mounts()).items():
+            if sharer == owner:
+                await unmount(self._target, entry_id)
+        if owner in (await self._target.mounts()).values():
+            raise Conflict(0, None)  # The heir has changed one at the same time.
+        start = [PutCell(self._column, _COPYING), self._put_mark(ROOT, _Progress())]
+        await self._target.mutate([IfVersion(self._column, 0), *start])
+
+    async def _advance(self, mark: Cell) -> None:
+        """Copy the next entries of a folder, after their versions."""
+        folder_id = mark.col.removeprefix(self._mark("")).decode()
+        progress = msgspec.json.decode(mark.value, type=_Progress)
+        listing = await self._source.list(folder_id, progress.cursor, _COPIED_AT_ONCE)
+        entries = [entry for entry in listing.entries if not entry.owner]
+        versions = await gather(map(self._source.versions, entries))
+        mark_version = mark.version
+
+        async def write(steps: Sequence[list[SubOperation]], new_mark: SubOperation) -> int:
+            operations = [IfVersion(mark.col, mark_version), new_mark, *itertools.chain(*steps)]
+            return (await self._target.mutate(operations)).version
+
+        # A version gets its number from its mutation, so each mutation can add one version to a file.
+        for done in range(progress.versions, max(map(len, versions), default=0)):
+            steps = await gather(
+                self._copy_version(file, each[done])
+                for file, each in zip(entries, versions, strict=True)
+                if done < len(each)
+            )
+            advanced = self._put_mark(folder_id, _Progress(progress.cursor, done + 1))
+            mark_version = await write(steps, advanced)
+        steps = await gather(map(self._copy_entry, entries))
+        if listing.cursor is None:
+            await write(steps, DeleteCell(mark.col))
+        else:
+            await write(steps, self._put_mark(folder_id, _Progress(listing.cursor)))
+
+    async def _copy_version(self, file: Entry, version: FileVersion) -> list[SubOperation]:
+        blob, operations = await self._target.blobs.adopt(self._target.row, version.blob)
+        old = msgspec.structs.replace(version.of(file), blob=blob)
+        return [*operations, append_version(old, version.replaced), *add_to_used(version.size)]
+
+    async def _copy_entry(self, entry: Entry) -> list[SubOperation]:
+        parent = self._folder_id if entry.folder == ROOT else entry.folder
+        copy = msgspec.structs.replace(entry, folder=parent, backup=None, renamed=None)
+        if entry.is_folder:
+            return [*put_entry(copy), put_counter(copy), self._put_mark(entry.id, _Progress())]
+        blob, operations = await self._target.blobs.adopt(self._target.row, entry.blob)
+        copy = msgspec.structs.replace(copy, blob=blob)
+        return [*operations, *put_entry(copy), *add_to_used(entry.size)]
+
+    async def _show(self) -> None:
+        name = owner = self._source.user
+        numbers = itertools.count(2)
+        while await self._target.find(ROOT, name) is not None:
+            name = f"{owner} ({next(numbers)})"
+        now, size = self._target.now(), (await self._source.root()).size
+        folder = Entry(self._folder_id, name, "folder", now, size, folder=ROOT, created=now)
+        operations = [
+            IfValue(self._column, _COPYING),
+            PutCell(self._column, _VISIBLE),
+            *put_new_folder(folder, Folder(ROOT, ()), now),
+        ]
+        await self._target.mutate(operations)
+
+    def _mark(self, folder_id: str) -> bytes:
+        return self._column + b"/" + folder_id.encode()
+
+    def _put_mark(self, folder_id: str, progress: _Progress) -> PutCell:
+        return PutCell(self._mark(folder_id), msgspec.json.encode(progress))
