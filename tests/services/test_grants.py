@@ -249,6 +249,22 @@ class GroupShareTests(OwnersCase):
         cell = self.run_now(self.table.get(b"files/ann", f"grant/{self.folder.id}/bob".encode()))
         self.assertEqual(cell.value, b'{"created":1000000.0,"can_edit":true}')
 
+    def test_shares_and_links_lead_to_the_copies_of_an_heir(self):
+        for column, (_, value) in list(self.table.rows()[b"files/ann"].items()):
+            self.run_now(self.table.put(b"files/dora", column, value))
+        self.share(can_edit=True)
+        link = self.run_now(self.shares.create_link(self.folder))
+        bob = self.cloud.files.home("bob")
+        self.run_now(bob.rename(Item(ROOT, "data"), "from ann"))
+        for _ in range(2):
+            self.run_now(self.shares.hand_over("dora"))
+        self.run_now(self.shares.delete_all())
+        self.run_now(bob.create_file(self.seen_id, "b", b"b"))
+        self.assertEqual(self.names("bob"), ["from ann"])
+        self.assertEqual(self.names("dora", self.folder.id), ["b", "run.csv"])
+        self.assertEqual(self.run_now(self.cloud.files.open_link(link.token)).owner, "dora")
+        self.assertEqual(self.cells_about("ann"), [])
+
     def test_end_of_all_shares_leaves_nothing_in_other_rows(self):
         self.share()
         self.share("dora")
