@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 from collections import Counter
 
 from attrs import evolve
 from prometheus_client import CollectorRegistry
-from twisted.internet.defer import Deferred
+from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
@@ -343,6 +344,18 @@ class SeveralServersTests(JobsCase):
         self.assertEqual(self.job("ann").failures, 0)
         self.serve("http-2")
         self.assertEqual(self.servers(), ["http-1", "http-2"])
+
+    def test_a_job_that_ignores_its_cancellation_does_not_keep_a_server_from_stopping(self):
+        async def go_on():
+            with contextlib.suppress(CancelledError):
+                await Deferred()
+            await Deferred()
+
+        self.outcomes["ann"] = [Deferred.fromCoroutine(go_on())]
+        self.do(self.jobs.schedule(KIND, "ann"))
+        stopping = Deferred.fromCoroutine(self.serve().runner.stop())
+        self.advance(3)
+        self.successResultOf(stopping)
 
     def test_a_command_waits_for_the_server_and_then_runs_the_job(self):
         _, work = self.start_long_job()

@@ -38,6 +38,7 @@ _LONGEST_WAIT_S: Final = 900.0
 _RETRY_S: Final = 5.0
 _POLL_S: Final = 0.5
 _RELEASE_DEADLINE_S: Final = 1.0
+_STOP_S: Final = 2.0
 _JOBS_PER_READ: Final = 100
 
 _T = TypeVar("_T")
@@ -80,7 +81,10 @@ class JobRunner:
         tasks = list(self._tasks)
         for task in tasks:
             task.cancel()
-        await DeferredList(tasks)
+        # A handler may catch the error of its cancellation and go on. Then its lease expires.
+        ended: Deferred[Any] = Deferred()
+        DeferredList(tasks).chainDeferred(ended)
+        await ended.addTimeout(_STOP_S, self._clock, onTimeoutCancel=lambda *_: None)
 
     async def run_now(self, kind: JobKind, key: str = "") -> float | None:
         """Run a job in this process, due or not, and return or raise what its handler does.
