@@ -17,7 +17,7 @@ from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.compose import OutgoingMessage
 from penncloud.services.mail.compose import headers as compose_headers
 from penncloud.services.mail.headers import parse_headers
-from penncloud.services.mail.local_delivery import LocalDelivery
+from penncloud.services.mail.local_delivery import LocalDelivery, RecipientsLeft
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.queue import Item, Recipient
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
@@ -76,9 +76,13 @@ class StatusNotifier:
         await writer.write(raw)
         await writer.finish(references)
         summary = await self._environment.run_in_thread(summarize, raw, len(raw))
-        await self._local_delivery.deliver(
-            [item.user], NewEntry(token, message_id, summary, return_path="")
-        )
+        try:
+            await self._local_delivery.deliver(
+                [item.user], NewEntry(token, message_id, summary, return_path="")
+            )
+        except RecipientsLeft:
+            self.log.info("{id} {action}: the sender has left", id=item.id, action=action)
+            await self._local_delivery.bodies.release(message_id, references[0])
         await writer.settle()
 
     async def _original_headers(self, item: Item) -> bytes:

@@ -258,6 +258,8 @@ class QueueRunner:
         recipients = [recipient.address for recipient in item.recipients]
         if item.is_deleted:
             reply = Reply(554, "5.7.1", "An administrator deleted the message")
+            if item.has_left:
+                reply = Reply(550, "5.1.1", "The account has been deleted")
             return dict.fromkeys(recipients, reply)
         try:
             await self._bodies.find(item.message_id)

@@ -17,7 +17,6 @@ from penncloud.services.identity.app_passwords import AppPasswords
 from penncloud.services.mail.mailbox_cleanup import clean_up
 from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.store.table import Unavailable
-from tests.harness.clouds import cloud_on
 from tests.harness.memory_table import MemoryTable
 from tests.imap.world import HELLO, PASSWORD, ImapWorld, RawClient, SessionTestCase
 
@@ -214,9 +213,7 @@ class FolderTests(SessionTestCase):
             self.assertIn(f"NO [{code}] ", (await client.command(text))[-1], text)
 
     async def test_quota(self) -> None:
-        self.world.mail.local_delivery.quotas = cloud_on(
-            self.world.mail.table, quota_bytes=10_000
-        ).quotas
+        await self.world.mail.accounts.set_quota("bob", 10_000)
         client = await self.world.client()
         await client.command("APPEND INBOX {5000+}\r\n" + "x" * 5000)
         lines = await client.command("GETQUOTAROOT INBOX")

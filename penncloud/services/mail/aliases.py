@@ -14,10 +14,11 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import Address, ascii_domain, lower_domain, parse_address
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.groups import group_members
-from penncloud.services.identity.names import ALIASES, find_name
-from penncloud.store.table import Table, scan_all
+from penncloud.services.identity.names import ALIASES, find_name, is_reserved
+from penncloud.store.table import DeleteCell, IfVersion, PutCell, Table, scan_all
 
 _ROW: Final = ALIASES
 CATCH_ALL: Final = "*"
@@ -72,6 +73,8 @@ class Aliases:
             raise BadAlias(f"there is already a user {local}")
         if await find_name(self._table, local) == "group":
             raise BadAlias(f"there is already a group {local}")
+        if await is_reserved(self._table, local) and await self._table.get(_ROW, column) is None:
+            raise BadAlias(f"the name {local} is reserved, because its owner was deleted")
         if not targets:
             raise BadAlias("an alias needs at least one user or group")
         for target in targets:
@@ -93,6 +96,22 @@ class Aliases:
         """Raises BadAlias."""
         if not await self._table.delete(_ROW, _column(text)):
             raise BadAlias(f"there is no alias {text}")
+
+    async def hand_over(self, owner: str, heir: str) -> None:
+        """Give an heir the address of an owner who leaves, in all domains, and its place in aliases."""
+        await self._table.put(_ROW, _column(owner), msgspec.json.encode([heir]))
+        await self.replace_target(owner, [heir])
+
+    @retry_on_conflict
+    async def replace_target(self, name: str, successors: Sequence[str]) -> None:
+        """Replace a target in all aliases, and delete those that are left without one."""
+        async for cell in scan_all(self._table, _ROW):
+            old = msgspec.json.decode(cell.value, type=list[str])
+            if name in old:
+                new = [each for one in old for each in (successors if one == name else [one])]
+                value = msgspec.json.encode(list(dict.fromkeys(new)))
+                change = PutCell(cell.col, value) if new else DeleteCell(cell.col)
+                await self._table.mutate(_ROW, [IfVersion(cell.col, cell.version), change])
 
     async def targets(self, address: Address) -> tuple[str, ...]:
         """Return the users and groups that receive mail for this address. It is empty without an alias."""

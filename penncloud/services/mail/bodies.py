@@ -27,6 +27,7 @@ from penncloud.store.table import (
     Cell,
     Conflict,
     DeleteCell,
+    IfValue,
     IfVersion,
     PutCell,
     SubOperation,
@@ -137,6 +138,17 @@ class Bodies:
         """Return the first `at_most` bytes, or all if there are fewer."""
         async with aclosing(self.read(message_id, 0, at_most)) as pieces:
             return b"".join([piece async for piece in pieces])
+
+    async def share(self, message_id: str, held: str, new: str) -> bool:
+        """Add the reference `new`, if the reference `held` still keeps the body. Return whether it does."""
+        old_column, new_column = (_REFERENCE + each.encode() for each in (held, new))
+        try:
+            await self._table.mutate(
+                _row(message_id), [IfValue(old_column, b""), PutCell(new_column, b"")]
+            )
+        except Conflict:
+            return False
+        return True
 
     @retry_on_conflict
     async def release(self, message_id: str, reference: str) -> None:

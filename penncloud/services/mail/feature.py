@@ -2,28 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
 from typing import Final
 
 from penncloud.platform.config import Http, Smtp
 from penncloud.platform.dns import DnsClient
 from penncloud.services.base.concurrency import gather
-from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.declarations import ExportedFile, Feature, RowKind
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.common import Common
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.names import is_reserved
 from penncloud.services.mail.aliases import Aliases
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.bulk_changes import BulkChanges
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.drafts import Drafts
+from penncloud.services.mail.export import export_mailbox
 from penncloud.services.mail.garbage_collector import COLLECTION, GarbageCollector
 from penncloud.services.mail.imports.importer import Importer, Observer
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox_cleanup import clean_up
+from penncloud.services.mail.mailbox_deletion import delete_mailbox
 from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.mailbox_storage import UPKEEP
 from penncloud.services.mail.notices import Notices
@@ -34,6 +37,7 @@ from penncloud.services.mail.references import MailReferences
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.training import TRAINING, TRAINING_JOB
+from penncloud.services.mail.transfer import MailTransfer
 
 _MAILBOX: Final = RowKind(
     "mail/{owner}",
@@ -68,6 +72,9 @@ _MAILBOX: Final = RowKind(
         "recipients": "JSON `[day, count]`: recipients of the owner's mail on the last day",
         "recent-recipients": "JSON list of names and addresses written to, the latest first",
         "image-senders": "JSON list of the senders whose remote images are always shown",
+        "heir/OWNER": "empty; the messages are being copied to this owner",
+        "transfer/LEAVER/": "name of the folder with the mail of an owner who leaves",
+        "transfer/LEAVER/FOLDER": "how far this folder of the leaver has been copied, as JSON",
         "converted/BOX/POSITION": "id of the message that had this position in version 0.2",
         "inbox/POSITION": "version 0.2: a received message, `Entry` as JSON",
         "sent/POSITION": "version 0.2: a sent message, `Entry` as JSON",
@@ -222,6 +229,37 @@ class MailFeature(Feature):
         if has_unindexed or has_running_changes:
             return now if has_unindexed else now + UPKEEP.delay_s
         return now + _DAY_S if has_expiring else None
+
+    async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
+        addresses = await self.delivery.sender_addresses(owner)
+        recent = await self.suggestions.recent(owner)
+        async for each in export_mailbox(self.mailbox(owner), self.bodies, addresses, recent):
+            yield each
+
+    async def check_transfer(self, owner: str, heir: str) -> None:
+        await self._transfer(owner, heir).check(self._common.quotas)
+
+    async def transfer(self, owner: str, heir: str) -> None:
+        await self._transfer(owner, heir).run()
+
+    async def hand_over(self, owner: str, heir: str) -> None:
+        # Once the owner is gone, an administrator may have changed the alias.
+        if await self._common.accounts.exists(owner) or await find_group(self._table, owner):
+            await self.aliases.hand_over(owner, heir)
+        row = self.mailbox(owner).row
+        await row.open_existing()
+        # Deliveries that were in flight have either arrived by now, or go to the heir.
+        await row.close()
+        await self.transfer(owner, heir)
+
+    async def delete(self, owner: str) -> None:
+        await self.aliases.replace_target(owner, [])
+        await delete_mailbox(self.mailbox(owner).row, self.bodies)
+        await self._common.jobs.cancel(TRAINING_JOB, owner)
+        await super().delete(owner)
+
+    def _transfer(self, owner: str, heir: str) -> MailTransfer:
+        return MailTransfer(self.mailbox(owner), self.mailbox(heir), self.bodies)
 
     async def repair_restored(self, row: bytes) -> None:
         if _MAILBOX.matches(row):

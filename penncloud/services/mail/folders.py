@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Mapping, Sequence
-from itertools import count
+from collections.abc import Container, Mapping, Sequence
+from itertools import chain, count
 from typing import Final, Literal
 
 import msgspec
@@ -145,6 +145,12 @@ def _check_name(folders: Sequence[Folder], name: str) -> None:
         )
     if any(same_name(each.name, name) for each in folders):
         raise FolderExists(f"the folder “{name}” already exists")
+
+
+def unused_name(name: str, taken: Container[str]) -> str:
+    """Return `name`, or else "name (2)" and so on. `taken` has case-folded names."""
+    numbered = (f"{name} ({number})" for number in count(2))
+    return next(each for each in chain([name], numbered) if each.casefold() not in taken)
 
 
 def same_name(one: str, other: str) -> bool:

@@ -8,6 +8,7 @@ from typing import Final
 from attrs import frozen
 from twisted.internet.defer import DeferredSemaphore
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import Address, BadAddress, ascii_domain
 from penncloud.services.base.concurrency import gather
 from penncloud.services.common import Common
@@ -21,7 +22,7 @@ from penncloud.services.mail.delivery_batches import DeliveryBatches
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_references import mailbox_reference
-from penncloud.services.mail.mailbox_storage import MailboxRow
+from penncloud.services.mail.mailbox_storage import MailboxClosed, MailboxRow
 from penncloud.services.mail.settings import Vacation
 from penncloud.services.mail.tombstones import MessageExpired
 
@@ -30,6 +31,17 @@ _CONCURRENT_DELIVERIES = 16
 # Addresses that every domain has (RFC 5321 4.5.1, RFC 2142). Their mail goes to the administrators, unless
 # there is an account, group or alias with this name.
 ROLE_ADDRESSES: Final = RESERVED - {"mailer-daemon"}
+
+
+class RecipientsLeft(PennCloudError):
+    """The mailboxes of `owners` were closed after they were chosen, and nobody takes their mail.
+
+    All others have the message. The references of `owners` are not released yet.
+    """
+
+    def __init__(self, owners: Sequence[str]) -> None:
+        super().__init__("there is no longer a mailbox of " + ", ".join(owners))
+        self.owners = owners
 
 
 @frozen
@@ -99,16 +111,26 @@ class LocalDelivery:
         return found or await self._resolve(CATCH_ALL, address.domain)
 
     async def _resolve(self, name: str, domain: str) -> list[LocalRecipient]:
-        """Return the accounts for the name of a user, a group or an alias."""
+        """Return the accounts for the name of a user, a group or an alias, or else their heirs."""
         user = await self._accounts.get(name)
         if user is not None:
-            return [_recipient(user)]
-        found: dict[str, LocalRecipient] = {}
-        for target in await self._aliases.targets(Address(name, domain)) or (name,):
-            for member in await group_members(self._common.table, target) or (target,):
+            found = [user]
+        else:
+            found = await self._members(
+                await self._aliases.targets(Address(name, domain)) or [name]
+            )
+        if all(each.disabled for each in found):
+            found = await self._members(each.heir for each in found if each.heir) or found
+        return list(map(_recipient, found))
+
+    async def _members(self, names: Iterable[str]) -> list[Account]:
+        """Return the accounts of these users and groups."""
+        found: dict[str, Account] = {}
+        for name in names:
+            for member in await group_members(self._common.table, name) or (name,):
                 user = await self._accounts.get(member)
                 if user is not None:
-                    found[user.name] = _recipient(user)
+                    found[user.name] = user
         return list(found.values())
 
     async def has_space(self, users: Iterable[LocalRecipient], size_bytes: int = 0) -> bool:
@@ -152,22 +174,48 @@ class LocalDelivery:
         The message needs a reference for each of them (see `mailbox_reference`). Filters can move it from the
         inbox to another folder. If some deliveries fail, the others are completed before the first error is
         raised. Calling this again delivers only the missing ones. After MessageExpired the message has to be
-        sent again with another id.
+        sent again with another id. Mail for a closed mailbox goes to the heir, or raises RecipientsLeft.
 
         Return the vacation replies to send, by user.
         """
         names = list(names)
+        vacations: dict[str, Vacation] = {}
+        closed: list[str] = []
+
+        async def deliver(name: str) -> None:
+            try:
+                if vacation := await self._deliver(name, new_entry, folder_id):
+                    vacations[name] = vacation
+            except MailboxClosed:
+                closed.append(name)
+
         if len(names) == 1:
-            vacations = [await self._deliver(names[0], new_entry, folder_id)]
+            await deliver(names[0])
         else:
             slots = DeferredSemaphore(_CONCURRENT_DELIVERIES)
 
-            async def deliver(name: str) -> Vacation | None:
+            async def deliver_in_turn(name: str) -> None:
                 async with slots:
-                    return await self._deliver(name, new_entry, folder_id)
+                    await deliver(name)
 
-            vacations = await gather(map(deliver, names))
-        return {name: each for name, each in zip(names, vacations, strict=True) if each}
+            await gather(map(deliver_in_turn, names))
+        if left := [each for each in closed if not await self._pass_on(each, new_entry, folder_id)]:
+            raise RecipientsLeft(left)
+        return vacations
+
+    async def _pass_on(self, owner: str, new_entry: NewEntry, folder_id: str) -> bool:
+        """Deliver to those who have the address of a closed mailbox now. Return False if nobody has."""
+        if await self.mailbox(owner).references.has("inbox", new_entry.id):
+            return True  # An earlier attempt has delivered it.
+        found = await self.find_users(Address(owner, self.domain))
+        heirs = [each.user for each in found if not each.is_disabled and each.user != owner]
+        held = mailbox_reference("inbox", owner)
+        for heir in heirs:
+            if await self.bodies.share(new_entry.id, held, mailbox_reference("inbox", heir)):
+                await self._deliver(heir, new_entry, folder_id)
+        if heirs:
+            await self.bodies.release(new_entry.id, held)
+        return bool(heirs)
 
     async def _deliver(self, name: str, new_entry: NewEntry, folder_id: str) -> Vacation | None:
         mailbox, reference = self.mailbox(name), mailbox_reference("inbox", name)

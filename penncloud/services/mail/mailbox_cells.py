@@ -42,6 +42,7 @@ FORMAT_VERSION: Final = b"2"
 FOLDERS: Final = b"folders"
 CHANGE: Final = b"change/"
 CHANGE_START: Final = b"change-start"
+AT: Final = b"at/"
 RELEASED: Final = b"released/"
 LAST_CREATED: Final = b"last-created"
 SUBSCRIBED: Final = b"subscribed/"
@@ -199,7 +200,7 @@ def delete_message(folder_id: str, cell: Cell, entry: Entry) -> list[SubOperatio
 
 def at_prefix(message_id: str, reference: ReferenceKind | None = None) -> bytes:
     """Return the prefix of the cells `at` of a message, or of those with this kind of reference."""
-    return b"at/%b/%b" % (message_id.encode(), _LETTERS[reference] if reference else b"")
+    return AT + b"%b/%b" % (message_id.encode(), _LETTERS[reference] if reference else b"")
 
 
 def at_column(folder_id: str, uid: int, entry: Entry) -> bytes:

@@ -291,6 +291,11 @@ class MailboxReader:
             before = messages[-1].position
         return found[:limit]
 
+    async def all(self, folder_id: str) -> AsyncIterator[MailboxMessage]:
+        """Yield the messages of a folder in the order of their UIDs."""
+        async for cell in self._cells(folder_id, 0, MAX_UID):
+            yield _message(folder_id, cell)
+
     async def entries(
         self, folder_id: str, first: int = 0, last: int = MAX_UID
     ) -> AsyncIterator[tuple[int, Entry]]:

@@ -29,10 +29,11 @@ from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import Bodies, BodyWriter
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.folders import SENT
-from penncloud.services.mail.local_delivery import LocalDelivery
+from penncloud.services.mail.local_delivery import LocalDelivery, RecipientsLeft
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.mailbox_references import mailbox_reference
+from penncloud.services.mail.mailbox_storage import MailboxClosed
 from penncloud.services.mail.queue import (
     MAX_DOMAINS,
     AlreadyQueued,
@@ -270,14 +271,23 @@ class Outbox:
                 reference="sent",
                 flags=frozenset({SEEN}),
             )
-            await self._local_delivery.mailbox(item.user).additions.add(SENT, sent)
+            mailbox = self._local_delivery.mailbox(item.user)
+            try:
+                await mailbox.additions.add(SENT, sent)
+            except MailboxClosed:  # The author has left, but the message is still sent.
+                await mailbox.references.release_unused("sent", item.message_id)
         addresses = [parse_address(recipient.address) for recipient in item.recipients]
         inbox = NewEntry(f"submission-{item.id}", item.message_id, summary, item.sender)
         # The accounts were found when the message was accepted. Groups may have changed since.
         prefix = mailbox_reference("inbox", "")
         references = await self._bodies.references(item.message_id)
         names = [each.removeprefix(prefix) for each in references if each.startswith(prefix)]
-        vacations = await self._local_delivery.deliver(sorted(names), inbox)
+        vacations: Mapping[str, Vacation] = {}
+        left: Sequence[str] = ()
+        try:
+            vacations = await self._local_delivery.deliver(sorted(names), inbox)
+        except RecipientsLeft as error:
+            left = error.owners
         by_domain: dict[str, list[Recipient]] = {}
         for address in addresses:
             if not self._local_delivery.is_local(address):
@@ -297,9 +307,32 @@ class Outbox:
             )
             for n, (domain, recipients) in enumerate(by_domain.items())
         ]
+        if left:
+            successors.append(await self._returned_item(item, left))
         await self._queue.finish(claimed, successors)
+        for name in left:
+            await self._bodies.release(item.message_id, mailbox_reference("inbox", name))
         await self._bodies.release_done(item.message_id, item.reference)
         await self.send_vacation_replies(vacations, inbox)
+
+    async def _returned_item(self, submission: Item, owners: Sequence[str]) -> Item:
+        """Return an item with which a mail server tells the author that these recipients have left."""
+        domain = self._local_delivery.domain
+        item = msgspec.structs.replace(
+            submission,
+            id=f"{submission.id}.left",
+            domain=domain,
+            recipients=[Recipient(f"{each}@{domain}") for each in owners],
+            due=self._environment.now(),
+            is_deleted=True,
+            has_left=True,
+            delay_s=0.0,
+            lease=None,
+        )
+        # This server may fail before it has released their references.
+        await self._bodies.collect_later(item.message_id)
+        await self._bodies.share(item.message_id, submission.reference, item.reference)
+        return item
 
     async def send_vacation_replies(
         self, vacations: Mapping[str, Vacation], received: NewEntry

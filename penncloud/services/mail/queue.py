@@ -87,6 +87,9 @@ class Item(msgspec.Struct, frozen=True):
     keeps_copy: bool = True  # in the author's folder Sent
     is_held: bool = False  # not sent until an administrator releases it
     is_deleted: bool = False  # returned to the author instead of being sent
+    has_left: bool = (
+        False  # with `is_deleted`: the local recipients were deleted before the delivery
+    )
     delay_s: float = 0.0  # of a submission
     bcc: str = ""  # of a submission, as the author has written it
     lease: Lease | None = None

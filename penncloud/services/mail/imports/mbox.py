@@ -32,6 +32,7 @@ from penncloud.services.mail.imports.source import (
 )
 from penncloud.services.mail.imports.status_fields import (
     FIELD,
+    OWN_FIELDS,
     STATUS_FIELDS,
     is_expunged,
     read_fields,
@@ -69,6 +70,11 @@ def _has_header(text: bytes) -> bool:
 
 def _message(raw: RawMessage, text: bytes, max_bytes: int, parent: str) -> SourceMessage | None:
     """Return a message, or None if its program would not show it."""
+    if own := OWN_FIELDS.match(text):
+        exported, size = _QUOTE.sub(b"", text[own.end() :]), int(own[1])
+        # Otherwise a program has changed the message.
+        if exported[size:] in (b"\n", b"\n\n"):
+            return _exported_message(raw, read_fields(own[0]), exported[:size], max_bytes)
     header, body = _header_and_body(text.rstrip(b"\0"))
     fields = read_fields(header)
     if is_expunged(fields) or _is_internal(raw, fields):
@@ -97,6 +103,19 @@ def _message(raw: RawMessage, text: bytes, max_bytes: int, parent: str) -> Sourc
             digest=constant.digest,
             former_digest=message.former_digest or content.digest,
         )
+
+
+def _exported_message(
+    raw: RawMessage, fields: Mapping[str, str], text: bytes, max_bytes: int
+) -> SourceMessage | None:
+    """Return a message of our own export, exactly as it was."""
+    if is_expunged(fields):
+        return None
+    content = Content(max_bytes)
+    content.write(text)
+    problem = too_large(max_bytes) if content.is_too_large else ""
+    date = separator_date(raw.separator)
+    return SourceMessage("", 0.0, content, status_flags(fields), date, problem)
 
 
 def _header_and_body(text: bytes) -> tuple[bytes, bytes]:

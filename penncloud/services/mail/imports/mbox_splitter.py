@@ -21,6 +21,7 @@ from penncloud.services.mail.imports.source import (
     Unreadable,
     count_usual_fields,
 )
+from penncloud.services.mail.imports.status_fields import OWN_FIELDS
 from penncloud.services.mail.summary import HEAD_BYTES
 
 _MAX_LINE_BYTES: Final = 1000
@@ -28,6 +29,7 @@ _MAX_LINE_BYTES: Final = 1000
 _FROM_LINE: Final = re.compile(rb"(?:\xef\xbb\xbf)?(From [^\n]{0,%d})(?:\n|\Z)" % _MAX_LINE_BYTES)
 # After a crash, a file can have zero bytes in place of what was not written.
 _BEFORE_FROM: Final = re.compile(rb"[\n\0](?=(?:\xef\xbb\xbf)?From )")
+_BEFORE_OWN_FROM: Final = re.compile(rb"\n(?=From )")
 _ENDS_WITH_EMPTY_LINE: Final = re.compile(rb"\n\r*\n\Z")
 _LINE_ENDS: Final = re.compile(rb"(?:\r*\n){0,3}")
 _CONTENT_LENGTH: Final = re.compile(rb"^content-length:[ \t]*(\d{1,12})\s*$", re.I | re.M)
@@ -118,23 +120,28 @@ class Splitter:
         head = self._read(0, HEAD_BYTES)
         at = len(head) - len(head.removeprefix(codecs.BOM_UTF8).lstrip())
         if not begins_with_separator(head):
-            at, text = self._read_message(at, at)
+            at, text = self._read_message(at, at, _BEFORE_FROM)
             yield RawMessage(0, "", text)
         while line := _FROM_LINE.match(self._read(at, 2 * _MAX_LINE_BYTES)):
             separator, start = _words(line[1]), at + line.end()
             self._first_separator = self._first_separator or separator
-            counted_end = self._counted_end(start)
-            end, text = self._read_message(start, counted_end or start)
+            # Our own export quotes every such line, so nothing in a message can move its end.
+            is_own = OWN_FIELDS.match(self._read(start, HEAD_BYTES)) is not None
+            counted_end = None if is_own else self._counted_end(start)
+            before_from = _BEFORE_OWN_FROM if is_own else _BEFORE_FROM
+            end, text = self._read_message(start, counted_end or start, before_from)
             yield RawMessage(at, separator, text, counted_end is not None)
             at = end
 
-    def _read_message(self, start: int, earliest_end: int) -> tuple[int, bytes | None]:
+    def _read_message(
+        self, start: int, earliest_end: int, before_from: re.Pattern[bytes]
+    ) -> tuple[int, bytes | None]:
         """Return the position of the next separator or of the end, and the text before it."""
         at = max(earliest_end - 1, 0)
         while True:
             # Keep the line ends before a separator.
             self._forget((start if at - start <= self._max_bytes else at) - 4)
-            found = _BEFORE_FROM.search(self._buffer, at - self._buffer_start)
+            found = before_from.search(self._buffer, at - self._buffer_start)
             if found is not None:
                 at = self._buffer_start + found.end()
                 if self._is_separator(at):

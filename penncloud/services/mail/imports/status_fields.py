@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+import textwrap
+from collections.abc import Mapping, Set
 from typing import Final
 
 from penncloud.services.mail.imports.source import as_keywords
@@ -39,6 +40,33 @@ _ONLY_LETTERS: Final = {"status": re.compile("[RONUAFD ]*"), "x-status": re.comp
 _MOZILLA_STATUS: Final = {1: "\\Seen", 2: "\\Answered", 4: "\\Flagged", 0x1000: "$Forwarded"}
 _MOZILLA_EXPUNGED: Final = 8
 _MOZILLA_STATUS2: Final = {0x200000: "\\Deleted"}
+# What `own_fields` returns, also after Thunderbird has changed the flags in the file.
+OWN_FIELDS: Final = re.compile(
+    rb"X-Mozilla-Status: .*\n(?:(?:X-Mozilla-Status2:|X-Mozilla-Keys:|Status:|X-Status:|X-Keywords:| ).*\n)*+"
+    rb"X-PennCloud-Size: (\d{1,12})\r\n"
+)
+
+
+def own_fields(flags: Set[str], size: int) -> bytes:
+    """Return the fields with which an export precedes a message of `size` bytes.
+
+    The size tells an import that what follows is the message itself, even if it has such fields, too.
+    """
+    status = sum(bit for bit, flag in _MOZILLA_STATUS.items() if flag in flags)
+    status2 = sum(bit for bit, flag in _MOZILLA_STATUS2.items() if flag in flags)
+    letters = "".join(letter for letter, flag in _LETTERS.items() if flag in flags)
+    words = " ".join(sorted(flag for flag in flags if not flag.startswith("\\")))
+    keywords = "\r\n ".join(textwrap.wrap(words, break_long_words=False, break_on_hyphens=False))
+    fields = {
+        "X-Mozilla-Status": f"{status:04x}",
+        "X-Mozilla-Status2": f"{status2:08x}",
+        "X-Mozilla-Keys": keywords,
+        "Status": "RO" if "R" in letters else "O",
+        "X-Status": letters.removeprefix("R"),
+        "X-Keywords": keywords,
+        "X-PennCloud-Size": str(size),
+    }
+    return "".join(f"{name}: {value}\r\n" for name, value in fields.items() if value).encode()
 
 
 def read_fields(header: bytes) -> dict[str, str]:
