@@ -61,7 +61,8 @@ class ExportTests(ImportTestCase):
         for each in expected:
             await add(self.world, "alice", "inbox", each.content, flags=each.flags, date=each.date)
         await self.export_and_import()
-        self.assertEqual(await self.messages(), expected)
+        for found, each in zip(await self.messages(), expected, strict=True):
+            self.assertEqual(found, each)
         self.assertLess(self.largest_piece, len(HARD[4]))
 
     @settings(derandomize=True, max_examples=40, deadline=None, database=None)

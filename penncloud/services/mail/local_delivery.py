@@ -153,8 +153,7 @@ class LocalDelivery:
     async def sender_addresses(self, user: str) -> list[str]:
         """Return the addresses from which a user can send, the main one first. Raises Unavailable."""
         domains = self.domains
-        groups = await self._common.groups.all()
-        names = [user, *(each.name for each in groups if user in each.members)]
+        names = [user, *await self._common.groups.of(user)]
         found = [f"{name}@{domain}" for name in names for domain in domains]
         for alias in await self._aliases.all():
             if alias.local != CATCH_ALL and not set(names).isdisjoint(alias.targets):
