@@ -1,7 +1,12 @@
 """Tests of PennCloud."""
 
+import gc
+
 from hypothesis import HealthCheck, settings
 
 # No deadline for examples, because a busy machine can be slow.
 settings.register_profile("penncloud", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("penncloud")
+
+# With all tests loaded, collecting garbage at the default rate takes a fifth of the time.
+gc.set_threshold(20_000, 10, 10)

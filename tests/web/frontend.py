@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import re
 from collections.abc import Callable
+from functools import partial
 from typing import Any, cast
 
 import treq
@@ -16,10 +17,12 @@ from treq.client import HTTPClient
 from twisted.internet.defer import Deferred, maybeDeferred, succeed
 from twisted.internet.interfaces import IListeningPort
 from twisted.web.client import Agent, HTTPConnectionPool
+from werkzeug.routing import Rule
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import Environment
 from penncloud.store.placement.tablets import Tablet, TabletMap, even_ranges
+from penncloud.web.core import rendering
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.site import WebSite
 from penncloud.web.server import Backend, SiteServer
@@ -40,6 +43,11 @@ class _CompiledTemplates(dict[str, bytes]):
 
 
 _TEMPLATE_CACHE = MemcachedBytecodeCache(cast(Any, _CompiledTemplates()))
+rendering.Templates = partial(rendering.Templates, bytecode_cache=_TEMPLATE_CACHE)
+
+# Werkzeug compiles functions that build the URL of each route. We use none, and that takes most of the time
+# of a short test.
+Rule._compile_builder = lambda rule, append_unknown: lambda: None
 
 
 def run_here(f: Callable[..., Any], *args: Any, **kwargs: Any) -> Deferred[Any]:
@@ -121,7 +129,6 @@ def start_frontend(
         hasher=QUICK,
         proxy_token=proxy_token,
     )
-    server.context.templates.bytecode_cache = _TEMPLATE_CACHE
     listening = reactor.listenTCP(port, server.site, interface="127.0.0.1")
     return Frontend(server.site, server.context, table, directory, control, listening, reactor)
 
