@@ -46,7 +46,7 @@ class WebDav(Generic[_T]):
             tree = self.open(request, self.root(request, url, user))
             return await run(handlers[request.method.decode()], tree, tree.root.path(request.path))
 
-        for rule in (f"{url}/", f"{url}/<path:path>"):
+        for rule in (url, f"{url}/", f"{url}/<path:path>"):
             self.route(rule, [method for method in handlers if method != "PUT"], serve)
             self.route(rule, ["PUT"], serve)
 
