@@ -61,7 +61,7 @@ class LeavingCase(FilesCase):
         await ann.create_file(old.id, "letter", b"sent", overwrite=True)
         shares = files.shares("ann")
         self.link = await shares.create_link(self.plan, password_hash="secret hash")
-        self.dead_link = await shares.create_link(old)
+        self.dead_link = await shares.create_link(old, expires=1e12)
         await shares.share(old, "cy", can_edit=False)
         await ann.delete([Item(ROOT, "Old")])
         await shares.share(self.trip, "bob", can_edit=False)
@@ -236,6 +236,7 @@ class HandOverTests(LeavingCase):
         self.run_now(self.feature.hand_over("ann", "bob"))
         self.fails(upload.finish(), NoSuchEntry)
         self.fails(ann.delete([Item(ROOT, "Trip")]), NoSuchEntry)
+        self.fails(self.files.tree("ann").space.delete_all_versions(), NoSuchEntry)
         self.assertEqual(self.run_now(self.snapshot("ann")), before)
         self.fails(self.feature.check_transfer("ann", "cy"), CannotTransfer)
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from datetime import UTC, datetime
+from typing import Final
 
 import msgspec
 
@@ -23,6 +24,8 @@ from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.home import Home
 from penncloud.services.files.trash import all_trashed
 from penncloud.services.files.trees import Trees
+
+_LATEST_TIME: Final = 253_402_300_799  # the end of the year 9999
 
 
 async def export_files(trees: Trees, owner: str) -> AsyncIterator[ExportedFile]:
@@ -120,7 +123,7 @@ async def _path(tree: FileTree, entry_id: str) -> str | None:
 
 
 def _time(seconds: float) -> str:
-    return datetime.fromtimestamp(seconds, UTC).isoformat(timespec="seconds")
+    return datetime.fromtimestamp(min(seconds, _LATEST_TIME), UTC).isoformat(timespec="seconds")
 
 
 def _json(path: str, value: object) -> ExportedFile:

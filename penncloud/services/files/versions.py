@@ -16,7 +16,7 @@ import msgspec
 
 from penncloud.services.base.blobs import BlobRef, Blobs
 from penncloud.services.files.entries import Entry
-from penncloud.services.files.tree import WritableTree
+from penncloud.services.files.tree import TREE, WritableTree
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import (
     AppendCell,
@@ -84,10 +84,12 @@ async def all_versions(table: Table, row: bytes) -> AsyncIterator[tuple[str, Fil
 
 
 async def delete_versions(tree: WritableTree, versions: Sequence[tuple[str, FileVersion]]) -> None:
-    """Delete versions, given with the ids of their files. Raises Conflict if one no longer exists."""
+    """Delete versions, given with the ids of their files. Raises Conflict if the tree has changed."""
     for start in range(0, len(versions), _DELETED_AT_ONCE):
         batch = versions[start : start + _DELETED_AT_ONCE]
-        await tree.mutate([step for each in batch for step in delete_version(*each, tree.blobs)])
+        steps = [step for each in batch for step in delete_version(*each, tree.blobs)]
+        # The versions of a closed tree can belong to an heir.
+        await tree.mutate([IfVersion(TREE, await tree.version()), *steps])
 
 
 def delete_version(file_id: str, version: FileVersion, blobs: Blobs) -> list[SubOperation]:
