@@ -18,7 +18,7 @@ What a user sees of several trees
 
 The whole
 - `service`: the object that leads to everything above, and the cleanup
-- `migrations`: conversions of old data
+- `migrations`, `references`: conversions of old data; the blobs that a backup needs
 - `export`, `inheritance`, `deletion`: what happens to the files of an owner who leaves
 - `feature`: the declaration of rows and jobs
 """

@@ -1,4 +1,4 @@
-"""Storage of an owner's files in one row, and read access to them. `feature` lists the columns.
+"""Storage of an owner's files in one row: reading and writing it. `feature` lists the columns.
 
 An entry is the cell `e/FOLDER/KIND/KEY/NAME`, and its node `n/ID` tells where it is. The root has neither.
 FOLDER is the id of a folder and never changes. So moving a folder changes few cells, whatever it contains.
