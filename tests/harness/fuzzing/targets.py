@@ -13,8 +13,8 @@ from penncloud.imap import append, binary, fetch, listing, search, sorting, stru
 from penncloud.imap.command import parse_command
 from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
+from penncloud.services.base import addresses
 from penncloud.services.mail import (
-    addresses,
     contents,
     dkim,
     headers,
