@@ -12,6 +12,7 @@ OpenAPI description. `endpoints` lists the possible parameters and results.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import Any, Final, TypeVar
@@ -51,6 +52,9 @@ CODES: Final = {
 _CHALLENGE: Final = {
     "www-authenticate": 'Basic realm="PennCloud", charset="UTF-8", Bearer realm="PennCloud"'
 }
+_UNTYPED: Final = msgspec.json.Decoder(
+    float_hook=lambda text: int(number) if (number := float(text)).is_integer() else number
+)
 _Function = TypeVar("_Function", bound=Callable[..., Awaitable[Any]])
 
 
@@ -215,8 +219,19 @@ def _arguments(
         kind = (request.getHeader("content-type") or "").partition(";")[0].strip().lower()
         if kind != "application/json":
             raise WebError(415, "Send JSON with the header Content-Type: application/json.")
-        arguments["body"] = request.json(types["body"])
+        arguments["body"] = _body(request, types["body"])
     return arguments
+
+
+def _body(request: WebRequest, kind: Any) -> Any:
+    try:
+        return request.json(kind)
+    except WebError:
+        # In JSON Schema, 5e9 is an integer. Large bodies would take too much memory without types.
+        if len(request.data) <= FORM_BYTES:
+            with contextlib.suppress(msgspec.DecodeError, RecursionError, UnicodeError):
+                return msgspec.convert(_UNTYPED.decode(request.data), kind)
+        raise
 
 
 def _convert(subject: str, text: str, kind: Any) -> Any:

@@ -39,4 +39,3 @@ class ConformanceCase(ApiCase):
             )
         self.assertEqual(code, 0, (output + errors).decode())
         self.assertIn(f"Tested: {len(self.frontend.context.endpoints)}\n", output.decode())
-        return output.decode()

@@ -39,6 +39,15 @@ class ErrorTests(ApiCase):
             self.assertEqual(await self.admin.refusal(method, path, body), (400, "invalid_request"))
             self.assertIn(cause, self.admin.message)
 
+    async def test_whole_number_is_an_integer(self):
+        user = await self.admin.call("PATCH", "/users/ada", b'{"quota_bytes": 2.5e9}')
+        self.assertEqual(user["quota_bytes"], 2_500_000_000)
+        for number in (b"2.5", b"1e999", b"-1.0"):
+            refusal = await self.admin.refusal(
+                "PATCH", "/users/ada", b'{"quota_bytes": %b}' % number
+            )
+            self.assertEqual(refusal, (400, "invalid_request"))
+
     async def test_body_of_another_type_or_size(self):
         refusal = await self.admin.refusal("POST", "/tokens", NEW, content_type="text/plain")
         self.assertEqual(refusal, (415, "unsupported_media_type"))

@@ -1,0 +1,16 @@
+"""The OpenAPI description, and whether the server keeps to it. tests/interop has a longer run."""
+
+from tests.web.api.conformance import ConformanceCase
+
+
+class DescriptionTests(ConformanceCase):
+    async def test_needs_no_login_and_names_each_operation(self):
+        paths = (await self.client().call("GET", "/openapi.json"))["paths"]
+        operations = [each for path in paths.values() for each in path.values()]
+        self.assertEqual(len({each["operationId"] for each in operations}), len(operations))
+        self.assertEqual([each for each in operations if not each["summary"]], [])
+        self.assertEqual(paths["/api/v1/users"]["get"]["security"], [{"token": ["admin"]}])
+        self.assertIn({"password": []}, paths["/api/v1/account"]["get"]["security"])
+
+    async def test_schemathesis(self):
+        await self.check("--seed=1", "--phases=examples,coverage")
