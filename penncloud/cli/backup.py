@@ -12,7 +12,7 @@ from typing import Any, Final
 from twisted.internet.defer import maybeDeferred
 
 from penncloud.cli._cluster import add_cluster_options, get_agents, get_cluster, get_credentials
-from penncloud.cli._command import DONE, add_command, format_table, run_command
+from penncloud.cli._command import DONE, add_command, format_json, format_table, run_command
 from penncloud.deploy.agent_client import AgentControl
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
@@ -33,6 +33,7 @@ from penncloud.services.backups import (
     restore_backup,
     verify_backup,
 )
+from penncloud.services.base.times import utc_time
 from penncloud.services.cloud import Cloud
 from penncloud.store.client.connect import (
     StoreTable,
@@ -69,6 +70,7 @@ def add_to(commands: Any) -> None:
         action="store_true",
         help="make the backup even if the contents of some files or mails are lost",
     )
+    backup.add_argument("--json", action="store_true", help="with --list: print JSON")
     add_cluster_options(backup)
 
     restore = add_command(
@@ -102,9 +104,14 @@ def _print(line: str) -> None:
 
 def run_backup(arguments: argparse.Namespace) -> int:
     repository = Repository(Path(arguments.directory))
-    if arguments.list or arguments.verify:
+    if arguments.json and not arguments.list:
+        raise ConfigurationError("--json needs --list")
+    if arguments.list:
         repository.check()
-        return _list(repository) if arguments.list else _verify(repository, arguments.verify)
+        return _list(repository, as_json=arguments.json)
+    if arguments.verify:
+        repository.check()
+        return _verify(repository, arguments.verify)
     if arguments.remove:
         repository.check()
         repository.open_to_write()
@@ -167,14 +174,17 @@ async def _backup(
     raise AssertionError("unreachable")
 
 
-def _list(repository: Repository) -> int:
-    rows = []
+def _list(repository: Repository, *, as_json: bool) -> int:
+    rows, backups = [], []
     for name in repository.names():
         manifest = repository.manifest(name)
+        sizes = {key: getattr(manifest, key) for key in ("cells", "bytes", "new_bytes", "missing")}
+        backups.append({"name": name, "time": utc_time(manifest.at), **sizes})
         time = datetime.fromtimestamp(manifest.at, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
         note = f"incomplete: {manifest.missing:,} missing" if manifest.missing else ""
         rows.append((name, time, manifest.cells, manifest.bytes, manifest.new_bytes, note))
-    print(format_table(("NAME", "TIME", "CELLS", "BYTES", "NEW BYTES", ""), rows))
+    header = ("NAME", "TIME", "CELLS", "BYTES", "NEW BYTES", "")
+    print(format_json(backups=backups) if as_json else format_table(header, rows))
     return DONE
 
 

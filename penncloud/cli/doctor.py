@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-import msgspec
 import treq
 from OpenSSL import crypto
 from treq.client import HTTPClient
@@ -24,7 +23,15 @@ from twisted.web.iweb import IAgentEndpointFactory
 from zope.interface import implementer
 
 from penncloud.cli._cluster import add_cluster_options, get_cluster, get_credentials
-from penncloud.cli._command import DONE, FAILED, add_command, format_table, run_command
+from penncloud.cli._command import (
+    DONE,
+    FAILED,
+    add_command,
+    add_json_option,
+    format_json,
+    format_table,
+    run_command,
+)
 from penncloud.cli.mail import record_checker, smtp_section
 from penncloud.deploy import health_checks
 from penncloud.deploy.health_checks import UNREACHABLE_ADVICE, Finding, ServerReport
@@ -60,7 +67,7 @@ def add_to(commands: Any) -> None:
         " certificates). The exit code is 1 if a finding is bad. With --config, the data directories and"
         " certificates in FILE are checked.",
     )
-    parser.add_argument("--json", action="store_true", help="print JSON")
+    add_json_option(parser)
     add_cluster_options(parser)
 
 
@@ -85,7 +92,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _print(findings: Sequence[Finding], as_json: bool) -> None:
     if as_json:
-        print(msgspec.json.format(msgspec.json.encode({"findings": findings}), indent=2).decode())
+        print(format_json(findings=findings))
         return
     order = ("bad", "warn", "ok")
     rows: list[tuple[str, str, str]] = []

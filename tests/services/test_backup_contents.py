@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import json
 import shutil
 from collections.abc import Callable
 from pathlib import Path
@@ -290,6 +291,11 @@ class BucketTests(TestCase):
         _, listed = self.command("backup", "--list")
         self.assertEqual(
             ["incomplete" in line for line in listed.splitlines()], [False, True, False]
+        )
+        backups = json.loads(self.command("backup", "--list", "--json")[1])["backups"]
+        self.assertEqual(
+            [(each["name"], each["missing"] > 0) for each in backups],
+            [(first.name, True), (second.name, False)],
         )
         code, output = self.command(
             "restore",

@@ -15,7 +15,7 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.audit import AuditLog
-from penncloud.services.base.concurrency import TaskPool
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.times import utc_time
 from penncloud.services.identity.accounts import (
     ADMIN,
@@ -23,6 +23,7 @@ from penncloud.services.identity.accounts import (
     Accounts,
     NoSuchAccount,
     check_not_foreign,
+    is_valid_name,
 )
 from penncloud.services.identity.authentication import Authenticator
 from penncloud.services.identity.groups import Group, Groups
@@ -117,28 +118,29 @@ class UserAdministration:
 
     async def user(self, name: str) -> UserDetails:
         """Raises NoSuchAccount."""
-        for found in await self.users([name]):
-            return found
-        raise NoSuchAccount(f"There is no account {name}.")
+        found = await self._read(name, await self._groups.of(name)) if is_valid_name(name) else None
+        if found is None:
+            raise NoSuchAccount(f"There is no account {name}.")
+        return found
 
     async def users(self, names: Sequence[str]) -> list[UserDetails]:
         """Return those of the accounts that exist."""
-        all_groups = await self._groups.all()
-        found: dict[str, UserDetails] = {}
+        groups_of: dict[str, list[str]] = {name: [] for name in names}
+        for group in await self._groups.all():
+            for member in groups_of.keys() & group.members:
+                groups_of[member].append(group.name)
+        found: list[UserDetails] = []
+        for start in range(0, len(names), _CONCURRENT_READS):
+            reads = (self._read(n, groups_of[n]) for n in names[start : start + _CONCURRENT_READS])
+            found += filter(None, await gather(reads))
+        return found
 
-        async def read(name: str) -> None:
-            if account := await self._accounts.get(name):
-                groups = [group.name for group in all_groups if name in group.members]
-                last_login = await self._accounts.last_login(name)
-                found[name] = UserDetails(
-                    account, last_login, groups, await self._quotas.usage(name)
-                )
-
-        pool = TaskPool(_CONCURRENT_READS)
-        for name in names:
-            await pool.start(read, name)
-        await pool.finish()
-        return [found[name] for name in names if name in found]
+    async def _read(self, name: str, groups: list[str]) -> UserDetails | None:
+        account = await self._accounts.get(name)
+        if account is None:
+            return None
+        last_login = await self._accounts.last_login(name)
+        return UserDetails(account, last_login, groups, await self._quotas.usage(name))
 
     async def create_user(self, actor: str, name: str, password: str) -> None:
         await self._accounts.create(name, password, reserved_names=True, client=actor)

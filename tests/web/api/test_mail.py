@@ -6,9 +6,10 @@ import email.policy
 import json
 import random
 
-from twisted.internet.defer import Deferred, gatherResults
+from twisted.internet.defer import Deferred, DeferredQueue, gatherResults
 
 from penncloud.platform.config import Cluster, Http
+from penncloud.web.core.body import MAX_WHOLE_BODIES_PER_ACCOUNT
 from tests.web.api.case import ApiCase
 
 HELLO = {"to": ["grace"], "subject": "Hello", "text": "Hi"}
@@ -81,6 +82,33 @@ class SendingTests(MailCase):
         await send(self.ada)
         await send(self.ada)
         self.assertEqual(len(await self.messages("grace")), 5)
+
+    async def test_few_large_messages_of_an_account_at_a_time(self):
+        """They are held in memory. Small ones, and those of other accounts, do not wait for them."""
+        large = HELLO | {"attachments": [attachment("a", bytes(900_000))]}
+        outbox_class = type(self.cloud.mail.outbox)
+        was_sent, arrived, release = outbox_class.was_sent, DeferredQueue(), DeferredQueue()
+
+        async def held(outbox, user, token):
+            if token.endswith("held"):
+                arrived.put(None)
+                await release.get()
+                return True
+            return await was_sent(outbox, user, token)
+
+        self.patch(outbox_class, "was_sent", held)
+        waiting = []
+        for _ in range(MAX_WHOLE_BODIES_PER_ACCOUNT):
+            sending = self.ada.call("POST", "/mail/send", large, idempotency_key="held")
+            waiting.append(Deferred.fromCoroutine(sending))
+            await arrived.get()
+        self.assertEqual(await self.ada.refusal("POST", "/mail/send", large), (503, "unavailable"))
+        await self.ada.call("POST", "/mail/send", HELLO | {"text": "x " * 10_000})
+        await self.admin.call("POST", "/mail/send", large)
+        for _ in waiting:
+            release.put(None)
+        await gatherResults(waiting)
+        await self.ada.call("POST", "/mail/send", large)
 
     async def test_sender_has_to_be_an_own_address(self):
         body = HELLO | {"from": "info@penncloud"}
