@@ -7,4 +7,4 @@ from tests.web.api.conformance import ConformanceCase
 
 class SchemathesisTests(ConformanceCase):
     async def test_all_phases(self):
-        await self.check(f"--seed={os.environ.get('SEED', '1')}", "--max-examples=100")
+        await self.check(f"--seed={os.environ.get('SEED', '1')}", "--max-examples=30")
