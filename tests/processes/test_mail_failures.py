@@ -5,10 +5,10 @@
 
 from __future__ import annotations
 
+import argparse
 import random
 import shutil
 import smtplib
-import sys
 import threading
 import time
 from collections import Counter
@@ -93,7 +93,9 @@ def _deliver(number: int, ports: list[int]) -> None:
 
 
 def main() -> None:
-    count = int(sys.argv[1])
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("count", type=int, help="number of messages")
+    count = parser.parse_args().count
     cluster = RunningCluster(f"/tmp/penncloud-mail-{random.randrange(10**9)}", ["--smtp=2"])
     try:
         kills, found = deliver_during_failures(cluster, count)
