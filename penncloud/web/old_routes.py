@@ -1,4 +1,4 @@
-"""Routes of earlier releases. See docs/compatibility.md.
+"""Routes of earlier releases. See docs/reference/compatibility.md.
 
 In 0.1 and 0.2, the address of a message had its position, 16 hexadecimal digits, instead of its UID.
 """

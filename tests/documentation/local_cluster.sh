@@ -29,6 +29,10 @@ penncloud group create sales
 penncloud group add sales grace
 penncloud alias set info@example.org ada sales
 penncloud alias set '*' ada
+penncloud user export grace FILE.zip
+penncloud user delete grace --yes --transfer-to ada
+penncloud user delete grace --cancel 2>&1 | grep -i 'delet'
+penncloud user release grace
 penncloud mail queue
 penncloud mail reindex ada
 mkdir -p /home/ada/Maildir/{cur,new,tmp}
@@ -38,6 +42,10 @@ imap=$(address imap-1)
 penncloud import imap ada --host 127.0.0.1 --login ada --port="${imap#*:}" --no-tls <<<sample-cloud
 penncloud import maildir ada /home/ada/Maildir
 penncloud import mbox ada Archive.mbox --folder "Work/2025"
+
+TOKEN=$(penncloud token create admin --scope admin --scope mail --days 90)
+curl -H "Authorization: Bearer $TOKEN" http://localhost:8080/api/v1/users --fail-with-body
+curl -H "Authorization: Bearer $TOKEN" http://localhost:8080/api/v1/mail/send --json '{"to": ["ada"], "subject": "Hi", "text": "It works."}' --fail-with-body
 
 # Clients
 mkdir ~/Documents

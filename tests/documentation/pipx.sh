@@ -6,3 +6,4 @@ pipx install . --pip-args=--no-compile
 rm -rf build
 pipx install --force . --pip-args=--no-compile
 ~/.local/bin/penncloud ca --help
+pipx uninstall penncloud

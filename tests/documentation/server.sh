@@ -56,7 +56,7 @@ mkdir /etc/penncloud
 cp -r CA/issued /etc/penncloud/tls
 cp -r CA/issued ~/admin
 # The documented configuration, without the other two machines, and with a log line for every request.
-sed -n '/^   ```toml/,/^   ```$/s/^   \([^`]\)/\1/p' ../docs/running/install.md | sed \
+sed -n '/^   ```toml/,/^   ```$/s/^   \([^`]\)/\1/p' ../docs/running/cluster.md | sed \
     -e 's/, "10.0.0.[23]:8600"//g' \
     -e '/^\[coordinator\]/a expect_storage = 1' \
     -e '/^\[http\]/a workers = 0\nlog_slower_ms = 0' >/etc/penncloud/penncloud.toml
@@ -79,3 +79,12 @@ penncloud ca show --dir CA
 penncloud ca rotate --dir CA begin
 penncloud ca rotate --dir CA switch
 penncloud ca rotate --dir CA finish
+
+# Removal
+systemctl stop 'penncloud-*'
+systemctl disable penncloud.target
+rm -rf /etc/systemd/system/penncloud* /etc/sysusers.d/penncloud.conf /etc/polkit-1/rules.d/50-penncloud.rules
+systemctl daemon-reload
+rm -rf /opt/penncloud /usr/local/bin/penncloud
+rm -rf /var/lib/penncloud /etc/penncloud
+userdel penncloud

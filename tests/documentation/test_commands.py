@@ -16,6 +16,7 @@ from twisted.python.reflect import namedAny
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from tests.documentation.commands import commands, shell_lines
+from tests.documentation.generated import DOCS, PAGES
 from tests.long import long_test
 from tests.processes.systemd_machine import ROOT, SystemdMachine, missing_requirement
 from tests.waiting import PATIENCE_S
@@ -31,6 +32,14 @@ LONG_RUNNING = re.compile(r"python -m bench\.\w+|scripts/simulate")
 # The keys of both tables are regular expressions for whole commands.
 EXECUTED_BY = {
     r"mount -t davfs \S+ \S+": "tests.web.dav.test_programs.ProgramTests.test_davfs2",
+    r"penncloud completion( bash > \S+)?": "tests.cli.test_completion.CompletionTests.test_bash",
+    r"penncloud job (list --failing|retry( files-cleanup ada)?)": "tests.cli.test_job.JobCommandTests",
+    r"penncloud (user admin|group delete) NAME": "tests.cli.test_accounts.AuditLogTests",
+    r"penncloud token (create|revoke)": "tests.cli.test_accounts.ListTests.test_tokens",
+    r"penncloud user (delete NAME --yes|deletions)": "tests.cli.test_accounts.ListTests.test_json",
+    r"python -m tests\.processes\.test_mail_failures \d+": (
+        "tests.processes.test_mail_failures.MailFailureTests"
+    ),
     r"penncloud lsm( quarantine)?": "tests.cli.test_lsm.LsmCommandTests.test_quarantine",
     r"penncloud mail (dns|dkim rotate)": "tests.processes.test_setup.SetupTests.test_new_machine",
     r"penncloud mail (hold|release|retry) ID\.\.\.": "tests.cli.test_mail.QueueTests.test_hold_and_release",
@@ -61,6 +70,7 @@ NOT_EXECUTED = {
     r"scripts/test( .*)?|scripts/interop|\.ci/run": "runs these tests",
     r"UPDATE_OFFERED=1 .*|\S+ -m tests\.compatibility\.make_release_data .*": "changes files of the tests",
     r"scripts/fuzz( .*)?": "installs atheris. tests.harness.fuzzing runs its targets",
+    r"scripts/screenshots": "changes the images of the documents",
     r"scripts/check-install": "downloads Debian and runs tests",
     r"wapiti .*": "scans for a minute, and Debian 12 does not have version 3.2",
     r"kill -9|nc -N|scripts/ec2": "only names a program",
@@ -87,7 +97,8 @@ def is_accounted_for(command: str) -> bool:
 class CompletenessTests(SynchronousTestCase):
     def test_all_commands(self) -> None:
         """Every documented command is executed, or there is a reason why not."""
-        documents = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
+        documents = {ROOT / "README.md", *DOCS.rglob("*.md")}
+        documents -= {DOCS / name for name in PAGES}  # test_documents.py parses their examples
         found = {command for path in documents for command, _ in commands(path.read_text())}
         self.assertGreater(len(found), 100)
         missing = sorted(command for command in found if not is_accounted_for(command))

@@ -2,10 +2,10 @@
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.documentation.generated import DOCS, PAGES
+from tests.documentation.generated import DOCS, PAGES, page
 
 
 class GeneratedPagesTests(SynchronousTestCase):
     def test_pages_are_current(self):
-        outdated = [name for name, page in PAGES.items() if (DOCS / name).read_text() != page()]
+        outdated = [name for name in PAGES if (DOCS / name).read_text() != page(name)]
         self.assertEqual(outdated, [], "run scripts/generate-docs")

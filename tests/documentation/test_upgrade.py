@@ -16,7 +16,7 @@ from penncloud.deploy.configuration import to_toml
 from penncloud.deploy.systemd_units import SERVICES, unit_name
 from tests.documentation.commands import commands
 
-_DOCUMENT = Path(__file__).parents[2] / "docs" / "running/install.md"
+_DOCUMENT = Path(__file__).parents[2] / "docs" / "running/upgrade.md"
 
 
 class UpgradeTests(SynchronousTestCase):
@@ -35,7 +35,7 @@ class UpgradeTests(SynchronousTestCase):
         return {word for call in calls if "restart" in call for word in call if ".service" in word}
 
     def test_command_restarts_every_role_of_the_machine(self):
-        text = _DOCUMENT.read_text().partition("\n## Upgrade\n")[2].partition("\n## ")[0]
+        text = _DOCUMENT.read_text().partition("\n## A cluster\n")[2].partition("\n## ")[0]
         (command,) = {
             each for each, _ in commands(text) if "install" in each and "--config" in each
         }

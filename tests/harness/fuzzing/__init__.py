@@ -1,1 +1,1 @@
-"""Fuzzing of the parsers that read input from outside. See docs/reference/limits.md."""
+"""Fuzzing of the parsers that read input from outside. See docs/developing/fuzzing.md."""

@@ -1,0 +1,52 @@
+"""The feature of docs/developing/adding-a-feature.md works as the page has it."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from tests.documentation.generated import DOCS, ROOT
+
+_FILE = re.compile(r"^`([\w/.]+)`:\n\n```(\w+)\n(.*?)^```$", re.DOTALL | re.MULTILINE)
+
+
+class ExampleFeatureTests(SynchronousTestCase):
+    def add_files(self, checkout, files):
+        for name, language, code in files:
+            path = checkout / name
+            if language == "diff":
+                context, added = (line[1:] for line in code.splitlines(keepends=True))
+                self.assertEqual(path.read_text().count(context), 1, context)
+                path.write_text(path.read_text().replace(context, context + added))
+            else:
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_text(code)
+
+    def test_the_tests_of_the_page_pass(self):
+        files = _FILE.findall((DOCS / "developing/adding-a-feature.md").read_text())
+        self.assertEqual(
+            {name for name, _, _ in files if "notes" not in name}, {"penncloud/services/cloud.py"}
+        )
+        with TemporaryDirectory() as directory:
+            checkout = Path(directory)
+            for name in ("penncloud", "tests/web"):
+                shutil.copytree(ROOT / name, checkout / name)
+            for path in (ROOT / "static", *(ROOT / "tests").iterdir()):
+                if path.name != "web":
+                    (checkout / path.relative_to(ROOT)).symlink_to(path)
+            self.add_files(checkout, files)
+            done = subprocess.run(
+                [sys.executable, "-m", "twisted.trial", "tests.web.test_notes"],
+                cwd=checkout,
+                env={**os.environ, "PYTHONPATH": directory},
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+                check=False,
+            )
+        self.assertIn("PASSED (successes=3)", done.stdout)
