@@ -54,10 +54,10 @@ def server_options(role):
 
 
 def python_names(module, names=None):
-    """Yield the public names that a module defines, with their members and arguments."""
+    """Yield the public names that a module defines or exports again, with their members and arguments."""
     source = inspect.getsource(import_module(module))
     for name, value in vars(import_module(module)).items():
-        is_own = re.search(rf"(?m)^(class |def |async def )?{name}\b", source)
+        is_own = re.search(rf"(?m)^(class |def |async def )?{name}\b|\b{name} as {name}\b", source)
         if name in names if names else is_own and not name.startswith("_"):
             yield from _describe(f"python {module}.{name}", value, is_member=False)
 
@@ -87,9 +87,17 @@ def json_keys(line, value):
             yield from json_keys(line, item)
 
 
+def fields():
+    """Yield the names that routes read from forms and queries."""
+    for path in (ROOT / "penncloud/web").rglob("*.py"):
+        for name in re.findall(r'(?:form|query|fields)[()]*\.\w+\(\s*"([\w-]+)"', path.read_text()):
+            yield f"field {name}"
+
+
 def of_code():
     """Yield the lines for which no server has to run."""
     yield from commands(parser())
+    yield from fields()
     for name, kind in SECTIONS.items():
         keys = {*kind.__struct_fields__, *OLD_KEYS.get(name, ())} - {"store"}
         yield from (f"config {name}.{key}" for key in keys)
