@@ -248,11 +248,12 @@ async def _check_mail(
         text = "is sent without encryption, which Gmail refuses"
         findings.append(Finding("warn", "mail", text, "remove `relay_tls` from [smtp]"))
     table = connect_table(environment, cluster)
+    cloud = Cloud(table, environment, cluster)
     table.start()
     try:
         for domain in (cluster.domain, *cluster.other_domains):
             hostname = smtp.hostname or cluster.domain
-            checker = record_checker(table, environment, arguments, domain, hostname)
+            checker = record_checker(cloud, arguments, domain, hostname)
             checking = Deferred.fromCoroutine(_check_records(checker, domain))
             findings += await checking.addTimeout(_DNS_TIMEOUT_S, environment.reactor)
     except DeferredTimeout:

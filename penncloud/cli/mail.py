@@ -28,14 +28,12 @@ from penncloud.cli._command import (
 from penncloud.deploy.layout import Layout
 from penncloud.platform.config import Http, Smtp, parse_address, read_file, section
 from penncloud.platform.dns import DnsClient, configured_resolver
-from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import NoSuchAccount
-from penncloud.services.mail.dkim_keys import DkimKeys, KeyNotPublished
+from penncloud.services.mail.dkim_keys import KeyNotPublished
 from penncloud.services.mail.dns_records import RecordCheck, RecordChecker
 from penncloud.services.mail.queue import Item, NotChanged, Queue
-from penncloud.store.table import Table
 
 
 @frozen
@@ -200,7 +198,7 @@ def _run_dns(arguments: argparse.Namespace) -> int:
     hostname = arguments.hostname or smtp.hostname or default_name
 
     async def show(cloud: Cloud) -> int:
-        checker = record_checker(cloud.table, cloud.environment, arguments, domain, hostname)
+        checker = record_checker(cloud, arguments, domain, hostname)
         checks = await checker.check()
         advice = await checker.advice()
         if arguments.json:
@@ -233,17 +231,13 @@ def _run_rotate(arguments: argparse.Namespace) -> int:
 
 
 def record_checker(
-    table: Table,
-    environment: Environment,
-    arguments: argparse.Namespace,
-    domain: str,
-    hostname: str,
+    cloud: Cloud, arguments: argparse.Namespace, domain: str, hostname: str
 ) -> RecordChecker:
     """Return the checker of a domain whose mail server is `hostname`. Raises ConfigurationError."""
     smtp = smtp_section(arguments)
-    dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver, is_public=True))
+    dns = DnsClient(configured_resolver(cloud.environment.reactor, smtp.resolver, is_public=True))
     smart_host = parse_address(smtp.smart_host)[0] if smtp.smart_host else ""
-    keys = DkimKeys(table, environment, dns, domain)
+    keys = cloud.mail.dkim_keys(dns, domain)
     return RecordChecker(dns, keys, hostname, service_urls(arguments), smart_host)
 
 

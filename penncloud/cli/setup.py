@@ -354,7 +354,7 @@ async def _check(table: Table, environment: Environment, arguments: argparse.Nam
     [hostname, *_] = cluster.acme_names
     dns = DnsClient(configured_resolver(environment.reactor, smtp.resolver, is_public=True))
     checker = record_checker(
-        table, environment, arguments, cluster.domain, smtp.hostname or hostname
+        Cloud(table, environment, cluster), arguments, cluster.domain, smtp.hostname or hostname
     )
     checks = await checker.check()
     print(

@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import argparse
 import contextlib
 import io
 import sys
@@ -10,11 +9,9 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli import _cluster, import_mail
-from penncloud.cli._cluster import TableCommand
 from penncloud.cli._main import parser, run
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.identity.accounts import Accounts
 from tests.services.mail_world import MailWorld
 
 
@@ -31,19 +28,12 @@ class ImportTests(SynchronousTestCase):
 
 class FileImportTests(SynchronousTestCase):
     def setUp(self) -> None:
-        world = MailWorld()
-        creating = Accounts(world.table, world.environment).create("ada", "correct horse")
-        self.successResultOf(Deferred.fromCoroutine(creating))
+        world = MailWorld(users=["ada"])
 
-        def with_table(arguments: argparse.Namespace, command: TableCommand) -> int:
-            async def run() -> int:
-                return await command(world.table, world.environment)
+        def with_cloud(arguments, command):
+            return self.successResultOf(Deferred.fromCoroutine(command(world.cloud)))
 
-            code: int = self.successResultOf(Deferred.fromCoroutine(run()))
-            return code
-
-        self.patch(import_mail, "with_table", with_table)
-        self.patch(import_mail, "get_cluster", lambda _: Cluster())
+        self.patch(import_mail, "with_cloud", with_cloud)
         self.patch(_cluster, "get_cluster", lambda _: Cluster())
         self.path = Path(self.mktemp())
 
