@@ -376,7 +376,7 @@ class ContentTests(SearchCase):
             await self.world.table.delete(b"mail/bob", column)
         for column, (_, value) in row.items():
             await self.world.table.put(b"mail/bob", column, value)
-        await self.world.mail.cloud.mail.repair_restored(b"mail/bob")
+        await self.world.mail.repair_restored(b"mail/bob")
         await self.deliver(message("new"))
         self.assertEqual(await self.uids("TEXT new", with_index=True), [2])
 

@@ -55,8 +55,8 @@ def incomplete(table: MemoryTable) -> set[str]:
 class Cloud(MailWorld):
     """Mail, and the files of alice."""
 
-    def __init__(self, table: UnreliableTable | None = None) -> None:
-        super().__init__(table=table)
+    def __init__(self, table: UnreliableTable | None = None, **options: Any) -> None:
+        super().__init__(table=table, **options)
         self.files = cloud_on(self.table, self.environment).files
         self.home = self.files.home("alice")
         self.uploads = self.files.partial_uploads("alice")
@@ -263,6 +263,7 @@ class BucketTests(TestCase):
         self.assertEqual(self.snapshots, 1)
 
     async def test_objects_of_other_programs_are_not_saved(self) -> None:
+        self.cloud = Cloud(users=())
         self.server.answers = [listing({"blob/": 0, "blob/é": 5, "blob/film.mp4": 2**31})]
         self.assertEqual(((await self.save()).cells, self.reads()), (0, []))
 
