@@ -18,6 +18,7 @@ What a user sees of several trees
 
 The whole
 - `service`: the object that leads to everything above, and the cleanup
+- `sharing`: sharing with notices and passwords, for pages, apps and the API
 - `migrations`, `references`: conversions of old data; the blobs that a backup needs
 - `export`, `inheritance`, `deletion`: what happens to the files of an owner who leaves
 - `feature`: the declaration of rows and jobs
