@@ -179,9 +179,9 @@ class Deletions:
         if deletion.finished is None:
             raise DeletionRefused(f"The name {name} can be released only after its data is gone.")
         await self._jobs.schedule(DELETION, name, MARGIN_S)
-        await self._common.audit.record(actor, "release name", name)
         stage = "transferring" if deletion.stage == "deleted" else deletion.stage
         await self._store(replace(deletion, stage=stage, releases_name=True))
+        await self._common.audit.record(actor, "release name", name)
         await self.complete(name)
 
     async def get(self, name: str) -> Deletion | None:
