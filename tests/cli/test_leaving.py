@@ -1,0 +1,119 @@
+"""The commands that export and delete accounts."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import shutil
+import subprocess
+import sys
+import zipfile
+from pathlib import Path
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.cli import _cloud
+from penncloud.cli._main import run
+from tests.services.leaving_world import LeavingWorld
+
+
+class Terminal(io.StringIO):
+    def isatty(self):
+        return True
+
+
+class LeavingCommandTests(SynchronousTestCase):
+    def setUp(self):
+        self.world = world = LeavingWorld()
+        world.run(world.fill())
+        self.patch(
+            _cloud,
+            "with_table",
+            lambda _, command: world.run(command(world.table, world.environment)),
+        )
+        self.patch(sys, "stdin", io.StringIO("leavy\n"))
+        self.directory = Path(self.mktemp())
+        self.directory.mkdir()
+
+    def command(self, code, *words):
+        """Run a command that has to end with this exit code, and return all that it prints."""
+        output = io.StringIO()
+        with contextlib.redirect_stdout(output), contextlib.redirect_stderr(output):
+            actual = run([*map(str, words), "--coordinators=127.0.0.1:1"])
+        self.assertEqual(actual, code, output.getvalue())
+        return output.getvalue()
+
+    def exists(self, name):
+        return self.world.run(self.world.cloud.accounts.exists(name))
+
+    def test_export_is_a_private_zip_file(self):
+        path = self.directory / "leavy.zip"
+        path.write_text("an earlier export")
+        self.command(0, "user", "export", "Leavy", path)
+        self.assertEqual(list(self.directory.iterdir()), [path])
+        self.assertEqual(path.stat().st_mode & 0o777, 0o600)
+        with zipfile.ZipFile(path) as archive:
+            self.assertIsNone(archive.testzip())
+            self.assertIn("identity/account.json", archive.namelist())
+        if shutil.which("unzip") is None:
+            self.skipTest("unzip is not installed")
+        subprocess.run(["unzip", "-tq", path], check=True, capture_output=True)
+
+    def test_failed_export_keeps_the_earlier_file(self):
+        path = self.directory / "leavy.zip"
+        path.write_text("an earlier export")
+        for row in self.world.rows(b"blob/"):
+            self.world.run(self.world.table.delete(row, b"data"))
+        self.command(1, "user", "export", "leavy", path)
+        self.assertIn("no account nobody", self.command(1, "user", "export", "nobody", path))
+        self.assertEqual(list(self.directory.iterdir()), [path])
+        self.assertEqual(path.read_text(), "an earlier export")
+
+    def test_export_to_a_bad_place_names_it(self):
+        for path in (self.directory, self.directory / "missing" / "a.zip"):
+            self.assertIn(f"cannot write {path}", self.command(1, "user", "export", "leavy", path))
+
+    def test_deleting_needs_yes_or_the_name_on_a_terminal(self):
+        self.assertIn("--yes", self.command(2, "user", "delete", "leavy"))
+        self.patch(sys, "stdin", Terminal("y\nleavy\n"))
+        self.assertIn("nothing was deleted", self.command(1, "user", "delete", "leavy"))
+        self.assertTrue(self.exists("leavy"))
+        self.command(0, "user", "delete", "leavy")
+        self.assertFalse(self.exists("leavy"))
+
+    def test_empty_heir_does_not_mean_no_heir(self):
+        self.command(2, "user", "delete", "leavy", "--yes", "--transfer-to", " ")
+        self.assertTrue(self.exists("leavy"))
+
+    def test_transfer_list_and_release(self):
+        self.command(0, "user", "delete", "leavy", "--yes", "--transfer-to", "Heir")
+        self.assertEqual(self.world.run(self.world.names("heir")), ["leavy"])
+        self.assertRegex(self.command(0, "user", "deletions"), r"leavy +\S+ +heir +deleted")
+        self.command(0, "user", "release", "leavy")
+        self.assertIn("not reserved", self.command(1, "user", "release", "leavy"))
+
+    def test_heir_who_runs_out_of_space_meanwhile(self):
+        self.world.run(self.world.cloud.deletions.start("leavy", "heir", actor="admin"))
+        self.command(0, "user", "quota", "heir", "--set=1 kB")
+        delete = ("user", "delete", "leavy", "--yes", "--transfer-to=heir")
+        self.assertIn("Nothing was deleted", self.command(1, *delete))
+        self.assertRegex(self.command(0, "user", "deletions"), "transferring to heir .*heir")
+        self.command(0, "user", "quota", "heir", "--set=none")
+        self.command(0, *delete)
+        self.assertEqual(self.world.run(self.world.read("heir", "leavy", "note.txt")), b"a note")
+
+    def test_cancel(self):
+        self.world.run(self.world.cloud.deletions.start("leavy", "heir", actor="admin"))
+        self.command(0, "user", "delete", "leavy", "--cancel")
+        self.assertIn("not being deleted", self.command(1, "user", "delete", "leavy", "--cancel"))
+
+    def test_last_administrator(self):
+        self.assertIn("last administrator", self.command(1, "user", "delete", "admin", "--yes"))
+
+    def test_only_a_group_with_data_needs_yes(self):
+        self.assertEqual(self.command(0, "group", "delete", "team"), "")
+        self.command(0, "group", "create", "team")
+        self.world.run(self.world.upload("team", "plan.txt", b"a plan"))
+        self.assertIn("--yes", self.command(2, "group", "delete", "team"))
+        self.command(0, "group", "delete", "team", "--yes")
+        self.assertIn("release", self.command(1, "group", "create", "team"))
