@@ -15,7 +15,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.cloud import Cloud
-from penncloud.services.files import ROOT
+from penncloud.services.files.entries import ROOT
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.mailbox_references import mailbox_reference

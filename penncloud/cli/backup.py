@@ -18,20 +18,14 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.rpc.errors import RpcError
-from penncloud.services.backups import (
-    BackupDamaged,
-    ContentsMissing,
-    Manifest,
-    NoSuchBackup,
-    Repository,
+from penncloud.services.backups.contents import ContentsMissing, describe_gaps, verify_backup
+from penncloud.services.backups.create import create_backup, get_cluster_id
+from penncloud.services.backups.repository import BackupDamaged, Manifest, NoSuchBackup, Repository
+from penncloud.services.backups.restore import (
     Target,
     check_data_version,
     check_empty,
-    create_backup,
-    describe_gaps,
-    get_cluster_id,
     restore_backup,
-    verify_backup,
 )
 from penncloud.services.base.times import utc_time
 from penncloud.services.cloud import Cloud

@@ -18,14 +18,10 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.typed_text import read_stdin_line
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import NoSuchAccount
-from penncloud.services.mail.imports import (
-    Counts,
-    ImapAccount,
-    MailFiles,
-    Skipped,
-    Source,
-    SourceFolder,
-)
+from penncloud.services.mail.imports.files import MailFiles
+from penncloud.services.mail.imports.imap import ImapAccount
+from penncloud.services.mail.imports.importer import Counts
+from penncloud.services.mail.imports.source import Skipped, Source, SourceFolder
 
 # Lines about files that are not mail. A directory can have thousands of them.
 _MAX_NOTES: Final = 100

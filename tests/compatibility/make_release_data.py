@@ -20,7 +20,7 @@ from urllib.parse import urlencode
 
 from pyotp import TOTP
 
-from penncloud.services.files import ROOT
+from penncloud.services.files.entries import ROOT
 from tests.compatibility.cloud import DOMAIN, App, Cloud, password_of
 from tests.compatibility.survey import LINK_PASSWORD, messages, survey
 from tests.services.software_passkey import SoftwarePasskey

@@ -10,7 +10,7 @@ from html import unescape
 from urllib.parse import quote, urlencode
 from xml.etree import ElementTree
 
-from penncloud.services.files import ROOT
+from penncloud.services.files.entries import ROOT
 from tests.compatibility.cloud import App
 from tests.waiting import PATIENCE_S, wait_until
 

@@ -9,7 +9,7 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.files import ROOT, Entry
+from penncloud.services.files.entries import ROOT, Entry
 from penncloud.services.files.feature import FilesFeature
 from tests.harness.clouds import cloud_on
 from tests.services.unreliable_table import UnreliableTable

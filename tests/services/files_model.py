@@ -7,7 +7,7 @@ from typing import Any
 
 from attrs import define, field
 
-from penncloud.services.files import (
+from penncloud.services.files.entries import (
     ROOT,
     Changed,
     IntoItself,

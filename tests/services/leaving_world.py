@@ -14,7 +14,7 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.services.base.addresses import NamedAddress, parse_address
 from penncloud.services.cloud import Cloud
-from penncloud.services.files import ROOT
+from penncloud.services.files.entries import ROOT
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.outbox import Submission
 from penncloud.store.table import Unavailable

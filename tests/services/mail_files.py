@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from contextlib import closing
 from pathlib import Path
 
-from penncloud.services.mail.imports import MailFiles
+from penncloud.services.mail.imports.files import MailFiles
 from tests.services import test_mail_imports
 
 SEPARATOR = b"From ben@other.test Thu Dec 24 09:00:00 2020\n"

@@ -14,18 +14,13 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
 from penncloud.cli._main import run
-from penncloud.services.backups import (
-    ContentsMissing,
-    Manifest,
-    Repository,
-    create_backup,
-    restore_backup,
-    verify_backup,
-)
-from penncloud.services.backups.contents import find_gaps
-from penncloud.services.backups.repository import SavedCell
+from penncloud.services.backups.contents import ContentsMissing, find_gaps, verify_backup
+from penncloud.services.backups.create import create_backup
+from penncloud.services.backups.repository import Manifest, Repository, SavedCell
+from penncloud.services.backups.restore import restore_backup
 from penncloud.services.base.blobs import CHUNK_BYTES
-from penncloud.services.files import ROOT, Item
+from penncloud.services.files.entries import ROOT
+from penncloud.services.files.file_tree import Item
 from penncloud.services.files.partial_uploads import EXPIRE_S
 from penncloud.services.mail.bodies import INLINE_BYTES
 from penncloud.store.client.object_table import ObjectSnapshot

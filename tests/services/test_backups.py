@@ -15,20 +15,22 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked
-from penncloud.services.backups import (
+from penncloud.services.backups.create import create_backup, get_cluster_id
+from penncloud.services.backups.repository import (
+    MIN_PACKED_BYTES,
     BackupDamaged,
     Manifest,
     NoSuchBackup,
-    NotEmpty,
     Repository,
+)
+from penncloud.services.backups.restore import (
+    NotEmpty,
     Target,
     VerificationFailed,
-    create_backup,
-    get_cluster_id,
+    minimum_version,
     restore_backup,
+    unused_row,
 )
-from penncloud.services.backups.repository import MIN_PACKED_BYTES
-from penncloud.services.backups.restore import minimum_version, unused_row
 from penncloud.services.base.migrations import DataTooNew, DataVersion, Migrations
 from penncloud.services.cloud import Cloud
 from penncloud.services.mail.folders import Folder

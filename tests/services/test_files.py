@@ -11,25 +11,25 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.blobs import CHUNK_BYTES, EXPIRE_S, INLINE_BYTES, UploadExpired
-from penncloud.services.files import (
+from penncloud.services.files.entries import (
     ROOT,
     AlreadyStored,
     BadName,
     Changed,
     Entry,
     Folder,
-    Home,
     IntoItself,
-    Item,
     NameTaken,
     NoSuchEntry,
     TooDeep,
     TooManyProperties,
-    Upload,
     clean_name,
+    numbered_name,
 )
-from penncloud.services.files.entries import numbered_name
+from penncloud.services.files.file_tree import Item
+from penncloud.services.files.home import Home
 from penncloud.services.files.trash import KEPT_S
+from penncloud.services.files.uploads import Upload
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import PutCell, Unavailable
 from tests.harness.clouds import cloud_on

@@ -18,7 +18,8 @@ from twisted.internet.defer import Deferred
 from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.files import ROOT, FilesError, Item
+from penncloud.services.files.entries import ROOT, FilesError
+from penncloud.services.files.file_tree import Item
 from penncloud.services.files.versions import version_sizes
 from tests.harness.clouds import cloud_on
 from tests.services.files_case import ROW, FilesWorld

@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import Any
 from unicodedata import normalize
 
-from penncloud.services.files import ROOT, Item, NoSuchEntry, name_search
+from penncloud.services.files import name_search
+from penncloud.services.files.entries import ROOT, NoSuchEntry
+from penncloud.services.files.file_tree import Item
 from penncloud.services.files.sorting import Order, list_sorted
 from tests.harness.clouds import cloud_on
 from tests.services.files_case import ROW, FilesCase

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from penncloud.services.files import (
+from penncloud.services.files.entries import (
     ROOT,
-    CannotShare,
     Entry,
     Folder,
-    Home,
-    Item,
     NameTaken,
     NoSuchEntry,
-    NoSuchLink,
     ReadOnly,
     SharedEntry,
 )
+from penncloud.services.files.file_tree import Item
+from penncloud.services.files.home import Home
+from penncloud.services.files.shares import CannotShare, NoSuchLink
 from penncloud.services.identity import grants as grants_module
 from penncloud.services.identity.accounts import Accounts
 from tests.services.files_case import FilesCase

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from penncloud.services.files import ROOT, Item
+from penncloud.services.files.entries import ROOT
+from penncloud.services.files.file_tree import Item
 from penncloud.services.files.tree import MAX_DEPTH
 from tests.services.test_files_sharing import SharingCase
 

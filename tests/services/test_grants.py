@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.migrations import DataVersion
-from penncloud.services.files import ROOT, CannotShare, Item, NoSuchEntry, NoSuchLink, ReadOnly
+from penncloud.services.files.entries import ROOT, NoSuchEntry, ReadOnly
+from penncloud.services.files.file_tree import Item
+from penncloud.services.files.shares import CannotShare, NoSuchLink
 from penncloud.services.identity import grants as grants_module
 from penncloud.services.identity.grants import CannotGrant, Right
 from penncloud.services.identity.groups import FOLLOW_MEMBERS, INDEX_MEMBERSHIPS

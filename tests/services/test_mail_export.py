@@ -14,7 +14,7 @@ from twisted.internet.defer import Deferred
 
 from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.mail.bodies import NoSuchMessage
-from penncloud.services.mail.imports import MailFiles
+from penncloud.services.mail.imports.files import MailFiles
 from penncloud.services.mail.settings import Filter, MailSettings
 from tests.services.mail_world import START_S
 from tests.services.test_mail_imports import Imported, ImportTestCase

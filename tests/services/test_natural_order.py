@@ -5,7 +5,8 @@ import random
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.natural_order import natural_key
-from penncloud.services.files import ROOT, sorting
+from penncloud.services.files import sorting
+from penncloud.services.files.entries import ROOT
 from penncloud.services.files.sorting import KnownOrders, list_sorted
 from tests.services.files_case import FilesCase
 

@@ -11,20 +11,16 @@ from twisted.internet.defer import Deferred
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.blobs import UploadExpired
-from penncloud.services.files import (
-    ROOT,
-    AlreadyStored,
-    BadName,
+from penncloud.services.files.entries import ROOT, AlreadyStored, BadName, Entry, NameTaken
+from penncloud.services.files.file_tree import Item
+from penncloud.services.files.partial_uploads import (
+    EXPIRE_S,
     ContinuedElsewhere,
-    Entry,
-    Item,
-    NameTaken,
     NoSuchUpload,
     PartialUploads,
     UploadExists,
     WrongSize,
 )
-from penncloud.services.files.partial_uploads import EXPIRE_S
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import Unavailable

@@ -6,7 +6,8 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.sizes import parse_quota, quota_text
 from penncloud.services.base.declarations import Feature, RowKind
-from penncloud.services.files import ROOT, Item
+from penncloud.services.files.entries import ROOT
+from penncloud.services.files.file_tree import Item
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.quotas import (
     QuotaExceeded,

@@ -8,7 +8,7 @@ from io import BytesIO
 from PIL import Image
 
 from penncloud.services.base.blobs import GRACE_S, PREVIEW_ROWS
-from penncloud.services.files import ROOT
+from penncloud.services.files.entries import ROOT
 from tests.harness.clouds import cloud_on
 from tests.services.test_previews import image_file
 from tests.web.frontend import environment_for

@@ -9,7 +9,7 @@ import zipfile
 from twisted.web.client import ResponseFailed
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.files import ROOT
+from penncloud.services.files.entries import ROOT
 from tests.services.test_leaving import Notes
 from tests.web.test_application import FrontendTests
 

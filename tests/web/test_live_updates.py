@@ -5,7 +5,8 @@ from __future__ import annotations
 from twisted.internet.defer import Deferred
 from twisted.internet.testing import MemoryReactorClock
 
-from penncloud.services.files import ROOT, Item
+from penncloud.services.files.entries import ROOT
+from penncloud.services.files.file_tree import Item
 from penncloud.web.core.events import HEARTBEAT_S
 from tests.harness.memory_table import MemoryTable
 from tests.services.files_case import FilesCase

@@ -9,7 +9,9 @@ import contextlib
 from typing import Final, Literal
 
 from penncloud.services.base.blobs import PREVIEW_ROWS
-from penncloud.services.files import Entry, FileTree, Home
+from penncloud.services.files.entries import Entry
+from penncloud.services.files.file_tree import FileTree
+from penncloud.services.files.home import Home
 from penncloud.services.previews.renderer import CannotRender, Renderer
 from penncloud.store.table import PutCell, Table, Unavailable
 

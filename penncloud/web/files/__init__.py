@@ -18,7 +18,8 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from penncloud.services.files import FilesError, files_row
+from penncloud.services.files.entries import FilesError
+from penncloud.services.files.tree import files_row
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.topics import RowHint

@@ -6,16 +6,10 @@ from typing import Any, Final
 from urllib.parse import urlencode
 
 from penncloud.services.base.concurrency import both
-from penncloud.services.files import (
-    ROOT,
-    BatchResult,
-    Files,
-    FilesError,
-    Folder,
-    Home,
-    NoSuchEntry,
-    TooDeep,
-)
+from penncloud.services.files.entries import ROOT, FilesError, Folder, NoSuchEntry, TooDeep
+from penncloud.services.files.file_tree import BatchResult
+from penncloud.services.files.home import Home
+from penncloud.services.files.service import Files
 from penncloud.services.files.sorting import KnownOrders, Order, list_sorted
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import WebContext

@@ -8,9 +8,12 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from penncloud.services import files
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.times import utc_time
+from penncloud.services.files.entries import BadName, Entry, FilesError, NoSuchEntry
+from penncloud.services.files.shares import CannotShare, NoSuchLink
+from penncloud.services.files.shares import Link as StoredLink
+from penncloud.services.files.shares import Share as StoredShare
 from penncloud.services.files.sharing import last_day_of
 from penncloud.services.identity.passwords import MAX_BYTES
 from penncloud.web.core.api import Call, Endpoints
@@ -19,9 +22,9 @@ from penncloud.web.core.errors import WebError
 
 api = Endpoints("files")
 
-_NO_SUCH_FILE: Final = Refusal(404, "no_such_file", (files.NoSuchEntry, files.BadName))
-_NO_SUCH_LINK: Final = Refusal(404, "no_such_link", files.NoSuchLink)
-_CANNOT_SHARE: Final = Refusal(409, "cannot_share", files.FilesError)
+_NO_SUCH_FILE: Final = Refusal(404, "no_such_file", (NoSuchEntry, BadName))
+_NO_SUCH_LINK: Final = Refusal(404, "no_such_link", NoSuchLink)
+_CANNOT_SHARE: Final = Refusal(409, "cannot_share", FilesError)
 _Path = Annotated[str, Meta(min_length=1, max_length=10_000, examples=["/Photos"])]
 # A character has at most four bytes.
 _Password = Annotated[str, Meta(max_length=MAX_BYTES // 4)]
@@ -130,38 +133,38 @@ async def delete_link(call: Call, id: Name) -> None:
     await shares.delete_link((await shares.find_link(id)).token)
 
 
-async def _entry(call: Call, path: str) -> files.Entry:
+async def _entry(call: Call, path: str) -> Entry:
     home, names = call.cloud.files.home(call.user), [each for each in path.split("/") if each]
     if owner := (await home.lookup(names[:1])).owner:
-        raise files.CannotShare(f"“{names[0]}” belongs to {owner}, who alone can share it")
+        raise CannotShare(f"“{names[0]}” belongs to {owner}, who alone can share it")
     return await home.lookup(names)
 
 
 async def _path(call: Call, entry_id: str) -> str | None:
     try:
         folder, entry = await call.cloud.files.tree(call.user).find_id(entry_id)
-    except files.NoSuchEntry:
+    except NoSuchEntry:
         return None
     return "/" + "/".join((*folder.names, entry.name))
 
 
-def _share_id(grant: files.Share) -> str:
+def _share_id(grant: StoredShare) -> str:
     return f"{grant.entry_id}:{grant.user}"
 
 
-async def _grant(call: Call, share_id: str) -> files.Share:
+async def _grant(call: Call, share_id: str) -> StoredShare:
     for grant in await call.cloud.files.shares(call.user).grants():
         if _share_id(grant) == share_id:
             return grant
     raise WebError(404, "This share does not exist.")
 
 
-async def _share(call: Call, grant: files.Share) -> Share:
+async def _share(call: Call, grant: StoredShare) -> Share:
     path = await _path(call, grant.entry_id)
     return Share(_share_id(grant), path, grant.user, grant.can_edit, utc_time(grant.created))
 
 
-async def _link(call: Call, link: files.Link) -> Link:
+async def _link(call: Call, link: StoredLink) -> Link:
     return Link(
         id=link.token,
         url=f"{call.context.config.lb_url.rstrip('/')}/s/{link.token}",

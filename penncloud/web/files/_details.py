@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from urllib.parse import urlencode
 
-from penncloud.services.files import Entry, Files, Folder, Home, NoSuchEntry
+from penncloud.services.files.entries import Entry, Folder, NoSuchEntry
+from penncloud.services.files.home import Home
+from penncloud.services.files.service import Files
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest

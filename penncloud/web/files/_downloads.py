@@ -11,7 +11,9 @@ from attrs import frozen
 
 from penncloud.services.base.http_dates import http_date
 from penncloud.services.base.media_types import media_type
-from penncloud.services.files import Entry, FileTree, Home
+from penncloud.services.files.entries import Entry
+from penncloud.services.files.file_tree import FileTree
+from penncloud.services.files.home import Home
 from penncloud.web.core.conditions import check_conditions, is_cached
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest

@@ -12,19 +12,18 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
 from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.base.media_types import media_type as media_type  # noqa: PLC0414
-from penncloud.services.files import (
+from penncloud.services.files.entries import (
     BadName,
     Changed,
-    ContinuedElsewhere,
     Entry,
     FilesError,
     Folder,
     IntoItself,
     NameTaken,
     NoSuchEntry,
-    NoSuchUpload,
     TooDeep,
 )
+from penncloud.services.files.partial_uploads import ContinuedElsewhere, NoSuchUpload
 from penncloud.web.core.application import json_response
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.rendering import iso_time, time_text

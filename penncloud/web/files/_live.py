@@ -6,7 +6,8 @@ from collections.abc import Sequence
 
 from attrs import field, frozen
 
-from penncloud.services.files import Files, Shares
+from penncloud.services.files.service import Files
+from penncloud.services.files.shares import Shares
 from penncloud.services.identity.sessions import Session
 from penncloud.web.core.topics import Batch, Event, Feed
 

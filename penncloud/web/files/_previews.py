@@ -12,7 +12,9 @@ from typing import Any, Final, Literal
 
 from markupsafe import Markup
 
-from penncloud.services.files import Entry, FileTree, Home
+from penncloud.services.files.entries import Entry
+from penncloud.services.files.file_tree import FileTree
+from penncloud.services.files.home import Home
 from penncloud.services.previews import render_child
 from penncloud.services.previews.pictures import Pictures
 from penncloud.services.previews.renderer import CannotRender

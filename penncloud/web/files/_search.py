@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from penncloud.services.files import Entry, Files, Folder
+from penncloud.services.files.entries import Entry, Folder
+from penncloud.services.files.service import Files
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import describe, url_of

@@ -14,18 +14,12 @@ from msgspec import UNSET
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
-from penncloud.services.files import (
-    VISITOR,
-    Entry,
-    Files,
-    FilesError,
-    FileTree,
-    Folder,
-    Link,
-    NoSuchEntry,
-    OpenLink,
-)
+from penncloud.services.files.entries import Entry, FilesError, Folder, NoSuchEntry
+from penncloud.services.files.file_tree import FileTree
+from penncloud.services.files.service import Files
+from penncloud.services.files.shares import Link, OpenLink
 from penncloud.services.files.sorting import KnownOrders, list_sorted
+from penncloud.services.files.uploads import VISITOR
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import WebContext

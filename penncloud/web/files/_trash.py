@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import urlencode
 
-from penncloud.services.files import Entry, Files, FilesError
+from penncloud.services.files.entries import Entry, FilesError
+from penncloud.services.files.service import Files
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError

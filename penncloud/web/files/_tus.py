@@ -25,18 +25,11 @@ from typing import Final
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.http_dates import http_date
-from penncloud.services.files import (
-    AlreadyStored,
-    Changed,
-    Files,
-    Home,
-    NameTaken,
-    NewFile,
-    PartialUpload,
-    PartialUploads,
-    clean_name,
-)
-from penncloud.services.files.partial_uploads import EXPIRE_S
+from penncloud.services.files.entries import AlreadyStored, Changed, NameTaken, clean_name
+from penncloud.services.files.home import Home
+from penncloud.services.files.partial_uploads import EXPIRE_S, PartialUpload, PartialUploads
+from penncloud.services.files.service import Files
+from penncloud.services.files.uploads import NewFile
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form, parse_number
 from penncloud.web.core.request import WebRequest

@@ -10,7 +10,10 @@ from contextlib import aclosing
 from typing import Final
 
 from penncloud.services.base.zip_format import MAX_PATH_BYTES, Member, zip_pieces
-from penncloud.services.files import Entry, Files, FileTree, Home, NoSuchEntry, list_all
+from penncloud.services.files.entries import Entry, NoSuchEntry
+from penncloud.services.files.file_tree import FileTree
+from penncloud.services.files.home import Home, list_all
+from penncloud.services.files.service import Files
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments

@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
-from penncloud.services.files import ROOT, FilesError
+from penncloud.services.files.entries import ROOT, FilesError
 from penncloud.services.mail import mime
 from penncloud.services.mail.contents import Item
 from penncloud.services.previews.renderer import CannotRender

@@ -7,7 +7,9 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.services.base.natural_order import natural_key
-from penncloud.services.files import ROOT, Entry, Files, FilesError, Home, list_all
+from penncloud.services.files.entries import ROOT, Entry, FilesError
+from penncloud.services.files.home import Home, list_all
+from penncloud.services.files.service import Files
 from penncloud.services.files.sorting import list_sorted
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence

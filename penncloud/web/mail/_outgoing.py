@@ -9,7 +9,8 @@ from typing import Final, Protocol
 from attrs import frozen
 
 from penncloud.services.base.addresses import NamedAddress
-from penncloud.services.files import Entry, Files, FilesError
+from penncloud.services.files.entries import Entry, FilesError
+from penncloud.services.files.service import Files
 from penncloud.services.mail import html, mime, plain_text
 from penncloud.services.mail.compose import (
     MAX_SUBJECT_CHARS,

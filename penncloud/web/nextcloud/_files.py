@@ -12,9 +12,9 @@ from typing import Final
 
 from attrs import evolve
 
-from penncloud.services.backups import get_restore_id
+from penncloud.services.backups.restore import get_restore_id
 from penncloud.services.base.locks import Path
-from penncloud.services.files import ROOT, Entry, NameTaken, NoSuchEntry
+from penncloud.services.files.entries import ROOT, Entry, NameTaken, NoSuchEntry
 from penncloud.services.files.favourites import is_shared
 from penncloud.web.dav.core.resources import Property, Target
 from penncloud.web.dav.core.xml import escape

@@ -8,7 +8,7 @@ from typing import Final
 from PIL import Image, ImageDraw, ImageFont
 
 from penncloud.platform.resources import static_dir
-from penncloud.services.files import Entry, FilesError
+from penncloud.services.files.entries import Entry, FilesError
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote
 
-from penncloud.services.files import NoSuchEntry
+from penncloud.services.files.entries import NoSuchEntry
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError

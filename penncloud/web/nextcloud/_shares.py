@@ -9,17 +9,9 @@ from urllib.parse import quote
 
 from msgspec import UNSET
 
-from penncloud.services.files import (
-    ROOT,
-    Entry,
-    FilesError,
-    Folder,
-    Link,
-    NoSuchEntry,
-    Share,
-    Shares,
-    list_all,
-)
+from penncloud.services.files.entries import ROOT, Entry, FilesError, Folder, NoSuchEntry
+from penncloud.services.files.home import list_all
+from penncloud.services.files.shares import Link, Share, Shares
 from penncloud.services.files.sharing import last_day_of
 from penncloud.web.core.application import Application, ErrorStatuses
 from penncloud.web.core.context import WebContext

@@ -8,16 +8,11 @@ from typing import Final
 
 import msgspec
 
-from penncloud.services.files import (
-    Entry,
-    FilesError,
-    FileVersion,
-    Item,
-    NoSuchEntry,
-    ReadOnly,
-    TrashedEntry,
-    list_all,
-)
+from penncloud.services.files.entries import Entry, FilesError, NoSuchEntry, ReadOnly
+from penncloud.services.files.file_tree import Item
+from penncloud.services.files.home import list_all
+from penncloud.services.files.trash import TrashedEntry
+from penncloud.services.files.versions import FileVersion
 from penncloud.web.core.application import ErrorStatuses
 from penncloud.web.core.errors import WebError
 from penncloud.web.dav.core.call import respond

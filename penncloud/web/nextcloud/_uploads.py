@@ -16,12 +16,9 @@ from contextlib import aclosing
 from functools import partial
 from typing import Any, Final
 
-from penncloud.services.files import (
-    AlreadyStored,
+from penncloud.services.files.entries import AlreadyStored, Destination, Entry, NoSuchEntry
+from penncloud.services.files.partial_uploads import (
     ContinuedElsewhere,
-    Destination,
-    Entry,
-    NoSuchEntry,
     NoSuchUpload,
     Part,
     PartialUploads,

@@ -6,7 +6,7 @@ import tempfile
 
 from twisted.internet.utils import getProcessOutputAndValue
 
-from penncloud.services.files import ROOT
+from penncloud.services.files.entries import ROOT
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from tests.web.api.case import ApiCase
 

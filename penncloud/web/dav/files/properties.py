@@ -12,7 +12,7 @@ from attrs import define
 from penncloud.services.base.http_dates import http_date
 from penncloud.services.base.locks import Path
 from penncloud.services.base.media_types import media_type
-from penncloud.services.files import Entry
+from penncloud.services.files.entries import Entry
 from penncloud.services.files.favourites import FAVOURITE, is_shared
 from penncloud.services.identity.quotas import Usage
 from penncloud.web.dav.core.properties import STANDARD

@@ -10,14 +10,13 @@ from typing import Any, Final
 from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.base.locks import Locks, Path
 from penncloud.services.cloud import Cloud
-from penncloud.services.files import (
+from penncloud.services.files.entries import (
     ROOT,
     Changed,
     Entry,
     FilesError,
     Folder,
     IntoItself,
-    Item,
     NameTaken,
     NoSuchEntry,
     ReadOnly,
@@ -25,6 +24,7 @@ from penncloud.services.files import (
     TooManyProperties,
 )
 from penncloud.services.files.favourites import FAVOURITE, Favourites
+from penncloud.services.files.file_tree import Item
 from penncloud.services.identity.quotas import Usage
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
