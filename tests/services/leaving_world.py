@@ -15,6 +15,8 @@ from penncloud.platform.environment import Environment
 from penncloud.services.base.addresses import NamedAddress, parse_address
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.entries import ROOT
+from penncloud.services.files.sharing import NOTICE_LIMIT
+from penncloud.services.identity.app_logins import AppLogins
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.outbox import Submission
 from penncloud.store.table import Unavailable
@@ -107,7 +109,12 @@ class LeavingWorld:
         await cloud.mail.aliases.put("both", ["leavy", "other"])
         await cloud.invitations.create("leavy", "a friend")
         self.session = await cloud.sessions.start(await cloud.accounts.get("leavy"))
-        self.app_password = await cloud.authenticator.app_passwords.create("leavy", "Phone")
+        tokens, app_passwords = cloud.authenticator.tokens, cloud.authenticator.app_passwords
+        logins = AppLogins(self.table, self.environment, tokens, app_passwords)
+        login = await logins.start("Phone")
+        await logins.grant(login.page_token, "leavy")
+        _, self.app_password = await logins.poll(login.poll_token)
+        await cloud.throttle.add(NOTICE_LIMIT, "leavy")
         await cloud.chat.post("leavy", "Goodbye", "message-1")
         await cloud.chat.post("other", "Farewell", "message-2")
         home = cloud.files.home("leavy")

@@ -355,6 +355,10 @@ class NameTests(LeavingCase):
             self.do(authenticator.log_in("leavy", "wrong", "::1"))
         self.fails(TooManyAttempts, authenticator.log_in("leavy", PASSWORD, "::1"))
         self.do(self.world.delete("leavy"))
+        # What stays is the counter of the client's address.
+        self.assertEqual(
+            [row.split(b"/")[1] for row in self.world.rows(b"throttle/")], [b"address"]
+        )
         self.fails(NameTaken, authenticator.sign_up("leavy", PASSWORD, "::1"))
         self.fails(NameTaken, self.cloud.groups.create("leavy"))
         self.fails(BadAlias, self.cloud.mail.aliases.put("leavy", ["other"]))

@@ -15,6 +15,7 @@ from penncloud.services.files.export import export_files
 from penncloud.services.files.migrations import count_folder_sizes, count_used
 from penncloud.services.files.references import FileReferences
 from penncloud.services.files.service import Files
+from penncloud.services.files.sharing import NOTICE_LIMIT
 from penncloud.services.files.tree import CLEANUP
 
 _TREE: Final = RowKind(
@@ -98,6 +99,7 @@ class FilesFeature(Feature):
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
         self._migrations = common.migrations
+        self._throttle = common.throttle
         self.files = Files(
             common.table, common.environment, common.jobs, common.quotas, common.grants
         )
@@ -133,6 +135,7 @@ class FilesFeature(Feature):
 
     async def delete(self, owner: str) -> None:
         await delete_owner(self.files, owner)
+        await self._throttle.forget(NOTICE_LIMIT, owner)
 
     async def _clean_up(self, owner: str) -> float | None:
         due = await self.files.clean_up(owner)
