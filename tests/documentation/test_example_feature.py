@@ -20,9 +20,9 @@ class ExampleFeatureTests(SynchronousTestCase):
         for name, language, code in files:
             path = checkout / name
             if language == "diff":
-                context, added = (line[1:] for line in code.splitlines(keepends=True))
-                self.assertEqual(path.read_text().count(context), 1, context)
-                path.write_text(path.read_text().replace(context, context + added))
+                old, new = re.sub(r"(?m)^(\+.*\n| )", "", code), re.sub(r"(?m)^.", "", code)
+                self.assertEqual(path.read_text().count(old), 1, old)
+                path.write_text(path.read_text().replace(old, new))
             else:
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_text(code)
