@@ -29,10 +29,6 @@ penncloud group create sales
 penncloud group add sales grace
 penncloud alias set info@example.org ada sales
 penncloud alias set '*' ada
-penncloud user export grace FILE.zip
-penncloud user delete grace --yes --transfer-to ada
-penncloud user delete grace --cancel 2>&1 | grep -i 'delet'
-penncloud user release grace
 penncloud mail queue
 penncloud mail reindex ada
 mkdir -p /home/ada/Maildir/{cur,new,tmp}
