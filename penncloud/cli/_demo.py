@@ -123,11 +123,13 @@ def _ago(cloud: Cloud, hours: float) -> Cloud:
 
 
 async def _add_files(cloud: Cloud) -> None:
+    # With a clock that is set back, the frontends would delete the uploads as abandoned.
+    home = cloud.files.home(PEOPLE[0])
     for hours, folder, files in _sample_files():
-        home = _ago(cloud, hours).files.home(PEOPLE[0])
+        modified = cloud.environment.now() - hours * 3600
         folder_id = (await home.create_folder(ROOT, folder)).id if folder else ROOT
         for name, content in files.items():
-            upload = await home.upload(folder_id, name)
+            upload = await home.upload(folder_id, name, modified=modified)
             await upload.write(content)
             await upload.finish()
 
