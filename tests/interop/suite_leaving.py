@@ -1,7 +1,9 @@
-"""A user leaves a cloud of real processes, while the command and the servers are killed."""
+"""A user leaves a cloud of real processes: while they are killed, and with data of old releases."""
 
 from __future__ import annotations
 
+import json
+import shutil
 import subprocess
 import sys
 import zipfile
@@ -11,11 +13,18 @@ from imapclient import IMAPClient
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._demo import PASSWORD
+from tests.compatibility.cloud import Cloud
+from tests.compatibility.make_release_data import RELEASES
 from tests.processes.cluster import RunningCluster, free_ports, program_environment
 from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
 
 _FILES = 150
+
+
+def _count_mails(export):
+    mailboxes = (content for path, content in export.items() if path.endswith(".mbox"))
+    return sum((b"\n" + content).count(b"\nFrom ") for content in mailboxes)
 
 
 class LeavingTests(SynchronousTestCase):
@@ -29,7 +38,7 @@ class LeavingTests(SynchronousTestCase):
         ada.log_in(PASSWORD)
         for number in range(_FILES):
             ada.upload(f"{number}.bin", b"%05d" % number * 2000)
-        before = self.export(cluster, "ada")
+        before = self.export(cluster.penncloud, "ada")
 
         imap = IMAPClient("127.0.0.1", imap_port, ssl=False, timeout=PATIENCE_S)
         self.addCleanup(imap.shutdown)
@@ -57,7 +66,7 @@ class LeavingTests(SynchronousTestCase):
             "the servers do not complete the deletion",
             PATIENCE_S,
         )
-        after = self.export(cluster, "grace")
+        after = self.export(cluster.penncloud, "grace")
         files = {path: content for path, content in before.items() if path.endswith(".bin")}
         self.assertEqual(len(files), _FILES)
         for path, content in files.items():
@@ -67,8 +76,27 @@ class LeavingTests(SynchronousTestCase):
         self.assertNotIn(b"ada\t", cluster.penncloud("user", "list").stdout)
         cluster.penncloud(*delete)
 
-    def export(self, cluster, name):
+    def test_data_of_old_releases(self):
+        for release in ("0.1", "0.2", "0.3"):
+            directory = Path(self.mktemp()).absolute()
+            shutil.unpack_archive(RELEASES / f"{release}.tar.xz", directory)
+            made = json.loads((directory / "expected.json").read_text())["time"]
+            with Cloud(directory, now=made + 60) as cloud:
+                cloud.start("--single", "--tls=off")
+                cloud.run("user", "quota", "bob", "--set=none")
+                alice, bob = self.export(cloud.run, "alice"), self.export(cloud.run, "bob")
+                cloud.run("user", "delete", "alice", "--yes", "--transfer-to=bob")
+                after = self.export(cloud.run, "bob")
+            files = {path: alice[path] for path in alice if path.startswith("files/home/")}
+            self.assertTrue(any(files.values()), list(alice))
+            for path, content in files.items():
+                inherited = path.replace("files/home/", "files/home/alice/", 1)
+                self.assertEqual(after[inherited], content, release)
+            self.assertTrue(_count_mails(alice))
+            self.assertEqual(_count_mails(after), _count_mails(alice) + _count_mails(bob), release)
+
+    def export(self, run, name):
         path = Path(self.mktemp()).absolute()
-        cluster.penncloud("user", "export", name, str(path))
+        run("user", "export", name, str(path))
         with zipfile.ZipFile(path) as archive:
             return {member: archive.read(member) for member in archive.namelist()}
