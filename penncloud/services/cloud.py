@@ -23,6 +23,7 @@ from penncloud.services.identity.administration import UserAdministration
 from penncloud.services.identity.api_tokens import ApiTokens
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.names import next_owners
+from penncloud.services.identity.passkeys import Passkeys
 from penncloud.services.leaving.feature import LeavingFeature
 from penncloud.services.mail.administration import MailAdministration
 from penncloud.services.mail.feature import MailFeature
@@ -86,6 +87,9 @@ class Cloud(Common):
             (role if isinstance(role, Http) else Http()).lb_url,
         )
         self.sending = Sending(environment, self.mail.delivery, self.mail.outbox)
+        self.passkeys = Passkeys(
+            environment, self.accounts, self.authenticator.tokens, self.authenticator.two_factor
+        )
         self.api_tokens = ApiTokens(table, environment, self.audit, FEATURE_SCOPES)
         self.user_admin = UserAdministration(
             self.accounts,

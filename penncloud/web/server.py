@@ -24,7 +24,7 @@ from penncloud.platform.tls import ServerCertificate, over_tls
 from penncloud.rpc.registration import Worker
 from penncloud.services.cloud import FEATURES, Cloud
 from penncloud.services.cluster.admin import Administration, ServerControl, StoppedServers
-from penncloud.services.cluster.cell_browser import RawCells
+from penncloud.services.cluster.cell_browser import CellBrowser, RawCells
 from penncloud.services.cluster.certificates import public_names
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
@@ -109,7 +109,7 @@ class SiteServer:
         stopped = StoppedServers(backend.table)
         self.context = WebContext(
             cloud=cloud,
-            raw=backend.raw,
+            cells=CellBrowser(backend.raw, backend.table, environment.reactor),
             directory=backend.directory,
             administration=Administration(
                 environment, backend.directory, backend.control, cloud.audit, stopped, role.id

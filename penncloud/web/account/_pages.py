@@ -7,25 +7,14 @@ from typing import Final
 
 from penncloud.services.base.addresses import BadAddress, parse_address
 from penncloud.services.base.throttle import TooManyAttempts
-from penncloud.services.identity.accounts import (
-    Account,
-    AccountChanged,
-    BadName,
-    NameTaken,
-)
-from penncloud.services.identity.app_passwords import AppPasswords, TooManyPasswords
+from penncloud.services.identity.accounts import Account, AccountChanged, BadName, NameTaken
+from penncloud.services.identity.app_passwords import TooManyPasswords
 from penncloud.services.identity.invitations import InvalidInvitation
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
-from penncloud.web.account._login import (
-    begin_session,
-    continue_login,
-    login_page,
-    verify_password,
-    wait_text,
-)
-from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.account._login import LoginSteps
+from penncloud.web.core.application import Application, json_response, see_other, send_zip_file
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.errors import WebError
+from penncloud.web.core.errors import WebError, wait_text
 from penncloud.web.core.request import SESSION_COOKIE, WebRequest
 from penncloud.web.core.security import local_path
 
@@ -38,11 +27,7 @@ _DONE: Final = {
 }
 
 
-class _AccountPages:
-    def __init__(self, context: WebContext) -> None:
-        self._context = context
-        self._invitations = context.cloud.invitations
-
+class _AccountPages(LoginSteps):
     def session(self, request: WebRequest) -> bytes:
         """Return the user name as JSON. Scripts and programs use this to check the login."""
         return json_response(request, {"name": request.login.name})
@@ -51,27 +36,23 @@ class _AccountPages:
         target = local_path(request.query.text("next", "/"))
         if request.session is not None:
             return see_other(request, target)
-        return login_page(self._context, request, target)
+        return self._login_page(request, target)
 
     async def log_in(self, request: WebRequest) -> bytes:
         form = request.form()
-        name = self._context.cloud.mail.delivery.user_name(form.text("name", ""))
+        name = self._user_name(form.text("name", ""))
         target = local_path(form.text("next", "/"))
         try:
-            account = await verify_password(self._context, request, name, form.text("password", ""))
+            account = await self._verify_password(request, name, form.text("password", ""))
         except TooManyAttempts as error:
-            request.setResponseCode(429)
             request.setHeader("retry-after", str(math.ceil(error.wait_s)))
-            return login_page(self._context, request, target, name, wait_text(error))
+            return self._login_page(request, target, wait_text(error), 429, name)
         if account is None:
-            request.setResponseCode(403)
-            return login_page(
-                self._context, request, target, name, "Incorrect username or password."
-            )
-        return await continue_login(self._context, request, account, target)
+            return self._login_page(request, target, "Incorrect username or password.", name=name)
+        return await self._continue_login(request, account, target)
 
     async def log_out(self, request: WebRequest) -> bytes:
-        await self._context.cloud.sessions.end(request.login)
+        await self._cloud.sessions.end(request.login)
         request.set_cookie(SESSION_COOKIE, "", 0)
         return see_other(request, "/login")
 
@@ -83,11 +64,9 @@ class _AccountPages:
     async def sign_up(self, request: WebRequest) -> bytes:
         form = request.form()
         invitation = form.text("invitation", "")
-        name = self._context.cloud.mail.delivery.user_name(form.text("name", ""))
+        name = self._user_name(form.text("name", ""))
         # After a lost response, the invitation is used up, and `_sign_up_again` logs the visitor in.
-        was_created = await self._context.cloud.accounts.was_created_with(
-            name, request.visitor_token
-        )
+        was_created = await self._cloud.accounts.was_created_with(name, request.visitor_token)
         if not was_created and not await self._may_sign_up(invitation):
             request.setResponseCode(403)
             return await self._sign_up_page(request, invitation)
@@ -104,7 +83,7 @@ class _AccountPages:
             raise WebError(
                 429, "Too many new accounts from your address. Please try again later."
             ) from error
-        await begin_session(self._context, request, account)
+        await self._begin_session(request, account)
         return see_other(request, "/")
 
     async def _may_sign_up(self, invitation: str) -> bool:
@@ -114,7 +93,7 @@ class _AccountPages:
         if self._context.config.sign_up == "closed":
             return False
         try:
-            await self._invitations.check(invitation)
+            await self._cloud.invitations.check(invitation)
         except InvalidInvitation:
             return False
         return True
@@ -124,13 +103,13 @@ class _AccountPages:
     ) -> Account:
         needs_invitation = self._context.config.sign_up == "invitation"
         if needs_invitation:
-            await self._context.cloud.accounts.check_new(name, password)
-            await self._invitations.reserve(invitation, name)
-        account = await self._context.cloud.authenticator.sign_up(
+            await self._cloud.accounts.check_new(name, password)
+            await self._cloud.invitations.reserve(invitation, name)
+        account = await self._cloud.authenticator.sign_up(
             name, password, request.client_address, creator_token=request.visitor_token
         )
         if needs_invitation:
-            await self._invitations.delete(invitation)
+            await self._cloud.invitations.delete(invitation)
         return account
 
     async def _sign_up_again(
@@ -145,68 +124,83 @@ class _AccountPages:
 
         If this browser has created the account, but did not receive the response, it is logged in.
         """
-        if not await self._context.cloud.accounts.was_created_with(name, request.visitor_token):
+        if not await self._cloud.accounts.was_created_with(name, request.visitor_token):
             return await self._sign_up_page(request, invitation, name, str(taken))
-        try:
-            account = await verify_password(self._context, request, name, password)
-        except TooManyAttempts as error:
-            raise WebError(429, wait_text(error)) from error
+        account = await self._verify_password(request, name, password)
         if account is None:
             text = "You have already created this account. Please log in with the password that you chose."
             return await self._sign_up_page(request, invitation, name, text)
-        return await continue_login(self._context, request, account)
+        return await self._continue_login(request, account)
 
-    async def account(self, request: WebRequest) -> bytes:
-        done = _DONE.get(request.query.text("done", ""), "")
-        return await self._account_page(request, done=done)
+    async def account(
+        self, request: WebRequest, problem: str = "", new_app_password: str = ""
+    ) -> bytes:
+        name = request.login.name
+        account = await self._cloud.accounts.get(name)
+        assert account is not None
+        return self._context.page(
+            request,
+            "account/account.html",
+            account=account,
+            problem=problem,
+            done=_DONE.get(request.query.text("done", ""), ""),
+            new_app_password=new_app_password,
+            sessions=await self._cloud.sessions.all(name),
+            app_passwords=await self._cloud.authenticator.app_passwords.all(name),
+            usage=await self._cloud.quotas.usage(name),
+            min_characters=MIN_CHARACTERS,
+        )
+
+    async def export(self, request: WebRequest) -> None:
+        """Send all data of the account."""
+        name = request.login.name
+        pieces = self._cloud.exports.zip(name, actor=name)
+        await send_zip_file(request, f"penncloud-{name}.zip", pieces)
 
     async def create_app_password(self, request: WebRequest) -> bytes:
         """Show a new app password. It is not shown again."""
         label = request.form().text("label", "").strip() or "App"
         try:
-            password = await self._app_passwords.create(request.login.name, label)
+            password = await self._cloud.authenticator.app_passwords.create(
+                request.login.name, label
+            )
         except TooManyPasswords as error:
-            return await self._account_page(request, str(error))
-        return await self._account_page(request, new_app_password=password)
+            return await self.account(request, str(error))
+        return await self.account(request, new_app_password=password)
 
     async def delete_app_password(self, request: WebRequest) -> bytes:
-        await self._app_passwords.revoke(request.login.name, request.form().text("id"))
+        await self._cloud.authenticator.app_passwords.revoke(
+            request.login.name, request.form().text("id")
+        )
         return see_other(request, "/account?done=app-password-deleted")
 
     async def end_session(self, request: WebRequest) -> bytes:
         """End a session of the user, or all others."""
-        session_id, sessions = request.form().text("id"), self._context.cloud.sessions
+        session_id, sessions = request.form().text("id"), self._cloud.sessions
         if session_id == "others":
             await sessions.end_others(request.login)
         else:
             await sessions.end_by_id(request.login.name, session_id)
         return see_other(request, "/account?done=logged-out")
 
-    @property
-    def _app_passwords(self) -> AppPasswords:
-        return self._context.cloud.authenticator.app_passwords
-
     async def set_recovery_address(self, request: WebRequest) -> bytes:
         """Set or remove the recovery address, which gives access to the account. So it needs the password."""
         form, name = request.form(), request.login.name
         typed = form.text("address", "").strip()
+        if await self._verify_password(request, name, form.text("password", "")) is None:
+            return await self.account(request, "The current password is incorrect.")
         try:
-            account = await verify_password(self._context, request, name, form.text("password", ""))
-            if account is None:
-                return await self._account_page(request, "The current password is incorrect.")
             address = parse_address(typed) if typed else None
-        except TooManyAttempts as error:
-            raise WebError(429, wait_text(error)) from error
         except BadAddress as error:
-            return await self._account_page(request, f"“{typed}” is not a mail address: {error}.")
-        delivery = self._context.cloud.mail.delivery
+            return await self.account(request, f"“{typed}” is not a mail address: {error}.")
+        delivery = self._cloud.mail.delivery
         if address is not None and delivery.is_local(address):
             found = await delivery.find_users(address)
             if [each.user for each in found] == [name]:
-                return await self._account_page(
+                return await self.account(
                     request, "You cannot read the mail of this account without your password."
                 )
-        await self._context.cloud.accounts.set_recovery_address(name, str(address or ""))
+        await self._cloud.accounts.set_recovery_address(name, str(address or ""))
         return see_other(request, "/account?done=recovery")
 
     async def change_password(self, request: WebRequest) -> bytes:
@@ -214,21 +208,15 @@ class _AccountPages:
         login = request.login
         new = form.text("new", "")
         if new != form.text("again", ""):
-            return await self._account_page(request, "The new passwords don't match.")
+            return await self.account(request, "The new passwords don't match.")
+        account = await self._verify_password(request, login.name, form.text("old", ""))
+        if account is None:
+            return await self.account(request, "The current password is incorrect.")
         try:
-            account = await verify_password(
-                self._context, request, login.name, form.text("old", "")
-            )
-            if account is None:
-                return await self._account_page(request, "The current password is incorrect.")
-            account = await self._context.cloud.accounts.change_password(
-                account, new, client=login.name
-            )
-        except TooManyAttempts as error:
-            raise WebError(429, wait_text(error)) from error
+            account = await self._cloud.accounts.change_password(account, new, client=login.name)
         except (AccountChanged, BadPassword) as error:
-            return await self._account_page(request, str(error))
-        await begin_session(self._context, request, account)
+            return await self.account(request, str(error))
+        await self._begin_session(request, account)
         return see_other(request, "/account?done=password-changed")
 
     async def _sign_up_page(
@@ -238,35 +226,12 @@ class _AccountPages:
             return self._context.page(
                 request, "account/signup_closed.html", has_invitation=bool(invitation)
             )
-        if problem:
-            request.setResponseCode(400)
         return self._context.page(
             request,
             "account/signup.html",
             invitation=invitation,
             name=name,
             problem=problem,
-            min_characters=MIN_CHARACTERS,
-        )
-
-    async def _account_page(
-        self, request: WebRequest, problem: str = "", done: str = "", new_app_password: str = ""
-    ) -> bytes:
-        if problem:
-            request.setResponseCode(400)
-        name = request.login.name
-        account = await self._context.cloud.accounts.get(name)
-        assert account is not None
-        return self._context.page(
-            request,
-            "account/account.html",
-            account=account,
-            problem=problem,
-            done=done,
-            new_app_password=new_app_password,
-            sessions=await self._context.cloud.sessions.all(name),
-            app_passwords=await self._app_passwords.all(name),
-            usage=await self._context.cloud.quotas.usage(name),
             min_characters=MIN_CHARACTERS,
         )
 
@@ -280,6 +245,7 @@ def mount(app: Application, context: WebContext) -> None:
     app.route("/signup", access="public")(pages.sign_up_form)
     app.route("/signup", methods=["POST"], access="public")(pages.sign_up)
     app.route("/account")(pages.account)
+    app.route("/account/export")(pages.export)
     app.route("/account/password", methods=["POST"])(pages.change_password)
     app.route("/account/recovery", methods=["POST"])(pages.set_recovery_address)
     app.route("/account/sessions/end", methods=["POST"])(pages.end_session)

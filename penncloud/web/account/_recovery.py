@@ -4,18 +4,15 @@ from __future__ import annotations
 
 from urllib.parse import urlencode
 
-from attrs import define
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 
 from penncloud.platform.connection_table import client_key
-from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import InvalidLink
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
-from penncloud.web.account._login import continue_login, wait_text
+from penncloud.web.account._login import LoginSteps
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
 _MAIL = """Hello {name},
@@ -29,25 +26,17 @@ If it was not you, you can ignore this message. Your password has not changed.
 """
 
 
-@define
-class _RecoveryPages:
-    _context: WebContext
+class _RecoveryPages(LoginSteps):
     _log = Logger()
 
-    def forgot_form(self, request: WebRequest) -> bytes:
-        return self._forgot_page(request)
-
-    def _forgot_page(self, request: WebRequest, problem: str = "") -> bytes:
-        return self._context.page(request, "account/forgot.html", is_sent=False, problem=problem)
+    def forgot_form(self, request: WebRequest, problem: str = "") -> bytes:
+        return self._context.page(request, "account/forgot.html", problem, 410, is_sent=False)
 
     async def forgot(self, request: WebRequest) -> bytes:
         """Send a link to the recovery address. The response does not tell whether there is one."""
-        name = self._context.cloud.mail.delivery.user_name(request.form().text("name", ""))
-        try:
-            await self._context.cloud.authenticator.count_recovery(name, request.client_address)
-        except TooManyAttempts as error:
-            raise WebError(429, wait_text(error)) from error
-        account = await self._context.cloud.accounts.get(name)
+        name = self._user_name(request.form().text("name", ""))
+        await self._cloud.authenticator.count_recovery(name, request.client_address)
+        account = await self._cloud.accounts.get(name)
         if account is not None and account.recovery_address and not account.disabled:
             # The response does not wait, because its time would show that there is an address.
             Deferred.fromCoroutine(self._send_link(name, account.recovery_address)).addErrback(
@@ -55,22 +44,21 @@ class _RecoveryPages:
                     "cannot send a link to {name}", failure, name=name
                 )
             )
-        return self._context.page(request, "account/forgot.html", is_sent=True, problem="")
+        return self._context.page(request, "account/forgot.html", is_sent=True)
 
     async def _send_link(self, name: str, address: str) -> None:
-        token = await self._context.cloud.accounts.create_reset_token(name)
+        token = await self._cloud.accounts.create_reset_token(name)
         cloud = self._context.config.lb_url.rstrip("/")
         link = f"{cloud}/reset?{urlencode({'name': name, 'token': token})}"
         text = _MAIL.format(name=name, cloud=cloud, link=link)
-        await self._context.cloud.mail.notices.send(address, "Choose a new password", text)
+        await self._cloud.mail.notices.send(address, "Choose a new password", text)
 
     async def reset_form(self, request: WebRequest) -> bytes:
         name, token = request.query.text("name", ""), request.query.text("token", "")
         try:
-            await self._context.cloud.accounts.check_reset_token(name, token)
+            await self._cloud.accounts.check_reset_token(name, token)
         except InvalidLink as error:
-            request.setResponseCode(410)
-            return self._forgot_page(request, str(error))
+            return self.forgot_form(request, str(error))
         return self._reset_page(request, name, token)
 
     async def reset(self, request: WebRequest) -> bytes:
@@ -80,21 +68,18 @@ class _RecoveryPages:
         if new != form.text("again", ""):
             return self._reset_page(request, name, token, "The passwords don't match.")
         try:
-            account = await self._context.cloud.accounts.reset_password(
+            account = await self._cloud.accounts.reset_password(
                 name, token, new, client=client_key(request.client_address)
             )
         except InvalidLink as error:
-            request.setResponseCode(410)
-            return self._forgot_page(request, str(error))
+            return self.forgot_form(request, str(error))
         except BadPassword as error:
             return self._reset_page(request, name, token, str(error))
         if account.disabled:
             return see_other(request, "/login")
-        return await continue_login(self._context, request, account)
+        return await self._continue_login(request, account)
 
     def _reset_page(self, request: WebRequest, name: str, token: str, problem: str = "") -> bytes:
-        if problem:
-            request.setResponseCode(400)
         return self._context.page(
             request,
             "account/reset.html",

@@ -7,21 +7,13 @@ from typing import Final
 
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Account
-from penncloud.services.identity.passkeys import InvalidPasskey, Passkeys
+from penncloud.services.identity.passkeys import InvalidPasskey
 from penncloud.services.identity.two_factor import TRUSTED_DEVICE_S, TwoFactor, WrongCode
 from penncloud.web.account._devices import describe_device
-from penncloud.web.account._login import (
-    DEVICE_COOKIE,
-    find_pending_account,
-    finish_login,
-    login_page,
-    trusted_cookie,
-    verify_password,
-    wait_text,
-)
+from penncloud.web.account._login import DEVICE_COOKIE, LoginSteps, trusted_cookie
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.errors import WebError
+from penncloud.web.core.errors import WebError, wait_text
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import local_path
 
@@ -40,16 +32,12 @@ _DONE: Final = {
 }
 
 
-class _LoginPages:
+class _LoginPages(LoginSteps):
     """Second step of a login, and login with a passkey."""
-
-    def __init__(self, context: WebContext, passkeys: Passkeys) -> None:
-        self._context = context
-        self._passkeys = passkeys
 
     async def code_form(self, request: WebRequest) -> bytes:
         target = local_path(request.query.text("next", "/"))
-        account = await find_pending_account(self._context, request)
+        account = await self._find_pending_account(request)
         if account is None:
             return see_other(request, "/login")
         return await self._code_page(request, account, target)
@@ -57,13 +45,10 @@ class _LoginPages:
     async def verify_code(self, request: WebRequest) -> bytes:
         form = request.form()
         target = local_path(form.text("next", "/"))
-        account = await find_pending_account(self._context, request)
+        account = await self._find_pending_account(request)
         if account is None:
-            request.setResponseCode(403)
-            return login_page(
-                self._context, request, target, problem="That took too long. Please log in again."
-            )
-        authenticator = self._context.cloud.authenticator
+            return self._login_page(request, target, "That took too long. Please log in again.")
+        authenticator = self._cloud.authenticator
         try:
             is_right = await authenticator.verify_code(
                 account.name,
@@ -72,81 +57,74 @@ class _LoginPages:
                 request.cookie(DEVICE_COOKIE),
             )
         except TooManyAttempts as error:
-            request.setResponseCode(429)
             request.setHeader("retry-after", str(math.ceil(error.wait_s)))
-            return await self._code_page(request, account, target, wait_text(error))
+            return await self._code_page(request, account, target, wait_text(error), 429)
         if not is_right:
-            request.setResponseCode(403)
             problem = "This code is wrong or was already used. Please enter the next one."
             return await self._code_page(request, account, target, problem)
         if form.text("trust", ""):
             token = await authenticator.two_factor.trust_device(account)
             request.set_cookie(trusted_cookie(account.name), token, TRUSTED_DEVICE_S)
-        return await finish_login(self._context, request, account, target)
+        return await self._finish_login(request, account, target)
 
     async def passkey_options(self, request: WebRequest) -> bytes:
         request.setHeader(b"content-type", b"application/json")
-        return (await self._passkeys.login_options(_origin(request), request.csrf)).encode()
+        return (await self._cloud.passkeys.login_options(_origin(request), request.csrf)).encode()
 
     async def log_in_with_passkey(self, request: WebRequest) -> bytes:
         form = request.form()
         target = local_path(form.text("next", "/"))
         try:
-            account = await self._passkeys.log_in(
+            account = await self._cloud.passkeys.log_in(
                 form.text("credential"), _origin(request), request.csrf
             )
         except InvalidPasskey as error:
-            request.setResponseCode(403)
-            return login_page(self._context, request, target, problem=str(error))
-        return await finish_login(self._context, request, account, target)
+            return self._login_page(request, target, str(error))
+        return await self._finish_login(request, account, target)
 
     async def _code_page(
-        self, request: WebRequest, account: Account, target: str, problem: str = ""
+        self,
+        request: WebRequest,
+        account: Account,
+        target: str,
+        problem: str = "",
+        status: int = 403,
     ) -> bytes:
-        factors = await self._context.cloud.authenticator.two_factor.get(account.name)
+        factors = await self._cloud.authenticator.two_factor.get(account.name)
         return self._context.page(
             request,
             "account/code.html",
+            problem,
+            status,
             target=target,
-            problem=problem,
             has_app=bool(factors.app_secret),
             has_passkeys=bool(factors.passkeys),
         )
 
 
-class _SettingsPages:
+class _SettingsPages(LoginSteps):
     """Settings of a user's second factors. The user has to enter the password again before."""
-
-    def __init__(self, context: WebContext, passkeys: Passkeys) -> None:
-        self._context = context
-        self._passkeys = passkeys
 
     @property
     def _two_factor(self) -> TwoFactor:
-        return self._context.cloud.authenticator.two_factor
+        return self._cloud.authenticator.two_factor
 
     async def settings(self, request: WebRequest) -> bytes:
         if not await self._is_confirmed(request):
             return self._password_page(request)
-        return await self._settings_page(
-            request, done=_DONE.get(request.query.text("done", ""), "")
-        )
+        return await self._settings_page(request)
 
     async def confirm_password(self, request: WebRequest) -> bytes:
         login = request.login
         try:
-            account = await verify_password(
-                self._context, request, login.name, request.form().text("password", "")
+            account = await self._verify_password(
+                request, login.name, request.form().text("password", "")
             )
         except TooManyAttempts as error:
-            request.setResponseCode(429)
-            return self._password_page(request, wait_text(error))
+            return self._password_page(request, wait_text(error), 429)
         if account is None:
-            request.setResponseCode(403)
             return self._password_page(request, "The current password is incorrect.")
-        token = await self._context.cloud.authenticator.tokens.create(
-            "confirm", login.id, _CONFIRMED_S
-        )
+        token = await self._cloud.authenticator.tokens.create("confirm", login.id, _CONFIRMED_S)
         request.set_cookie(_CONFIRMED_COOKIE, token, _CONFIRMED_S)
         return see_other(request, _SETTINGS)
 
@@ -163,7 +141,6 @@ class _SettingsPages:
                 request.login.name, secret, form.text("code", "")
             )
         except WrongCode as error:
-            request.setResponseCode(400)
             return self._app_page(request, secret, str(error))
         return self._added(request, "app", codes)
 
@@ -174,7 +151,7 @@ class _SettingsPages:
 
     async def passkey_options(self, request: WebRequest) -> bytes:
         await self._require_confirmation(request)
-        options = await self._passkeys.creation_options(
+        options = await self._cloud.passkeys.creation_options(
             request.login.name, _origin(request), request.csrf
         )
         request.setHeader(b"content-type", b"application/json")
@@ -184,7 +161,7 @@ class _SettingsPages:
         await self._require_confirmation(request)
         form = request.form()
         try:
-            codes = await self._passkeys.create(
+            codes = await self._cloud.passkeys.create(
                 request.login.name,
                 form.text("label", ""),
                 form.text("credential"),
@@ -212,7 +189,7 @@ class _SettingsPages:
 
     async def _is_confirmed(self, request: WebRequest) -> bool:
         """Return whether the user has entered the password again in this session."""
-        tokens = self._context.cloud.authenticator.tokens
+        tokens = self._cloud.authenticator.tokens
         return await tokens.read("confirm", request.cookie(_CONFIRMED_COOKIE)) == request.login.id
 
     async def _require_confirmation(self, request: WebRequest) -> None:
@@ -229,8 +206,8 @@ class _SettingsPages:
             return self._context.page(request, "account/recovery_codes.html", codes=codes)
         return see_other(request, f"{_SETTINGS}?done={done}")
 
-    def _password_page(self, request: WebRequest, problem: str = "") -> bytes:
-        return self._context.page(request, "account/confirm_password.html", problem=problem)
+    def _password_page(self, request: WebRequest, problem: str = "", status: int = 403) -> bytes:
+        return self._context.page(request, "account/confirm_password.html", problem, status)
 
     def _app_page(self, request: WebRequest, secret: str, problem: str = "") -> bytes:
         import segno
@@ -246,14 +223,12 @@ class _SettingsPages:
             qr_code=segno.make(uri).svg_data_uri(scale=5, light="white"),
         )
 
-    async def _settings_page(self, request: WebRequest, problem: str = "", done: str = "") -> bytes:
-        if problem:
-            request.setResponseCode(400)
+    async def _settings_page(self, request: WebRequest, problem: str = "") -> bytes:
         return self._context.page(
             request,
             "account/two_factor.html",
             problem=problem,
-            done=done,
+            done=_DONE.get(request.query.text("done", ""), ""),
             factors=await self._two_factor.get(request.login.name),
             device=describe_device(request.getHeader("user-agent") or ""),
         )
@@ -268,16 +243,12 @@ def _origin(request: WebRequest) -> str:
 
 
 def mount(app: Application, context: WebContext) -> None:
-    authenticator = context.cloud.authenticator
-    passkeys = Passkeys(
-        context.environment, context.cloud.accounts, authenticator.tokens, authenticator.two_factor
-    )
-    login = _LoginPages(context, passkeys)
+    login = _LoginPages(context)
     app.route("/login/code", access="public")(login.code_form)
     app.route("/login/code", methods=["POST"], access="public")(login.verify_code)
     app.route("/login/passkey", methods=["POST"], access="public")(login.log_in_with_passkey)
     app.route("/login/passkey/options", methods=["POST"], access="public")(login.passkey_options)
-    settings = _SettingsPages(context, passkeys)
+    settings = _SettingsPages(context)
     app.route(_SETTINGS)(settings.settings)
     app.route(f"{_SETTINGS}/app")(settings.app_form)
     for path, function in (

@@ -2,11 +2,66 @@
 
 from __future__ import annotations
 
-from penncloud.web.admin import _addresses, _cluster, _deletions, _jobs, _mail_queue, _users
+from functools import partial
+from typing import Final
+
+from penncloud.services.cluster.admin import NotApplicable
+from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
+from penncloud.services.identity.administration import AlwaysAdministrator, OwnAccount
+from penncloud.store.client.directory import NoSuchNode
+from penncloud.web.admin._addresses import AddressPages
+from penncloud.web.admin._cluster import ClusterPages
+from penncloud.web.admin._deletions import DeletionPages
+from penncloud.web.admin._jobs import JobPages
+from penncloud.web.admin._mail_queue import MailQueuePages
+from penncloud.web.admin._users import UserPages
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 
+_ERRORS: Final = {
+    NoSuchAccount: 404,
+    NoSuchNode: 404,
+    OwnAccount: 409,
+    AlwaysAdministrator: 409,
+    AccountLeaving: 409,
+    NotApplicable: 409,
+}
+
 
 def mount(app: Application, context: WebContext) -> None:
-    for module in (_cluster, _users, _deletions, _addresses, _mail_queue, _jobs):
-        module.mount(app, context)
+    context.navigation.add("Admin", "/admin", icon="admin", admin_only=True)
+    get = partial(app.route, access="admin", errors=_ERRORS)
+    post = partial(get, methods=["POST"])
+
+    cluster = ClusterPages(context)
+    get("/admin")(cluster.servers)
+    get("/admin/servers/<node_id>/<action>")(cluster.ask)
+    post("/admin/servers/<node_id>/<action>")(cluster.act)
+    get("/admin/tablets")(cluster.tablets)
+    get("/admin/cells")(cluster.cells)
+    get("/admin/cells/value")(cluster.value)
+    get("/admin/audit")(cluster.audit_log)
+
+    users = UserPages(context)
+    get("/admin/users")(users.users)
+    get("/admin/add-user")(users.new)
+    post("/admin/add-user")(users.create)
+    post("/admin/users/invite")(users.invite)
+    post("/admin/users/revoke")(users.revoke)
+    get("/admin/users/<name>")(users.user)
+    post("/admin/users/<name>/reset")(users.create_reset_link)
+    post("/admin/users/<name>/<action>")(users.change)
+
+    deletions = DeletionPages(context)
+    get("/admin/deletions")(deletions.show)
+    get("/admin/deletions/<name>")(deletions.confirm)
+    post("/admin/deletions/<name>")(deletions.start)
+    post("/admin/deletions/<name>/<action>")(deletions.change)
+
+    addresses, queue, jobs = AddressPages(context), MailQueuePages(context), JobPages(context)
+    get("/admin/addresses")(addresses.show)
+    post("/admin/addresses/<kind>")(addresses.change)
+    get("/admin/mail-queue")(queue.show)
+    post("/admin/mail-queue/<action>")(queue.change)
+    get("/admin/jobs")(jobs.show)
+    post("/admin/jobs/retry")(jobs.retry)

@@ -5,22 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from attrs import define
-
-from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.identity.accounts import BadName, NameTaken, NoSuchAccount
-from penncloud.services.identity.groups import Groups, NoSuchGroup
-from penncloud.services.identity.user_names import (
-    AmbiguousNames,
-    bare_address,
-    user_name,
-    user_names,
-)
+from penncloud.services.identity.groups import NoSuchGroup
+from penncloud.services.identity.user_names import AmbiguousNames, bare_address, user_names
 from penncloud.services.leaving.deletions import DeletionRefused, NotConfirmed
-from penncloud.services.mail.aliases import CATCH_ALL, Alias, Aliases, BadAlias
-from penncloud.web.core.application import Application, see_other
-from penncloud.web.core.context import WebContext
+from penncloud.services.mail.aliases import CATCH_ALL, Alias, BadAlias
+from penncloud.web.admin._layout import AdminPages
+from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
@@ -40,18 +32,23 @@ _REFUSALS: Final = (
 )
 
 
-@define
-class AddressPages:
-    context: WebContext
-    groups: Groups
-    aliases: Aliases
+class AddressPages(AdminPages):
+    done = _DONE
 
-    @property
-    def domains(self) -> list[str]:
-        return self.context.cluster.domains
-
-    async def show(self, request: WebRequest) -> bytes:
-        return await self._page(request)
+    async def show(
+        self, request: WebRequest, problem: str = "", entered: Mapping[str, str] | None = None
+    ) -> bytes:
+        """Show all addresses. After a problem, the form still has the text that was `entered`."""
+        groups, aliases = await self._cloud.groups.all(), await self._cloud.mail.aliases.all()
+        return self._page(
+            request,
+            "addresses",
+            problem,
+            groups=sorted(groups, key=lambda group: natural_key(group.name)),
+            aliases=sorted(aliases, key=lambda alias: natural_key(str(alias))),
+            title=self._title,
+            entered=entered or {},
+        )
 
     async def change(self, request: WebRequest, kind: str) -> bytes:
         """Create, save or delete a group or an alias."""
@@ -60,22 +57,22 @@ class AddressPages:
         name, typed_members = form.text("name"), form.text("members", "")
         if kind not in ("group", "alias") or action not in _DONE:
             raise WebError(404, "There is no page at this address.")
-        name = user_name(name, self.domains) if kind == "group" else bare_address(name)
+        name = self._user_name(name) if kind == "group" else bare_address(name)
+        domains = self._context.cluster.domains
         try:
-            members = [] if action == "delete" else user_names(typed_members, self.domains)
+            members = [] if action == "delete" else user_names(typed_members, domains)
             await self._change(request.login.name, f"{action} {kind}", name, members)
         except NotConfirmed:
             return see_other(request, f"/admin/deletions/{name}")
         except _REFUSALS as error:
             # A field of one line would join the lines of a pasted list.
-            entered = typed_members.replace("\n", "; ")
-            return await self._page(
-                request, error, {"kind": kind, "action": action, "name": name, "members": entered}
-            )
+            one_line = typed_members.replace("\n", "; ")
+            entered = {"kind": kind, "action": action, "name": name, "members": one_line}
+            return await self.show(request, sentence(error), entered)
         return see_other(request, f"/admin/addresses?done={action}")
 
     async def _change(self, actor: str, action: str, name: str, members: list[str]) -> None:
-        cloud = self.context.cloud
+        cloud, domains = self._cloud, self._context.cluster.domains
         match action:
             case "create group":
                 await cloud.user_admin.create_group(actor, name, members=members)
@@ -85,42 +82,15 @@ class AddressPages:
                 await cloud.deletions.delete_group(name, actor=actor)
             case "create alias" | "save alias":
                 is_new = action == "create alias"
-                await cloud.mail_admin.put_alias(actor, name, members, self.domains, is_new=is_new)
+                await cloud.mail_admin.put_alias(actor, name, members, domains, is_new=is_new)
             case "delete alias":
                 await cloud.mail_admin.delete_alias(actor, name)
 
-    async def _page(
-        self,
-        request: WebRequest,
-        problem: PennCloudError | None = None,
-        entered: Mapping[str, str] | None = None,
-    ) -> bytes:
-        """Show all addresses. After a problem, the form still has the text that was `entered`."""
-        if problem is not None:
-            request.setResponseCode(400)
-        return self.context.page(
-            request,
-            "admin/addresses.html",
-            tab="addresses",
-            has_tablets=not self.context.cluster.store.url,
-            groups=sorted(await self.groups.all(), key=lambda group: natural_key(group.name)),
-            aliases=sorted(await self.aliases.all(), key=lambda alias: natural_key(str(alias))),
-            title=self._title,
-            entered=entered or {},
-            problem="" if problem is None else sentence(problem),
-            done=_DONE.get(request.query.text("done", ""), ""),
-        )
-
     def _title(self, alias: Alias) -> str:
         """Return the text that the page shows for an alias."""
+        domains = self._context.cluster.domains
         local = "All other addresses" if alias.local == CATCH_ALL else alias.local
-        if alias.domain or len(self.domains) == 1:
-            domain = alias.domain or self.domains[0]
+        if alias.domain or len(domains) == 1:
+            domain = alias.domain or domains[0]
             return f"{local} in {domain}" if alias.local == CATCH_ALL else f"{local}@{domain}"
         return f"{local} in all domains"
-
-
-def mount(app: Application, context: WebContext) -> None:
-    pages = AddressPages(context, context.cloud.groups, context.cloud.mail.aliases)
-    app.route("/admin/addresses", access="admin")(pages.show)
-    app.route("/admin/addresses/<kind>", methods=["POST"], access="admin")(pages.change)

@@ -8,32 +8,27 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Any, Final
-
-from attrs import define
+from typing import Final
 
 from penncloud.services.cloud import find_row_kind
 from penncloud.services.cluster.admin import (
     ACTIONS,
     Action,
     ActionFailed,
-    Administration,
-    NotApplicable,
     NotConfirmed,
     Overview,
     hash_range,
 )
 from penncloud.services.cluster.cell_browser import (
     BadAddress,
-    CellBrowser,
     Cursor,
     decode_name,
     parse_prefix,
 )
-from penncloud.store.client.directory import NoSuchNode, Worker
+from penncloud.store.client.directory import Worker
 from penncloud.store.table import InvalidRequest
-from penncloud.web.core.application import Application, see_other
-from penncloud.web.core.context import WebContext
+from penncloud.web.admin._layout import AdminPages
+from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
@@ -67,31 +62,9 @@ _DONE: Final = {
 }
 
 
-def mount(app: Application, context: WebContext) -> None:
-    """Add the routes and the navigation entry."""
-    browser = CellBrowser(context.raw, context.table, context.environment.reactor)
-    pages = AdminPages(context, context.administration, browser)
-    context.navigation.add("Admin", "/admin", icon="admin", admin_only=True)
-    app.route("/admin", access="admin")(pages.servers)
-    path, errors = "/admin/servers/<node_id>/<action>", {NoSuchNode: 404, NotApplicable: 409}
-    app.route(path, access="admin", errors=errors)(pages.ask)
-    app.route(path, methods=["POST"], access="admin", errors=errors)(pages.act)
-    app.route("/admin/tablets", access="admin")(pages.tablets)
-    app.route("/admin/cells", access="admin")(pages.cells)
-    app.route("/admin/cells/value", access="admin")(pages.value)
-    app.route("/admin/audit", access="admin")(pages.audit_log)
-
-
-@define
-class AdminPages:
-    """Routes below /admin."""
-
-    context: WebContext
-    administration: Administration
-    browser: CellBrowser
-
+class ClusterPages(AdminPages):
     async def servers(self, request: WebRequest) -> bytes:
-        overview = await self.administration.overview()
+        overview = await self._context.administration.overview()
         return self._page(
             request,
             "servers",
@@ -104,7 +77,7 @@ class AdminPages:
         )
 
     async def tablets(self, request: WebRequest) -> bytes:
-        overview = await self.administration.overview()
+        overview = await self._context.administration.overview()
         return self._page(
             request,
             "tablets",
@@ -123,16 +96,14 @@ class AdminPages:
         try:
             prefix = parse_prefix(typed)
         except BadAddress as error:
-            request.setResponseCode(400)
-            return self._page(request, "cells", prefix=typed, problem=str(error))
-        servers = await self.administration.server_ids()
-        page = await self.browser.page(cursor, prefix, CELLS_PER_PAGE, servers)
+            return self._page(request, "cells", str(error), prefix=typed)
+        servers = await self._context.administration.server_ids()
+        page = await self._context.cells.page(cursor, prefix, CELLS_PER_PAGE, servers)
         return self._page(
             request,
             "cells",
             page=page,
             prefix=typed,
-            problem="",
             limit=CELLS_PER_PAGE,
             at_start=not at,
             find_row_kind=find_row_kind,
@@ -143,7 +114,7 @@ class AdminPages:
         try:
             row = decode_name(request.query.text("row"))
             col = decode_name(request.query.text("col"))
-            cell = await self.browser.cell(row, col)
+            cell = await self._context.cells.cell(row, col)
         except BadAddress as error:
             raise WebError(400, str(error)) from error
         except InvalidRequest as error:
@@ -158,65 +129,56 @@ class AdminPages:
         older = request.query.text("older", "")
         if not older.isascii() or len(older) > 100:
             raise WebError(400, "Invalid page address.")
-        page = await self.context.cloud.audit.page(older, ENTRIES_PER_PAGE)
+        page = await self._cloud.audit.page(older, ENTRIES_PER_PAGE)
         return self._page(
             request,
             "audit",
             page=page,
-            pending=self.context.cloud.audit.pending,
+            pending=self._cloud.audit.pending,
             time_text=_time_text,
         )
 
-    async def ask(self, request: WebRequest, node_id: str, action: str) -> bytes:
+    async def ask(self, request: WebRequest, node_id: str, action: str, problem: str = "") -> bytes:
         """Return the confirmation page of an action."""
-        return await self._confirmation(request, node_id, _action(action))
+        effect = await self._context.administration.describe_effect(node_id, _action(action))
+        return self._page(
+            request,
+            "confirm",
+            problem,
+            problem_status=422,
+            tab="servers",
+            effect=effect,
+            action=action,
+            server=node_id,
+        )
 
     async def act(self, request: WebRequest, node_id: str, action: str) -> bytes:
         """Execute an action that was confirmed."""
         wanted, confirmation = _action(action), request.form().text("confirm", "")
         try:
-            if await self.administration.request(request.login.name, node_id, wanted, confirmation):
+            if await self._context.administration.request(
+                request.login.name, node_id, wanted, confirmation
+            ):
                 return see_other(request, f"/admin?done={wanted}&server={node_id}")
         except NotConfirmed:
-            request.setResponseCode(422)
-            return await self._confirmation(
+            return await self.ask(
                 request, node_id, wanted, "The name does not match. Nothing was changed."
             )
         except ActionFailed as error:
             raise WebError(502, str(error)) from error
         # This frontend stops, so the response leads to another one.
         # The policy `form-action` forbids redirects of forms to other sites.
-        request.setHeader(b"refresh", f"1; url={self.context.config.lb_url}".encode("ascii"))
+        request.setHeader(b"refresh", f"1; url={self._context.config.lb_url}".encode("ascii"))
         return self._page(request, "leaving", tab="servers", server=node_id, action=action)
-
-    async def _confirmation(
-        self, request: WebRequest, node_id: str, action: Action, problem: str = ""
-    ) -> bytes:
-        effect = await self.administration.describe_effect(node_id, action)
-        return self._page(
-            request,
-            "confirm",
-            tab="servers",
-            effect=effect,
-            action=action,
-            server=node_id,
-            problem=problem,
-        )
 
     def _status_text(self, overview: Overview) -> str:
         if not overview.stale:
             running = sum(server.state == "live" for server in overview.servers)
             return f"{running} of {len(overview.servers)} servers are running."
         reason = "no coordinator responds"
-        if self.context.cluster.store.url:
+        if self._context.cluster.store.url:
             reason = "the database does not respond"
         return f"Stale: {reason}. Last update: {overview.age_s:.0f} seconds ago."
-
-    def _page(self, request: WebRequest, name: str, **values: Any) -> bytes:
-        values.setdefault("tab", name)
-        # PostgreSQL has no tablets that an administrator could manage.
-        values.setdefault("has_tablets", not self.context.cluster.store.url)
-        return self.context.page(request, f"admin/{name}.html", **values)
 
 
 def _action(text: str) -> Action:

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
-
-from attrs import define
+from typing import Final
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.groups import NoSuchGroup, find_group
-from penncloud.services.identity.user_names import user_name
 from penncloud.services.leaving.deletions import DeletionRefused
-from penncloud.web.core.application import Application, see_other
-from penncloud.web.core.context import WebContext
+from penncloud.web.admin._layout import AdminPages
+from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
@@ -25,12 +22,12 @@ _DONE: Final = {
 }
 
 
-@define
-class DeletionPages:
-    context: WebContext
+class DeletionPages(AdminPages):
+    tab = "users"
+    done = _DONE
 
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
-        deletions = await self.context.cloud.deletions.all()
+        deletions = await self._cloud.deletions.all()
         deletions.sort(key=lambda each: (each.stage == "deleted", natural_key(each.name)))
         return self._page(request, "deletions", problem, deletions=deletions)
 
@@ -38,7 +35,7 @@ class DeletionPages:
         self, request: WebRequest, name: str, problem: str = "", heir: str = ""
     ) -> bytes:
         """Tell what the deletion of a user or group will do."""
-        cloud, name = self.context.cloud, self._name(name)
+        cloud, name = self._cloud, self._user_name(name)
         is_group = await self._is_group(request, name)
         if not is_group and not await cloud.accounts.exists(name):
             raise WebError(404, f"There is no account {name}.")
@@ -48,11 +45,11 @@ class DeletionPages:
         )
 
     async def start(self, request: WebRequest, name: str) -> bytes:
-        form, name = request.form(), self._name(name)
+        form, name = request.form(), self._user_name(name)
         typed_heir = form.text("heir", "")
-        heir = self._name(typed_heir)
+        heir = self._user_name(typed_heir)
         try:
-            if self._name(form.text("confirm", "")) != name:
+            if self._user_name(form.text("confirm", "")) != name:
                 raise DeletionRefused(f"Type the name {name} to confirm.")
             if typed_heir.strip() and not heir:
                 raise DeletionRefused(f"“{typed_heir}” is not the name of a user.")
@@ -62,7 +59,7 @@ class DeletionPages:
         return see_other(request, "/admin/deletions?done=start")
 
     async def change(self, request: WebRequest, name: str, action: str) -> bytes:
-        deletions, name, actor = self.context.cloud.deletions, self._name(name), request.login.name
+        deletions, name, actor = self._cloud.deletions, self._user_name(name), request.login.name
         try:
             match action:
                 case "retry":
@@ -78,40 +75,16 @@ class DeletionPages:
         return see_other(request, f"/admin/deletions?done={action}")
 
     async def _start(self, request: WebRequest, name: str, heir: str) -> None:
-        deletions = self.context.cloud.deletions
+        deletions = self._cloud.deletions
         start = deletions.start_group if await self._is_group(request, name) else deletions.start
         await start(name, heir, actor=request.login.name)
 
     async def _is_group(self, request: WebRequest, name: str) -> bool:
         if name == request.login.name:
             raise WebError(409, "You cannot do this with your own account.")
-        return await find_group(self.context.table, name) is not None
-
-    def _name(self, typed: str) -> str:
-        return user_name(typed, self.context.cluster.domains)
-
-    def _page(self, request: WebRequest, template: str, problem: str, **values: Any) -> bytes:
-        if problem:
-            request.setResponseCode(400)
-        return self.context.page(
-            request,
-            f"admin/{template}.html",
-            tab="users",
-            has_tablets=not self.context.cluster.store.url,
-            problem=problem,
-            done=_DONE.get(request.query.text("done", ""), ""),
-            **values,
-        )
+        return await find_group(self._context.table, name) is not None
 
 
 def _text(error: PennCloudError) -> str:
     """Return the error as a sentence. One that is a sentence already can begin with a username."""
     return str(error) if str(error).endswith(".") else sentence(error)
-
-
-def mount(app: Application, context: WebContext) -> None:
-    pages = DeletionPages(context)
-    app.route("/admin/deletions", access="admin")(pages.show)
-    app.route("/admin/deletions/<name>", access="admin")(pages.confirm)
-    app.route("/admin/deletions/<name>", methods=["POST"], access="admin")(pages.start)
-    app.route("/admin/deletions/<name>/<action>", methods=["POST"], access="admin")(pages.change)

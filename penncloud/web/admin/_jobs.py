@@ -5,46 +5,38 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from attrs import define
-
 from penncloud.services.base.job_administration import DataStatus
 from penncloud.services.base.jobs import NoSuchJob
 from penncloud.store.table import Unavailable
-from penncloud.web.core.application import Application, see_other
-from penncloud.web.core.context import WebContext
+from penncloud.web.admin._layout import AdminPages
+from penncloud.web.core.application import see_other
+from penncloud.web.core.endpoints import Paging
 from penncloud.web.core.request import WebRequest
 
 PER_PAGE: Final = 50
 
 
-@define
-class JobPages:
-    context: WebContext
-
+class JobPages(AdminPages):
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
         """Return the table of jobs. The argument `after` is the `position` of a job."""
-        if problem:
-            request.setResponseCode(409)
-        jobs = await self.context.cloud.job_admin.all()
-        after = request.query.text("after", "")
-        following = [job for job in jobs if job.position > after]
-        return self.context.page(
+        jobs = await self._cloud.job_admin.all()
+        page = Paging(request.query.text("after", ""), PER_PAGE).cut(jobs, lambda job: job.position)
+        return self._page(
             request,
-            "admin/jobs.html",
-            tab="jobs",
-            has_tablets=not self.context.cluster.store.url,
-            jobs=following[:PER_PAGE],
+            "jobs",
+            problem,
+            problem_status=409,
+            jobs=page.items,
             counts=Counter(job.state for job in jobs),
             data=await self._data_status(),
-            now=self.context.environment.now(),
-            next=following[PER_PAGE - 1].position if len(following) > PER_PAGE else "",
+            now=self._context.environment.now(),
+            next=page.after,
             done="A frontend tries it now." if request.query.text("done", "") else "",
-            problem=problem,
         )
 
     async def retry(self, request: WebRequest) -> bytes:
         """Retry the job in the form, or without one all failing jobs."""
-        form, jobs = request.form(), self.context.cloud.job_admin
+        form, jobs = request.form(), self._cloud.job_admin
         try:
             if kind := form.text("kind", ""):
                 await jobs.retry(request.login.name, kind, form.text("key", ""))
@@ -56,13 +48,7 @@ class JobPages:
 
     async def _data_status(self) -> DataStatus | None:
         try:
-            nodes = (await self.context.directory.view()).nodes
+            nodes = (await self._context.directory.view()).nodes
         except Unavailable:
             return None  # Jobs run without the coordinators, too.
-        return await self.context.cloud.job_admin.data_status(nodes)
-
-
-def mount(app: Application, context: WebContext) -> None:
-    pages = JobPages(context)
-    app.route("/admin/jobs", access="admin")(pages.show)
-    app.route("/admin/jobs/retry", methods=["POST"], access="admin")(pages.retry)
+        return await self._cloud.job_admin.data_status(nodes)

@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 import re
-from typing import Any, Final
+from typing import Final
 
-from attrs import define, frozen
+from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
-from penncloud.services.mail.administration import (
-    QUEUE_ACTIONS,
-    MailAdministration,
-    QueueAction,
-    queue_position,
-)
+from penncloud.services.mail.administration import QUEUE_ACTIONS, QueueAction, queue_position
 from penncloud.services.mail.headers import parse_headers
 from penncloud.services.mail.queue import Item, NotChanged, Recipient
-from penncloud.web.core.application import Application, see_other
-from penncloud.web.core.context import WebContext
+from penncloud.web.admin._layout import AdminPages
+from penncloud.web.core.application import see_other
+from penncloud.web.core.endpoints import Paging
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
@@ -60,10 +56,8 @@ class _Row:
     reply: str
 
 
-@define
-class MailQueuePages:
-    context: WebContext
-    admin: MailAdministration
+class MailQueuePages(AdminPages):
+    tab = "mail-queue"
 
     async def change(self, request: WebRequest, action: str) -> bytes:
         """Execute an action in `_DONE` on the selected messages."""
@@ -91,37 +85,32 @@ class MailQueuePages:
     async def _change(self, item_id: str, action: QueueAction, user: str, *, notify: bool) -> str:
         """Execute an action. Return the reason if it is not possible."""
         try:
-            await self.admin.change_queued(user, item_id, action, notify=notify)
+            await self._cloud.mail_admin.change_queued(user, item_id, action, notify=notify)
         except NotChanged as error:
             return sentence(error)
         return ""
 
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
         """Return the table of messages, oldest first. The argument `after` is a `queue_position`."""
-        if problem:
-            request.setResponseCode(409)
-        items = await self.admin.waiting()
-        after = request.query.text("after", "")
-        following = [item for item in items if queue_position(item) > after]
-        shown = following[:PER_PAGE]
+        items = await self._cloud.mail_admin.waiting()
+        page = Paging(request.query.text("after", ""), PER_PAGE).cut(items, queue_position)
         count = request.query.integer("count", 0, 0, 10_000)
         done = _DONE.get(request.query.text("done", ""), "")
         return self._page(
             request,
             "mail_queue",
-            rows=await gather(self._row(item) for item in shown),
+            problem,
+            problem_status=409,
+            rows=await gather(self._row(item) for item in page.items),
             total=len(items),
-            now=self.context.environment.now(),
-            next=queue_position(shown[-1]) if len(following) > len(shown) else "",
+            now=self._context.environment.now(),
+            next=page.after,
             done=f"{count} {'message' if count == 1 else 'messages'} {done}" if done else "",
-            problem=problem,
         )
 
     async def _row(self, item: Item) -> _Row:
         try:
-            head = await self.context.cloud.mail.delivery.bodies.read_all(
-                item.message_id, _HEAD_BYTES
-            )
+            head = await self._cloud.mail.bodies.read_all(item.message_id, _HEAD_BYTES)
             subject = parse_headers(head)[0].text("subject")
         except PennCloudError:
             subject = ""  # The other messages are shown nevertheless.
@@ -130,23 +119,8 @@ class MailQueuePages:
             return _Row(item, subject, "", "")
         return _Row(item, subject, explain_delay(recipient), recipient.reply)
 
-    def _page(self, request: WebRequest, template: str, **values: Any) -> bytes:
-        return self.context.page(
-            request,
-            f"admin/{template}.html",
-            tab="mail-queue",
-            has_tablets=not self.context.cluster.store.url,
-            **values,
-        )
-
 
 def explain_delay(recipient: Recipient) -> str:
     """Describe in a sentence why the last attempt for this recipient has failed."""
     reason = _REASONS.get(recipient.status.partition(".")[2], "asked to try again later.")
     return f"{recipient.remote or 'The other server'} {reason}"
-
-
-def mount(app: Application, context: WebContext) -> None:
-    pages = MailQueuePages(context, context.cloud.mail_admin)
-    app.route("/admin/mail-queue", access="admin")(pages.show)
-    app.route("/admin/mail-queue/<action>", methods=["POST"], access="admin")(pages.change)

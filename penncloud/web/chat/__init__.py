@@ -9,7 +9,7 @@ import msgspec
 from penncloud.services.chat.rooms import BadMessage, Chat, is_cursor
 from penncloud.services.identity.sessions import Session
 from penncloud.web.core.application import Application, json_response, see_other
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
@@ -46,22 +46,30 @@ class _Topic:
         return Batch([Event(found.messages[-1].cursor, data)], more)
 
 
-class _ChatPages:
-    def __init__(self, context: WebContext) -> None:
-        self._context = context
-        self._chat = context.cloud.chat
-        context.events.add("chat", _Topic(self._chat))
-
-    async def board(self, request: WebRequest) -> bytes:
-        return await self._page(request)
+class _ChatPages(Pages):
+    async def board(self, request: WebRequest, draft: str = "", problem: str = "") -> bytes:
+        before = _cursor(request.query, "before")
+        found = await self._cloud.chat.latest(before)
+        return self._context.page(
+            request,
+            "chat/board.html",
+            messages=found.messages,
+            more=found.more,
+            before=before,
+            draft=draft,
+            problem=problem,
+            problem_status=422,
+            # A form that is sent twice creates one message.
+            client_id=self._context.environment.entropy(16).hex(),
+        )
 
     async def messages(self, request: WebRequest) -> bytes:
         """Return messages before or after a cursor as JSON."""
         before, after = _cursor(request.query, "before"), _cursor(request.query, "after")
         if after:
-            found = await self._chat.following(after)
+            found = await self._cloud.chat.following(after)
         else:
-            found = await self._chat.latest(before)
+            found = await self._cloud.chat.latest(before)
         return json_response(request, {"messages": found.messages, "more": found.more})
 
     async def post(self, request: WebRequest) -> bytes:
@@ -72,30 +80,14 @@ class _ChatPages:
             form = request.form()
             posted = _NewMessage(form.text("id"), form.text("text", ""))
         try:
-            message = await self._chat.post(request.login.name, posted.text, posted.id)
+            message = await self._cloud.chat.post(request.login.name, posted.text, posted.id)
         except BadMessage as error:
             if is_script:
                 raise WebError(422, str(error)) from error
-            request.setResponseCode(422)
-            return await self._page(request, draft=posted.text, problem=str(error))
+            return await self.board(request, draft=posted.text, problem=str(error))
         if is_script:
             return json_response(request, message)
         return see_other(request, "/chat#end")
-
-    async def _page(self, request: WebRequest, draft: str = "", problem: str = "") -> bytes:
-        before = _cursor(request.query, "before")
-        found = await self._chat.latest(before)
-        return self._context.page(
-            request,
-            "chat/board.html",
-            messages=found.messages,
-            more=found.more,
-            before=before,
-            draft=draft,
-            problem=problem,
-            # A form that is sent twice creates one message.
-            client_id=self._context.environment.entropy(16).hex(),
-        )
 
 
 def _cursor(query: Form, name: str) -> str:
@@ -108,6 +100,7 @@ def _cursor(query: Form, name: str) -> str:
 def mount(app: Application, context: WebContext) -> None:
     pages = _ChatPages(context)
     context.navigation.add("Chat", "/chat", icon="chat")
+    context.events.add("chat", _Topic(context.cloud.chat))
     app.route("/chat")(pages.board)
     app.route("/chat", methods=["POST"])(pages.post)
     app.route("/chat/messages")(pages.messages)

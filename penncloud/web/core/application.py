@@ -39,6 +39,7 @@ from penncloud.web.core.errors import (
     TooSlow,
     WebError,
     sentence,
+    wait_text,
 )
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
 from penncloud.web.core.security import SAFE_METHODS
@@ -339,6 +340,8 @@ class Application(Klein):
                 return WebError(413, "The request is too large.")
             case TooSlow():
                 return WebError(408, "The connection is too slow.")
+            case TooManyAttempts():
+                return WebError(429, wait_text(error))
             case TooManyBodies():
                 return WebError(
                     503,

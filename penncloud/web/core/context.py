@@ -14,7 +14,8 @@ from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.admin import Administration
-from penncloud.services.cluster.cell_browser import RawCells
+from penncloud.services.cluster.cell_browser import CellBrowser
+from penncloud.services.identity.user_names import user_name
 from penncloud.services.previews.renderer import Renderer
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
@@ -52,7 +53,7 @@ class WebContext:
     """The services and the state of a frontend. `dns` checks the addresses of outgoing mail."""
 
     cloud: Cloud
-    raw: RawCells
+    cells: CellBrowser
     directory: ServerDirectory
     administration: Administration
     config: Http
@@ -81,14 +82,26 @@ class WebContext:
     def cluster(self) -> Cluster:
         return self.cloud.cluster
 
-    def page(self, request: WebRequest, template: str, **values: Any) -> bytes:
+    def page(
+        self,
+        request: WebRequest,
+        template: str,
+        problem: str = "",
+        problem_status: int = 400,
+        **values: Any,
+    ) -> bytes:
         """Render a template, such as `mail/list.html`, as the response to `request`.
 
-        Besides `values`, templates can use `session` (or none), `csrf`, `path`,
+        `problem` tells why the user's input was refused. With one, the response has `problem_status`.
+
+        Besides `values`, templates can use `problem`, `session` (or none), `csrf`, `path`,
         `navigation`, `lb_url`, `is_redirected` and `domain`.
         """
+        if problem:
+            request.setResponseCode(problem_status)
         session = request.session
         common: dict[str, Any] = {
+            "problem": problem,
             "session": session,
             "csrf": request.csrf,
             "path": request.path.decode("utf-8", "replace"),
@@ -100,3 +113,15 @@ class WebContext:
         }
         request.setHeader(b"content-type", b"text/html; charset=utf-8")
         return self.templates.get_template(template).render(common | values).encode()
+
+
+class Pages:
+    """Base class of related routes. The `mount` of their package gives them their addresses."""
+
+    def __init__(self, context: WebContext) -> None:
+        self._context = context
+        self._cloud = context.cloud
+
+    def _user_name(self, typed: str) -> str:
+        """Return the name of a user or group for a name or mail address as somebody has typed it."""
+        return user_name(typed, self._context.cluster.domains)

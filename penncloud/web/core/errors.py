@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import ClassVar
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.throttle import TooManyAttempts
 
 
 class WebError(PennCloudError):
@@ -40,3 +42,12 @@ def sentence(error: Exception) -> str:
     """Return the text of an error as a sentence."""
     text = str(error)
     return text[:1].upper() + text[1:].rstrip(".") + "."
+
+
+def wait_text(error: TooManyAttempts) -> str:
+    minutes = math.ceil(error.wait_s / 60)
+    if minutes > 120:
+        wait = f"{math.ceil(minutes / 60)} hours"
+    else:
+        wait = "1 minute" if minutes == 1 else f"{minutes} minutes"
+    return f"Too many attempts. Please try again in {wait}."

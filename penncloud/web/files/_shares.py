@@ -118,8 +118,6 @@ class ShareDialog:
         links = [link for link in await shares.links() if link.entry_id == entry.id]
         shared_with = {grant.user for grant in grants}
         users = await self._context.cloud.accounts.find_names("", _SUGGESTED_USERS)
-        if problem and request.wants_page:
-            request.setResponseCode(409)
         return self._context.page(
             request,
             "files/share.html" if request.wants_page else "files/share-content.html",
@@ -132,6 +130,7 @@ class ShareDialog:
             users=[name for name in users if name not in {request.login.name, *shared_with}],
             now=self._context.environment.now(),
             problem=problem,
+            problem_status=409 if request.wants_page else 200,
             # After an error, the form keeps what was entered.
             user=form.text("user", "") if problem else "",
             can_edit=bool(problem) and form.text("role", "") == "edit",
@@ -226,7 +225,9 @@ class LinkPages:
         return await self._tokens.read("link", cookie) == _unlocked(opened.link)
 
     def _password_page(self, request: WebRequest, opened: OpenLink, problem: str = "") -> bytes:
-        return self._page(request, opened, "password", opened.entry, problem=problem)
+        return self._page(
+            request, opened, "password", opened.entry, problem=problem, problem_status=200
+        )
 
     async def _folder_page(
         self, request: WebRequest, opened: OpenLink, tree: FileTree, folder: Folder, entry: Entry
@@ -254,9 +255,9 @@ class LinkPages:
         )
 
     def _page(
-        self, request: WebRequest, opened: OpenLink, kind: str, entry: Entry, **values: object
+        self, request: WebRequest, opened: OpenLink, kind: str, entry: Entry, **values: Any
     ) -> bytes:
-        common: dict[str, object] = {"problem": "", "stored": 0, "crumbs": [], "cursor": None}
+        common: dict[str, Any] = {"stored": 0, "crumbs": [], "cursor": None}
         return self._context.page(
             request,
             "files/link.html",

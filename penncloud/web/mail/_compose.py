@@ -214,6 +214,7 @@ class ComposePages:
             attachments=[each for each in attachments if each.content_id not in images],
             images=[each for each in attachments if each.content_id in images],
             problem=problem,
+            problem_status=422,
             is_locked=draft.kind == "reply" and not is_unlocked,
             senders=own or await local_delivery.sender_addresses(user),
             max_bytes=max_attachment_bytes(self._context.cluster.max_message_bytes),
@@ -365,7 +366,6 @@ class ComposePages:
     ) -> bytes:
         if not request.wants_page:
             raise WebError(422, sentence(problem))
-        request.setResponseCode(422)
         return await self._page(request, draft, stored, sentence(problem))
 
     def _write(self, message: OutgoingMessage) -> AsyncIterator[bytes]:

@@ -55,6 +55,7 @@ class SearchPages:
             await mailbox.overview(),
             query=text,
             problem=problem,
+            problem_status=200,
             notes=notes,
             result=result,
             is_first_page=before is None,

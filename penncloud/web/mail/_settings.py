@@ -39,8 +39,6 @@ class SettingsPages:
     _local_delivery: LocalDelivery
 
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
-        if problem:
-            request.setResponseCode(409)
         mailbox = self._local_delivery.mailbox(request.login.name)
         settings = await mailbox.settings.read()
         vacation = settings.vacation
@@ -56,6 +54,7 @@ class SettingsPages:
             is_away=vacation is not None and today < vacation.until,
             last_day=datetime.fromtimestamp(last_day, UTC).date().isoformat(),
             problem=problem,
+            problem_status=409,
             max_chars=MAX_NAME_CHARS,
             max_text_chars=_MAX_TEXT_CHARS,
             max_sender_name_chars=MAX_SENDER_NAME_CHARS,

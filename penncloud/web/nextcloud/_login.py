@@ -128,7 +128,5 @@ class LoginPages:
         return []
 
     def _page(self, request: WebRequest, **values: Any) -> bytes:
-        if values.get("problem"):
-            request.setResponseCode(400)
-        common = {"app": "", "action": "", "token": "", "problem": "", "is_connected": False}
+        common: dict[str, Any] = {"app": "", "action": "", "token": "", "is_connected": False}
         return self._context.page(request, "account/connect_app.html", **common | values)
