@@ -8,13 +8,10 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from attrs import frozen
 from msgspec.structs import replace
 from werkzeug.routing import BaseConverter
 
-from penncloud.services.cluster.admin import Administration
 from penncloud.services.mail.folders import INBOX, TRASH
-from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import MAX_UID, SEEN
 from penncloud.services.mail.mailbox_reader import NoSuchEntry
 from penncloud.services.mail.mailbox_upgrade import find_converted
@@ -23,6 +20,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
+from penncloud.web.mail import MailPages, folder_path
 
 _POSITION: Final = "[0-9a-f]{16}"
 # One form deletes at most the messages of one page.
@@ -41,7 +39,7 @@ class _Position(BaseConverter):
 
 def mount(app: Application, context: WebContext) -> None:
     app.url_map.converters.update(box=_Box, position=_Position)
-    pages = _OldPages(context, context.administration)
+    pages = _OldPages(context)
     app.route("/admin/servers.json", access="admin")(pages.servers)
     for page in ("", "/html", "/raw", "/reply", "/forward", "/attachments/<int:number>"):
         app.route(f"/mail/<box:box>/<position:message>{page}")(pages.redirect)
@@ -50,13 +48,9 @@ def mount(app: Application, context: WebContext) -> None:
     app.route("/mail/delete", methods=["POST"])(pages.delete_many)
 
 
-@frozen
-class _OldPages:
-    _context: WebContext
-    _administration: Administration
-
+class _OldPages(MailPages):
     async def servers(self, request: WebRequest) -> bytes:
-        overview = await self._administration.overview()
+        overview = await self._context.administration.overview()
         freshness = f"Stale: {overview.age_s:.0f} seconds old." if overview.stale else "Live."
         servers = [replace(server, proxy_token="") for server in overview.servers]
         return json_response(
@@ -67,7 +61,7 @@ class _OldPages:
         """Lead to the same page of a message at its present address, or else to its folder."""
         found = await self._find(request, box, message)
         if found is None:
-            return see_other(request, _box_path(box))
+            return see_other(request, folder_path(box))
         page = request.path.decode("ascii", "replace").partition(message)[2]
         return see_other(request, f"/mail/{found[0]}/{found[1]}{page}")
 
@@ -82,7 +76,7 @@ class _OldPages:
 
     async def delete(self, request: WebRequest, box: str, message: str) -> bytes:
         await self._move_to_trash(request, *await self._require(request, box, message))
-        return see_other(request, _box_path(box))
+        return see_other(request, folder_path(box))
 
     async def delete_many(self, request: WebRequest) -> bytes:
         """Delete the messages in the fields `stamp` (0.1) and `uid` (0.2). Unknown ones are ignored."""
@@ -94,7 +88,7 @@ class _OldPages:
         for message in messages:
             if found := await self._find(request, box, message):
                 await self._move_to_trash(request, *found)
-        return see_other(request, _box_path(box))
+        return see_other(request, folder_path(box))
 
     async def _move_to_trash(self, request: WebRequest, folder_id: str, uid: int) -> None:
         if folder_id != TRASH:
@@ -119,13 +113,6 @@ class _OldPages:
             return None
         return box, int(message)
 
-    def _mailbox(self, request: WebRequest) -> Mailbox:
-        return self._context.cloud.mail.delivery.mailbox(request.login.name)
-
 
 def _is_valid(message: str) -> bool:
     return bool(re.fullmatch(_POSITION, message)) or 0 < (parse_number(message) or 0) <= MAX_UID
-
-
-def _box_path(box: str) -> str:
-    return "/mail" if box == INBOX else f"/mail/{box}"

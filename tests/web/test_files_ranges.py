@@ -12,6 +12,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from twisted.web.http_headers import Headers
 
 from penncloud.services.base.http_dates import http_date
+from penncloud.services.base.media_types import media_type
 from penncloud.web.core.conditions import is_cached
 from penncloud.web.core.security import download_type
 from penncloud.web.files._downloads import (
@@ -21,7 +22,7 @@ from penncloud.web.files._downloads import (
     is_unmodified,
     parse_range,
 )
-from penncloud.web.files._entries import icon, inline_type, media_type
+from penncloud.web.files._entries import icon, inline_type
 
 
 class Ranges(SynchronousTestCase):

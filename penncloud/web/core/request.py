@@ -15,7 +15,8 @@ By default, Twisted receives the whole body of any client before it looks for a 
 from __future__ import annotations
 
 from base64 import b64decode
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, Callable
+from contextlib import aclosing
 from http import HTTPStatus
 from io import BytesIO
 from typing import Any, AnyStr, Final, TypeVar
@@ -194,6 +195,16 @@ class WebRequest(Request):
         await self._flow_control.wait()
         if self._disconnected:
             raise ClientGone("the client closed the connection")
+
+    async def send_all(self, pieces: AsyncGenerator[bytes, None]) -> None:
+        """Send the rest of the response and complete it. Raises ClientGone.
+
+        The headers are sent with the first piece, so an earlier error can still set the status.
+        """
+        async with aclosing(pieces):
+            async for piece in pieces:
+                await self.send(piece)
+        self.finish()
 
     def finish(self) -> None:
         """Complete the response."""

@@ -7,7 +7,7 @@
 - `_uploads.py`: uploads in one request
 - `_tus.py`: resumable uploads
 - `_shares.py`, `_api.py`: sharing with others, also in the JSON API, and the public pages of links
-- `_zip.py`, `_zip_format.py`: downloads of folders and selections
+- `_zip.py`: downloads of folders and selections
 - `_trash.py`, `_search.py`: the pages "Trash", "Recent" and search results
 - `_details.py`: details of a file or folder, the versions of a file, and the page "Storage"
 """
@@ -27,16 +27,9 @@ from penncloud.web.files._actions import Actions
 from penncloud.web.files._api import api
 from penncloud.web.files._details import Details
 from penncloud.web.files._downloads import send_content
-from penncloud.web.files._entries import (
-    describe,
-    has_thumbnail,
-    icon,
-    media_type,
-    url_of,
-    with_error_responses,
-)
+from penncloud.web.files._entries import describe, has_thumbnail, icon, url_of, with_error_responses
 from penncloud.web.files._live import ShareTopic
-from penncloud.web.files._previews import MAX_TEXT_BYTES, Previews
+from penncloud.web.files._previews import MAX_TEXT_BYTES, picture_response, viewer_page
 from penncloud.web.files._search import SearchPages
 from penncloud.web.files._shares import LinkPages, ShareDialog, parse_day
 from penncloud.web.files._trash import TrashActions
@@ -46,44 +39,43 @@ from penncloud.web.files._zip import ZipDownloads
 
 __all__ = [
     "MAX_TEXT_BYTES",
-    "Previews",
     "aborted_on_error",
     "describe",
     "has_thumbnail",
     "icon",
-    "media_type",
     "mount",
     "parse_day",
+    "picture_response",
     "send_content",
     "url_of",
+    "viewer_page",
 ]
 
 
 def mount(app: Application, context: WebContext) -> None:
-    files = context.cloud.files
     context.navigation.add("Files", "/files", icon="files")
     # Pages reload the list of files after changes by other tabs and devices.
     context.events.add("files", RowHint(lambda session: files_row(session.name)))
-    context.events.add("share", ShareTopic(files))
+    context.events.add("share", ShareTopic(context.cloud.files))
 
     def route(url: str, function: Callable[..., Awaitable[bytes | None]], **options: Any) -> None:
         app.route(url, **options)(with_error_responses(function))
 
-    actions = Actions(context, files)
-    route("/files/", actions.root)
+    actions = Actions(context)
+    route("/files/", actions.path)
     route("/files/<path:path>", actions.path)
     route("/file/list", actions.listing)
     route("/file/entry", actions.entry)
-    search = SearchPages(context, files)
+    search = SearchPages(context)
     route("/file/search", search.search)
     route("/file/recent", search.recent)
-    details = Details(context, files)
+    details = Details(context)
     route("/file/details", details.page)
     route("/file/version", details.version)
     route("/file/storage", details.storage)
-    trash = TrashActions(context, files)
+    trash = TrashActions(context)
     route("/file/trash", trash.page)
-    zips = ZipDownloads(files)
+    zips = ZipDownloads(context)
     route("/file/zip", zips.folder)
     for name, action in (
         ("folder", actions.create_folder),
@@ -104,15 +96,15 @@ def mount(app: Application, context: WebContext) -> None:
 
     api.mount(app, context)
     sharing_route = partial(app.route, errors={FilesError: 404})
-    dialog = ShareDialog(context, files)
+    dialog = ShareDialog(context)
     sharing_route("/file/share")(dialog.show)
     sharing_route("/file/share", methods=["POST"])(dialog.change)
-    links = LinkPages(context, files)
-    sharing_route("/s/<token>", access="public")(links.root)
+    links = LinkPages(context)
+    sharing_route("/s/<token>", access="public")(links.path)
     sharing_route("/s/<token>/<path:path>", access="public")(links.path)
     sharing_route("/s/<token>/unlock", methods=["POST"], access="public")(links.unlock)
 
-    uploads = Uploads(files)
+    uploads = Uploads(context)
     limit = context.config.max_upload_bytes
     data: dict[str, Any] = {"streamed": True, "max_body_bytes": limit}
     route("/file/content", uploads.put, methods=["PUT"], **data)
@@ -120,7 +112,7 @@ def mount(app: Application, context: WebContext) -> None:
     route("/file/upload", uploads.form, **form)
     sharing_route("/s/<token>/upload", access="public", **form)(links.upload)
 
-    tus = Tus(files, actions, limit)
+    tus = Tus(context, actions)
     app.route("/files/tus", methods=["OPTIONS"], programs=True)(tus.options)
     route("/files/tus/<upload_id>", tus.status, methods=["HEAD"], programs=True)
     route("/files/tus/<upload_id>", tus.cancel, methods=["DELETE"], programs=True)

@@ -9,7 +9,6 @@ from penncloud.services.base.concurrency import both
 from penncloud.services.files.entries import ROOT, FilesError, Folder, NoSuchEntry, TooDeep
 from penncloud.services.files.file_tree import BatchResult
 from penncloud.services.files.home import Home
-from penncloud.services.files.service import Files
 from penncloud.services.files.sorting import KnownOrders, Order, list_sorted
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import WebContext
@@ -18,6 +17,7 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import Arguments, read_arguments
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import (
+    FilePages,
     breadcrumbs,
     describe,
     describe_error,
@@ -25,7 +25,7 @@ from penncloud.web.files._entries import (
     upload_id,
     url_of,
 )
-from penncloud.web.files._previews import Previews
+from penncloud.web.files._previews import requested_preview
 
 # Entries of a page. Scripts load more while the user scrolls.
 PAGE_ENTRIES: Final = 200
@@ -33,20 +33,15 @@ PAGE_ENTRIES: Final = 200
 _MAX_UNDONE: Final = 50
 
 
-class Actions:
+class Actions(FilePages):
     """Routes `/files/...` and `/file/...`, except uploads."""
 
-    def __init__(self, context: WebContext, files: Files) -> None:
-        self._context = context
-        self._files = files
-        self._previews = Previews(context)
+    def __init__(self, context: WebContext) -> None:
+        super().__init__(context)
         self._orders = KnownOrders()
 
-    async def root(self, request: WebRequest) -> bytes | None:
-        return await self.path(request, "")
-
-    async def path(self, request: WebRequest, path: str) -> bytes | None:
-        home = self._files.home(request.login.name)
+    async def path(self, request: WebRequest, path: str = "") -> bytes | None:
+        home = self._home(request)
         try:
             found = await home.resolve(names_of(path))
         except (NoSuchEntry, TooDeep) as error:
@@ -56,8 +51,9 @@ class Actions:
         if path.endswith("/"):
             raise WebError(404, "There is no such folder.")
         folder = tuple(names_of(path)[:-1])
-        preview = await self._previews.respond(
-            request, home, found, describe(found, folder), url_of(folder)
+        file = describe(found, folder)
+        preview = await requested_preview(
+            self._context, request, home, found, file, folder_url=url_of(folder)
         )
         if preview is not None:
             return preview
@@ -106,16 +102,13 @@ class Actions:
                 known=self._orders,
                 user=request.login.name,
             ),
-            self._files.shares(request.login.name).shared_ids(),
+            self._cloud.files.shares(request.login.name).shared_ids(),
         )
         entries = [
             describe(entry, folder.names, is_shared=entry.id in shared_ids)
             for entry in listing.entries
         ]
         return entries, listing.cursor or ""
-
-    def _home(self, request: WebRequest) -> Home:
-        return self._files.home(request.login.name)
 
     async def listing(self, request: WebRequest) -> bytes:
         """Return some entries of a folder as JSON."""

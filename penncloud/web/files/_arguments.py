@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from penncloud.services.files.entries import ROOT, Folder, NoSuchEntry
+from penncloud.services.files.entries import ROOT, Entry, Folder, NoSuchEntry
 from penncloud.services.files.file_tree import Item
 from penncloud.services.files.home import Home
 from penncloud.web.core.errors import WebError
@@ -75,6 +75,14 @@ def read_arguments(request: WebRequest, max_items: int = MAX_ITEMS) -> Arguments
     if len(arguments.items) > max_items or len(arguments.ids) > max_items:
         raise WebError(400, f"At most {max_items} files and folders can be selected at a time.")
     return arguments
+
+
+async def existing_entry(home: Home, folder_id: str, name: str) -> Entry:
+    """Return a file or folder. Raises NoSuchEntry."""
+    entry = await home.find(folder_id, name)
+    if entry is None:
+        raise NoSuchEntry(f"“{name}” does not exist")
+    return entry
 
 
 async def folder_at(home: Home, path: str) -> str:

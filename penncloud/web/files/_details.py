@@ -6,25 +6,19 @@ from urllib.parse import urlencode
 
 from penncloud.services.files.entries import Entry, Folder, NoSuchEntry
 from penncloud.services.files.home import Home
-from penncloud.services.files.service import Files
 from penncloud.web.core.application import see_other
-from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
 from penncloud.web.files._downloads import send_content
-from penncloud.web.files._entries import describe, kind_text, url_of
+from penncloud.web.files._entries import FilePages, describe, kind_text, url_of
 
 
-class Details:
+class Details(FilePages):
     """Routes `/file/details` and `/file/storage`, and those for versions."""
-
-    def __init__(self, context: WebContext, files: Files) -> None:
-        self._context = context
-        self._files = files
 
     async def page(self, request: WebRequest) -> bytes:
         """Return the page of the entry `name` in `folder`."""
-        home = self._files.home(request.login.name)
+        home = self._home(request)
         folder, entry = await _find(request, home)
         versions = await home.versions(entry)
         owner = (await home.lookup(folder.names[:1])).owner or entry.owner
@@ -46,7 +40,7 @@ class Details:
 
     async def version(self, request: WebRequest) -> bytes | None:
         """Send an earlier version of a file."""
-        home = self._files.home(request.login.name)
+        home = self._home(request)
         number = request.query.integer("number", 0, 1, 2**63 - 1)
         _, entry = await _find(request, home)
         for version in await home.versions(entry):
@@ -60,7 +54,7 @@ class Details:
         """Restore an earlier version, and return to the page."""
         arguments = read_arguments(request)
         number = request.form().integer("number", 0, 1, 2**63 - 1)
-        home = self._files.home(request.login.name)
+        home = self._home(request)
         await home.restore_version(arguments.single(), number)
         query = {"folder": arguments.folder, "name": arguments.name, "restored": "1"}
         return see_other(request, f"/file/details?{urlencode(query)}")
@@ -70,13 +64,13 @@ class Details:
         arguments = read_arguments(request)
         form = request.form()
         number = None if form.text("number") == "all" else form.integer("number", 0, 1, 2**63 - 1)
-        await self._files.home(request.login.name).delete_versions(arguments.single(), number)
+        await self._home(request).delete_versions(arguments.single(), number)
         query = {"folder": arguments.folder, "name": arguments.name, "deleted": "1"}
         return see_other(request, f"/file/details?{urlencode(query)}")
 
     async def storage(self, request: WebRequest) -> bytes:
         """Return the page that shows what takes the user's space."""
-        use = await self._files.tree(request.login.name).space.use()
+        use = await self._cloud.files.tree(request.login.name).space.use()
         deleted = bool(request.query.text("deleted", ""))
         return self._context.page(
             request, "files/storage.html", path="/files", use=use, deleted=deleted
@@ -84,7 +78,7 @@ class Details:
 
     async def delete_all(self, request: WebRequest) -> bytes:
         """Delete the earlier versions of all files of the user."""
-        await self._files.tree(request.login.name).space.delete_all_versions()
+        await self._cloud.files.tree(request.login.name).space.delete_all_versions()
         return see_other(request, "/file/storage?deleted=1")
 
 

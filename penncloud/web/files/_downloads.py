@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from contextlib import aclosing
 from typing import Final
 from urllib.parse import quote
 
@@ -54,11 +53,7 @@ async def send_content(
         request.write(b"")
         request.finish()
         return
-    async with aclosing(home.read(entry, requested.start, requested.length)) as pieces:
-        # The headers are sent with the first piece, so an earlier error can still set the status.
-        async for piece in pieces:
-            await request.send(piece)
-    request.finish()
+    await request.send_all(home.read(entry, requested.start, requested.length))
 
 
 def _set_headers(request: WebRequest, entry: Entry, etag: str, view: bool) -> None:

@@ -11,7 +11,7 @@ from urllib.parse import quote, urlencode
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
 from penncloud.services.base.blobs import UploadExpired
-from penncloud.services.base.media_types import media_type as media_type  # noqa: PLC0414
+from penncloud.services.base.media_types import media_type
 from penncloud.services.files.entries import (
     BadName,
     Changed,
@@ -23,8 +23,10 @@ from penncloud.services.files.entries import (
     NoSuchEntry,
     TooDeep,
 )
+from penncloud.services.files.home import Home
 from penncloud.services.files.partial_uploads import ContinuedElsewhere, NoSuchUpload
 from penncloud.web.core.application import json_response
+from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.rendering import iso_time, time_text
 from penncloud.web.core.request import WebRequest
@@ -71,6 +73,11 @@ _KINDS: Final = {
     "video": "Video",
     "archive": "Archive",
 }
+
+
+class FilePages(Pages):
+    def _home(self, request: WebRequest) -> Home:
+        return self._cloud.files.home(request.login.name)
 
 
 # Addresses

@@ -27,78 +27,75 @@ from penncloud.web.files._entries import viewer_kind
 MAX_TEXT_BYTES: Final = render_child.MAX_TEXT_BYTES
 
 
-class Previews:
-    def __init__(self, context: WebContext) -> None:
-        self._context = context
-        self._pictures = Pictures(context.table, context.renderer)
+async def requested_preview(
+    context: WebContext,
+    request: WebRequest,
+    home: Home | FileTree,
+    entry: Entry,
+    file: dict[str, Any],
+    *,
+    folder_url: str,
+) -> bytes | None:
+    """Return the thumbnail, picture or page that the query string names, or None if it names none.
 
-    async def respond(
-        self,
-        request: WebRequest,
-        home: Home | FileTree,
-        entry: Entry,
-        file: dict[str, Any],
-        folder_url: str,
-    ) -> bytes | None:
-        """Return the thumbnail, picture or page that the query string names, or None if it names none.
+    `file` is the description of `entry`, a file of `home`, and `folder_url` leads back to its folder.
+    """
+    query = request.query
+    if query.text("preview", ""):
+        content = home.read(entry, 0, MAX_TEXT_BYTES)
+        return await viewer_page(context, request, file, folder_url, content)
+    kinds: tuple[Literal["thumbnail", "picture"], ...] = ("thumbnail", "picture")
+    for kind in kinds:
+        if blob_id := query.text(kind, ""):
+            if blob_id != entry.blob.id:
+                raise WebError(404, "This file has been changed.")
+            return await picture_response(context, request, home, entry, kind)
+    return None
 
-        `file` is the description of `entry`, a file of `home`, and `folder_url` leads back to its folder.
-        """
-        query = request.query
-        if query.text("preview", ""):
-            content = home.read(entry, 0, MAX_TEXT_BYTES)
-            return await self.viewer(request, file, folder_url, content)
-        kinds: tuple[Literal["thumbnail", "picture"], ...] = ("thumbnail", "picture")
-        for kind in kinds:
-            if blob_id := query.text(kind, ""):
-                if blob_id != entry.blob.id:
-                    raise WebError(404, "This file has been changed.")
-                return await self.picture(request, home, entry, kind)
-        return None
 
-    async def picture(
-        self,
-        request: WebRequest,
-        home: Home | FileTree,
-        entry: Entry,
-        kind: Literal["thumbnail", "picture"],
-    ) -> bytes:
-        """Respond with a picture of a file, see `Pictures`."""
-        # The address contains the id of the content, so the response never changes.
-        caching = {"cache-control": "private, max-age=31536000, immutable"}
-        try:
-            picture = await self._pictures.get(_client(request), home, entry, kind)
-        except CannotRender as error:
-            raise WebError(404, f"There is no preview: {error}.", caching) from error
-        request.setHeader("cache-control", caching["cache-control"])
-        request.setHeader("content-type", "image/webp")
-        return picture
+async def picture_response(
+    context: WebContext,
+    request: WebRequest,
+    home: Home | FileTree,
+    entry: Entry,
+    kind: Literal["thumbnail", "picture"],
+) -> bytes:
+    """Respond with a picture of a file, see `Pictures`."""
+    # The address contains the id of the content, so the response never changes.
+    caching = {"cache-control": "private, max-age=31536000, immutable"}
+    pictures = Pictures(context.table, context.renderer)
+    try:
+        picture = await pictures.get(_client(request), home, entry, kind)
+    except CannotRender as error:
+        raise WebError(404, f"There is no preview: {error}.", caching) from error
+    request.setHeader("cache-control", caching["cache-control"])
+    request.setHeader("content-type", "image/webp")
+    return picture
 
-    async def viewer(
-        self,
-        request: WebRequest,
-        file: dict[str, Any],
-        folder_url: str,
-        content: AsyncGenerator[bytes, None],
-    ) -> bytes:
-        """Return the page of a file. `content` yields its first `MAX_TEXT_BYTES`, and is read for texts."""
-        kind, text = viewer_kind(file["name"]), Markup("")
-        if kind in ("text", ""):
-            with suppress(CannotRender):  # It is not a text.
-                html = await self._context.renderer.render(
-                    _client(request), "text", file["url"], content
-                )
-                text = Markup(html.decode())
-            kind = "text" if text else ""
-        return self._context.page(
-            request,
-            "files/preview.html",
-            file=file,
-            folder_url=folder_url,
-            kind=kind,
-            text=text,
-            is_cut=file["size"] > MAX_TEXT_BYTES,
-        )
+
+async def viewer_page(
+    context: WebContext,
+    request: WebRequest,
+    file: dict[str, Any],
+    folder_url: str,
+    content: AsyncGenerator[bytes, None],
+) -> bytes:
+    """Return the page of a file. `content` yields its first `MAX_TEXT_BYTES`, and is read for texts."""
+    kind, text = viewer_kind(file["name"]), Markup("")
+    if kind in ("text", ""):
+        with suppress(CannotRender):  # It is not a text.
+            html = await context.renderer.render(_client(request), "text", file["url"], content)
+            text = Markup(html.decode())
+        kind = "text" if text else ""
+    return context.page(
+        request,
+        "files/preview.html",
+        file=file,
+        folder_url=folder_url,
+        kind=kind,
+        text=text,
+        is_cut=file["size"] > MAX_TEXT_BYTES,
+    )
 
 
 def _client(request: WebRequest) -> str:

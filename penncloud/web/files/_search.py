@@ -5,22 +5,16 @@ from __future__ import annotations
 from typing import Any, Final
 
 from penncloud.services.files.entries import Entry, Folder
-from penncloud.services.files.service import Files
-from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
-from penncloud.web.files._entries import describe, url_of
+from penncloud.web.files._entries import FilePages, describe, url_of
 
 _MAX_RESULTS: Final = 100
 _MAX_RECENT: Final = 50
 _MAX_QUERY_CHARS: Final = 255
 
 
-class SearchPages:
+class SearchPages(FilePages):
     """Routes `/file/search` and `/file/recent`."""
-
-    def __init__(self, context: WebContext, files: Files) -> None:
-        self._context = context
-        self._files = files
 
     async def search(self, request: WebRequest) -> bytes:
         """Return the page with the files whose names contain the words of `q`.
@@ -28,7 +22,7 @@ class SearchPages:
         Scripts show a part of this page while the user types.
         """
         query = request.query.text("q", "")[:_MAX_QUERY_CHARS]
-        found = await self._files.home(request.login.name).search(query, _MAX_RESULTS)
+        found = await self._home(request).search(query, _MAX_RESULTS)
         return self._context.page(
             request,
             "files/search.html",
@@ -40,7 +34,7 @@ class SearchPages:
 
     async def recent(self, request: WebRequest) -> bytes:
         """Return the page with the files that were uploaded or changed last."""
-        home = self._files.home(request.login.name)
+        home = self._home(request)
         entries = [_with_folder(*each) for each in await home.recent_uploads(_MAX_RECENT)]
         return self._context.page(request, "files/recent.html", path="/files", entries=entries)
 

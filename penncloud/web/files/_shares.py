@@ -8,15 +8,12 @@ from datetime import date
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from attrs import define, field
 from msgspec import UNSET
 
 from penncloud.services.base.natural_order import natural_key
-from penncloud.services.base.signed_tokens import SignedTokens
-from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
-from penncloud.services.files.entries import Entry, FilesError, Folder, NoSuchEntry
+from penncloud.services.base.throttle import Limit, TooManyAttempts
+from penncloud.services.files.entries import Entry, FilesError, Folder
 from penncloud.services.files.file_tree import FileTree
-from penncloud.services.files.service import Files
 from penncloud.services.files.shares import Link, OpenLink
 from penncloud.services.files.sorting import KnownOrders, list_sorted
 from penncloud.services.files.uploads import VISITOR
@@ -26,9 +23,10 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
+from penncloud.web.files._arguments import existing_entry
 from penncloud.web.files._downloads import send_content
-from penncloud.web.files._entries import describe, names_of, url_of
-from penncloud.web.files._previews import Previews
+from penncloud.web.files._entries import FilePages, describe, names_of, url_of
+from penncloud.web.files._previews import requested_preview
 from penncloud.web.files._uploads import FormUpload
 from penncloud.web.files._zip import send_zip
 
@@ -39,15 +37,11 @@ _SUGGESTED_USERS: Final = 200
 _PASSWORD_LIMIT: Final = Limit("link-password", events=10, window_s=600)
 
 
-class ShareDialog:
+class ShareDialog(FilePages):
     """Route `/file/share`: with whom a file or folder is shared, and changes of that.
 
     Scripts receive only the content of the dialog, and browsers without scripts a page.
     """
-
-    def __init__(self, context: WebContext, files: Files) -> None:
-        self._context = context
-        self._files = files
 
     async def show(self, request: WebRequest) -> bytes:
         return await self._respond(request, request.query)
@@ -64,8 +58,8 @@ class ShareDialog:
         return await self._respond(request, form)
 
     async def _change(self, request: WebRequest, form: Form) -> None:
-        owner, sharing = request.login.name, self._context.cloud.sharing
-        shares = self._files.shares(owner)
+        owner, sharing = request.login.name, self._cloud.sharing
+        shares = self._cloud.files.shares(owner)
         password, can_upload = form.text("password", ""), form.text("access", "") == "upload"
         match form.text("do"):
             case "share":
@@ -75,7 +69,7 @@ class ShareDialog:
                     raise WebError(400, "Enter a username.")
                 await sharing.share(owner, entry, users, can_edit=form.text("role", "") == "edit")
             case "unshare":
-                user = self._context.cloud.mail.delivery.user_name(form.text("user", ""))
+                user = self._user_name(form.text("user", ""))
                 await shares.unshare((await self._entry(request, form)).id, user)
             case "create-link":
                 await sharing.create_link(
@@ -99,25 +93,21 @@ class ShareDialog:
                 raise WebError(400, "Unknown action.")
 
     async def _entry(self, request: WebRequest, form: Form) -> Entry:
-        home = self._files.home(request.login.name)
-        entry = await home.find(form.text("folder"), form.text("name"))
-        if entry is None:
-            raise NoSuchEntry(f"“{form.text('name')}” does not exist")
-        return entry
+        return await existing_entry(self._home(request), form.text("folder"), form.text("name"))
 
     async def _respond(self, request: WebRequest, form: Form, problem: str = "") -> bytes:
-        home = self._files.home(request.login.name)
+        home = self._home(request)
         entry = await self._entry(request, form)
         folder = await home.folder(entry.folder)
         owner = entry.owner
         if folder.names:
             # Another user may share a parent folder, and then owns everything in it.
             owner = (await home.lookup(folder.names[:1])).owner
-        shares = self._files.shares(request.login.name)
+        shares = self._cloud.files.shares(request.login.name)
         grants = [grant for grant in await shares.grants() if grant.entry_id == entry.id]
         links = [link for link in await shares.links() if link.entry_id == entry.id]
         shared_with = {grant.user for grant in grants}
-        users = await self._context.cloud.accounts.find_names("", _SUGGESTED_USERS)
+        users = await self._cloud.accounts.find_names("", _SUGGESTED_USERS)
         return self._context.page(
             request,
             "files/share.html" if request.wants_page else "files/share-content.html",
@@ -137,38 +127,26 @@ class ShareDialog:
         )
 
 
-@define
-class LinkPages:
+class LinkPages(FilePages):
     """Pages of links. Visitors need no account."""
 
-    _context: WebContext
-    _files: Files
-    _tokens: SignedTokens = field(init=False)
-    _previews: Previews = field(init=False)
-    _throttle: Throttle = field(init=False)
-    _orders: KnownOrders = field(init=False, factory=KnownOrders)
+    def __init__(self, context: WebContext) -> None:
+        super().__init__(context)
+        self._orders = KnownOrders()
 
-    def __attrs_post_init__(self) -> None:
-        self._tokens = self._context.cloud.authenticator.tokens
-        self._previews = Previews(self._context)
-        self._throttle = self._context.cloud.throttle
-
-    async def root(self, request: WebRequest, token: str) -> bytes | None:
-        return await self.path(request, token, "")
-
-    async def path(self, request: WebRequest, token: str, path: str) -> bytes | None:
+    async def path(self, request: WebRequest, token: str, path: str = "") -> bytes | None:
         """Show a file or folder. With `?download=1` or `?view=1`, send its content."""
-        opened = await self._open(token)
+        opened = await self._cloud.files.open_link(token)
         wants_view = bool(request.query.text("view", ""))
         wants_content = wants_view or bool(request.query.text("download", ""))
         if not await self._is_unlocked(request, opened):
             if wants_content:
                 raise WebError(403, "Enter the password of the link first.")
             return self._password_page(request, opened)
-        tree = self._files.tree(opened.owner)
-        folder, found = await tree.walk(names_of(path), opened.entry.id)
-        entry = found or opened.entry
+        tree = self._cloud.files.tree(opened.owner)
         names = names_of(path)
+        folder, found = await tree.walk(names, opened.entry.id)
+        entry = found or opened.entry
         if opened.link.can_upload:
             if names:
                 raise WebError(404, "This page does not exist.")
@@ -179,7 +157,9 @@ class LinkPages:
                 return None
             file = _describe(opened, entry, names[:-1])
             folder_url = f"/s/{token}/{_path(tuple(names[:-1]))}".rstrip("/")
-            preview = await self._previews.respond(request, tree, entry, file, folder_url)
+            preview = await requested_preview(
+                self._context, request, tree, entry, file, folder_url=folder_url
+            )
             if preview is not None:
                 return preview
             return self._page(request, opened, "file", entry, file=file)
@@ -190,39 +170,38 @@ class LinkPages:
 
     async def unlock(self, request: WebRequest, token: str) -> bytes:
         """Check the password of a link."""
-        opened = await self._open(token)
+        opened = await self._cloud.files.open_link(token)
         address = request.client_address
         key = f"{token} {address}"
         try:
-            await self._throttle.check(_PASSWORD_LIMIT, key)
+            await self._cloud.throttle.check(_PASSWORD_LIMIT, key)
         except TooManyAttempts as error:
             return self._password_page(request, opened, sentence(error))
         password = request.form().text("password", "")
-        passwords = self._context.cloud.accounts.passwords
+        passwords = self._cloud.accounts.passwords
         if not await passwords.verify(opened.link.password_hash, password, client=address):
-            await self._throttle.add(_PASSWORD_LIMIT, key)
+            await self._cloud.throttle.add(_PASSWORD_LIMIT, key)
             return self._password_page(request, opened, "Incorrect password.")
-        cookie = await self._tokens.create("link", _unlocked(opened.link), _DAY_S)
+        cookie = await self._cloud.authenticator.tokens.create(
+            "link", _unlocked(opened.link), _DAY_S
+        )
         request.set_cookie(_cookie_name(token), cookie, _DAY_S)
         return see_other(request, f"/s/{token}")
 
     async def upload(self, request: WebRequest, token: str) -> bytes:
         """Add the files of a form to the folder of a link that accepts them."""
-        opened = await self._open(token)
+        opened = await self._cloud.files.open_link(token)
         if not opened.link.can_upload or not await self._is_unlocked(request, opened):
             raise WebError(403, "You can't upload files here.")
-        form = FormUpload(request, self._files.tree(opened.owner, VISITOR), opened.entry.id)
+        form = FormUpload(request, self._cloud.files.tree(opened.owner, VISITOR), opened.entry.id)
         stored = await form.receive()
         return self._page(request, opened, "upload", opened.entry, stored=stored)
-
-    async def _open(self, token: str) -> OpenLink:
-        return await self._files.open_link(token)
 
     async def _is_unlocked(self, request: WebRequest, opened: OpenLink) -> bool:
         if not opened.link.password_hash:
             return True
         cookie = request.cookie(_cookie_name(opened.link.token))
-        return await self._tokens.read("link", cookie) == _unlocked(opened.link)
+        return await self._cloud.authenticator.tokens.read("link", cookie) == _unlocked(opened.link)
 
     def _password_page(self, request: WebRequest, opened: OpenLink, problem: str = "") -> bytes:
         return self._page(

@@ -6,26 +6,20 @@ from typing import Final
 from urllib.parse import urlencode
 
 from penncloud.services.files.entries import Entry, FilesError
-from penncloud.services.files.service import Files
 from penncloud.web.core.application import json_response, see_other
-from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import read_arguments
-from penncloud.web.files._entries import describe_error, icon, url_of
+from penncloud.web.files._entries import FilePages, describe_error, icon, url_of
 
 _PAGE_ENTRIES: Final = 100
 
 
-class TrashActions:
+class TrashActions(FilePages):
     """Routes `/file/trash` and `/file/trash/...`."""
 
-    def __init__(self, context: WebContext, files: Files) -> None:
-        self._context = context
-        self._files = files
-
     async def page(self, request: WebRequest) -> bytes:
-        home = self._files.home(request.login.name)
+        home = self._home(request)
         cursor = request.query.text("from", "")
         listing = await home.trashed(cursor or None, _PAGE_ENTRIES)
         return self._context.page(
@@ -56,7 +50,7 @@ class TrashActions:
         form field `undo` is sent.
         """
         arguments = read_arguments(request)
-        home = self._files.home(request.login.name)
+        home = self._home(request)
         restored: list[Entry] = []
         errors: list[FilesError] = []
         for trash_id in arguments.ids:
@@ -81,9 +75,9 @@ class TrashActions:
         arguments = read_arguments(request)
         if not arguments.ids:
             raise WebError(400, "Select files or folders first.")
-        await self._files.home(request.login.name).trash.delete_forever(arguments.ids)
+        await self._home(request).trash.delete_forever(arguments.ids)
         return see_other(request, f"/file/trash?{urlencode({'deleted': len(arguments.ids)})}")
 
     async def empty(self, request: WebRequest) -> bytes:
-        await self._files.home(request.login.name).trash.empty()
+        await self._home(request).trash.empty()
         return see_other(request, "/file/trash")

@@ -28,13 +28,14 @@ from penncloud.services.base.http_dates import http_date
 from penncloud.services.files.entries import AlreadyStored, Changed, NameTaken, clean_name
 from penncloud.services.files.home import Home
 from penncloud.services.files.partial_uploads import EXPIRE_S, PartialUpload, PartialUploads
-from penncloud.services.files.service import Files
 from penncloud.services.files.uploads import NewFile
+from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form, parse_number
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._actions import Actions
 from penncloud.web.files._arguments import folder_at
+from penncloud.web.files._entries import FilePages
 from penncloud.web.files._uploads import in_background, modified_time
 
 _VERSION: Final = "1.0.0"
@@ -42,13 +43,13 @@ _EXTENSIONS: Final = "creation,creation-with-upload,expiration,termination"
 _CONTENT_TYPE: Final = "application/offset+octet-stream"
 
 
-class Tus:
+class Tus(FilePages):
     """Routes `/files/tus` and `/files/tus/ID`."""
 
-    def __init__(self, files: Files, actions: Actions, max_upload_bytes: int) -> None:
-        self._files = files
+    def __init__(self, context: WebContext, actions: Actions) -> None:
+        super().__init__(context)
         self._actions = actions
-        self._max_upload_bytes = max_upload_bytes
+        self._max_upload_bytes = context.config.max_upload_bytes
 
     def options(self, request: WebRequest) -> bytes:
         """Return which parts of the protocol are supported."""
@@ -159,11 +160,8 @@ class Tus:
                 pass  # The file has been changed during the upload, so both are kept.
         await uploads.finish(*place, keep_both=True, modified=file.modified)
 
-    def _home(self, request: WebRequest) -> Home:
-        return self._files.home(request.login.name)
-
     def _uploads(self, request: WebRequest) -> PartialUploads:
-        return self._files.partial_uploads(request.login.name)
+        return self._cloud.files.partial_uploads(request.login.name)
 
 
 async def _new_file(home: Home, header: str) -> NewFile:

@@ -20,13 +20,12 @@ from penncloud.services.base.blobs import INLINE_BYTES, UploadExpired
 from penncloud.services.files.entries import ROOT, AlreadyStored, Entry, FilesError
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.home import Home
-from penncloud.services.files.service import Files
 from penncloud.services.files.uploads import Upload
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form, MultipartFormParser, PartBegins, PartData, PartEvent
 from penncloud.web.core.request import WebRequest
-from penncloud.web.files._entries import describe, upload_id, url_of
+from penncloud.web.files._entries import FilePages, describe, upload_id, url_of
 
 # Limits for the fields of a form, except files.
 _MAX_FIELDS: Final = 20
@@ -40,11 +39,8 @@ _MAX_TIME: Final = 253_370_764_800
 _log = Logger()
 
 
-class Uploads:
+class Uploads(FilePages):
     """Routes `/file/content` and `/file/upload`."""
-
-    def __init__(self, files: Files) -> None:
-        self._files = files
 
     async def put(self, request: WebRequest) -> bytes:
         """PUT `/file/content?folder=ID&name=NAME` with the file as the body.
@@ -62,7 +58,7 @@ class Uploads:
         replace = query.integer("replace", 0, 0, 2**63 - 1)
         expected = query.integer("size", -1, 0, 2**62)
         folder_id, name = query.text("folder"), query.text("name")
-        home = self._files.home(request.login.name)
+        home = self._home(request)
         options: dict[str, Any] = {
             "replace": replace or None,
             "keep_both": query.text("keep", "") == "both",
@@ -88,7 +84,7 @@ class Uploads:
 
     async def form(self, request: WebRequest) -> bytes:
         """POST `/file/upload` with a form that contains files. A number is added to existing names."""
-        home = self._files.home(request.login.name)
+        home = self._home(request)
         form = FormUpload(request, home)
         await form.receive()
         folder = await home.folder(form.fields.get("folder", ROOT))

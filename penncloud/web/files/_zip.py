@@ -6,18 +6,17 @@ A zip file is created while it is sent, so it needs neither a temporary file nor
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from contextlib import aclosing
 from typing import Final
 
 from penncloud.services.base.zip_format import MAX_PATH_BYTES, Member, zip_pieces
-from penncloud.services.files.entries import Entry, NoSuchEntry
+from penncloud.services.files.entries import Entry
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.home import Home, list_all
-from penncloud.services.files.service import Files
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
-from penncloud.web.files._arguments import read_arguments
+from penncloud.web.files._arguments import existing_entry, read_arguments
 from penncloud.web.files._downloads import disposition
+from penncloud.web.files._entries import FilePages
 
 # The members of a zip file are kept in memory, with about 1 kB each.
 MAX_MEMBERS: Final = 20_000
@@ -27,37 +26,29 @@ MAX_PATHS_BYTES: Final = 8 * 1024 * 1024
 _MAX_SELECTED: Final = 1900
 
 
-class ZipDownloads:
+class ZipDownloads(FilePages):
     """Route `/file/zip`."""
 
-    def __init__(self, files: Files) -> None:
-        self._files = files
-
-    async def folder(self, request: WebRequest) -> bytes | None:
+    async def folder(self, request: WebRequest) -> None:
         """Send the folder with the id `folder`."""
-        home = self._files.home(request.login.name)
+        home = self._home(request)
         folder = await home.folder(request.query.text("folder"))
         name = folder.names[-1] if folder.names else "Files"
         root = Entry(folder.id, name, "folder", (await home.lookup(folder.names)).modified)
         await send_zip(request, home, name, [root])
-        return None
 
-    async def selection(self, request: WebRequest) -> bytes | None:
+    async def selection(self, request: WebRequest) -> None:
         """Send the selected files and folders of a folder."""
-        home = self._files.home(request.login.name)
+        home = self._home(request)
         arguments = read_arguments(request, _MAX_SELECTED)
         folder = await home.folder(arguments.folder)
-        selected = []
-        for item in arguments.selected():
-            entry = await home.find(folder.id, item.name)
-            if entry is None:
-                raise NoSuchEntry(f"“{item.name}” does not exist")
-            selected.append(entry)
+        selected = [
+            await existing_entry(home, folder.id, item.name) for item in arguments.selected()
+        ]
         name = folder.names[-1] if folder.names else "Files"
         if len(selected) == 1:
             name = selected[0].name
         await send_zip(request, home, name, selected)
-        return None
 
 
 async def send_zip(
@@ -73,10 +64,7 @@ async def send_zip(
 
     request.setHeader("content-type", "application/zip")
     request.setHeader("content-disposition", disposition("attachment", f"{name}.zip"))
-    async with aclosing(zip_pieces(members())) as pieces:
-        async for piece in pieces:
-            await request.send(piece)
-    request.finish()
+    await request.send_all(zip_pieces(members()))
 
 
 async def _find_members(

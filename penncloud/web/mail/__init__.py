@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
+
+from penncloud.services.files.entries import FilesError
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.mail.drafts import AlreadySent
 from penncloud.services.mail.mailbox_cells import mailbox_row
+from penncloud.services.mail.outbox import TooLarge
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.topics import RowHint
@@ -13,76 +19,72 @@ from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages
 from penncloud.web.mail._file_picker import FilePicker
 from penncloud.web.mail._filters import add_filters
+from penncloud.web.mail._layout import MailPages, folder_path
 from penncloud.web.mail._mailbox import MailboxPages
 from penncloud.web.mail._messages import Messages
-from penncloud.web.mail._outgoing import Composer
 from penncloud.web.mail._recipients import RecipientPages
 from penncloud.web.mail._search import SearchPages
 from penncloud.web.mail._settings import SettingsPages
+
+__all__ = ["MailPages", "folder_path", "mount"]
 
 
 def mount(app: Application, context: WebContext) -> None:
     context.navigation.add("Mail", "/mail", icon="mail")
     context.events.add("mail", RowHint(lambda session: mailbox_row(session.name)))
     add_filters(context)
-    mail = context.cloud.mail
-    local_delivery, outbox, suggestions = mail.delivery, mail.outbox, mail.suggestions
-    messages = Messages(context.environment, local_delivery)
-    attachment_pages = AttachmentPages(context, messages)
-    change_pages = ChangePages(context, local_delivery)
-    max_bytes = context.cluster.max_message_bytes
-    mailbox_pages = MailboxPages(context, local_delivery, messages, outbox)
-    composer = Composer(context, messages, context.cloud.files)
-    compose_pages = ComposePages(context, outbox, mail.drafts, messages, suggestions, composer)
-
     _apps.mount(app, context)
     api.mount(app, context)
-    message_path = "/mail/<folder_id>/<int:uid>"
-    app.route("/mail")(mailbox_pages.inbox)
-    app.route("/mail/search")(SearchPages(context, local_delivery).search)
-    app.route("/mail/new")(mailbox_pages.new_messages)
-    app.route("/mail/<folder_id>")(mailbox_pages.folder)
-    _mount_settings(app, SettingsPages(context, local_delivery))
-    app.route("/mail/change", methods=["POST"])(change_pages.change)
-    app.route("/mail/<folder_id>/move", methods=["POST"])(change_pages.move)
-    app.route("/mail/<folder_id>/mark", methods=["POST"])(change_pages.mark)
-    app.route("/mail/<folder_id>/star", methods=["POST"])(change_pages.star)
-    app.route("/mail/trash/delete", methods=["POST"])(change_pages.delete)
-    app.route(message_path)(mailbox_pages.message)
-    app.route(f"{message_path}/html")(mailbox_pages.html)
-    app.route(f"{message_path}/images", methods=["POST"])(mailbox_pages.images)
-    app.route(f"{message_path}/raw")(mailbox_pages.raw)
-    app.route(f"{message_path}/attachments/<int:number>")(attachment_pages.attachment)
-    app.route(f"{message_path}/attachments")(attachment_pages.archive)
-    app.route(f"{message_path}/save", methods=["POST"])(attachment_pages.save)
-    app.route("/mail/compose")(compose_pages.compose)
-    recipient_pages = RecipientPages(context, suggestions)
-    app.route("/mail/recipients")(recipient_pages.suggest)
-    app.route("/mail/recipients/check", methods=["POST"])(recipient_pages.check)
-    app.route("/mail/files")(FilePicker(context, context.cloud.files).show)
-    app.route("/mail/compose/image")(compose_pages.image)
-    app.route("/mail/undo-send", methods=["POST"])(compose_pages.undo)
-    app.route("/mail/drafts/<int:uid>")(compose_pages.resume)
-    app.route(f"{message_path}/reply")(compose_pages.reply)
-    app.route(f"{message_path}/reply-all")(compose_pages.reply_all)
-    app.route(f"{message_path}/forward")(compose_pages.forward)
-    app.route(f"{message_path}/edit")(compose_pages.edit)
-    for path, function in (
-        ("/mail/send", compose_pages.send),
-        ("/mail/save", compose_pages.save),
-        ("/mail/discard", compose_pages.discard),
-        ("/mail/convert", compose_pages.convert),
-    ):
-        app.route(
-            path, methods=["POST"], streamed=True, csrf_in_body=True, max_body_bytes=max_bytes
-        )(function)
+    get, post = app.route, partial(app.route, methods=["POST"])
+    messages = Messages(context.cloud)
+    message = "/mail/<folder_id>/<int:uid>"
 
+    mailbox = MailboxPages(context, messages)
+    get("/mail")(mailbox.folder)
+    get("/mail/search")(SearchPages(context).search)
+    get("/mail/new")(mailbox.new_messages)
+    get("/mail/<folder_id>")(mailbox.folder)
+    get(message)(mailbox.message)
+    get(f"{message}/html")(mailbox.html)
+    post(f"{message}/images")(mailbox.images)
+    get(f"{message}/raw")(mailbox.raw)
 
-def _mount_settings(app: Application, pages: SettingsPages) -> None:
-    app.route("/mail/settings")(pages.show)
-    app.route("/mail/settings/reading-pane", methods=["POST"])(pages.change_reading_pane)
-    app.route("/mail/settings/folders", methods=["POST"])(pages.change_folder)
-    app.route("/mail/settings/filters", methods=["POST"])(pages.change_filters)
-    app.route("/mail/settings/name", methods=["POST"])(pages.change_name)
-    app.route("/mail/settings/signature", methods=["POST"])(pages.change_signature)
-    app.route("/mail/settings/vacation", methods=["POST"])(pages.change_vacation)
+    attachments = AttachmentPages(context, messages)
+    get(f"{message}/attachments/<int:number>")(attachments.attachment)
+    get(f"{message}/attachments")(attachments.archive)
+    post(f"{message}/save", errors={FilesError: 409})(attachments.save)
+
+    changes = ChangePages(context)
+    post("/mail/change")(changes.change)
+    post("/mail/<folder_id>/move")(changes.move)
+    post("/mail/<folder_id>/mark")(changes.mark)
+    post("/mail/<folder_id>/star")(changes.star)
+    post("/mail/trash/delete")(changes.delete)
+
+    settings = SettingsPages(context)
+    get("/mail/settings")(settings.show)
+    post("/mail/settings/reading-pane")(settings.change_reading_pane)
+    post("/mail/settings/folders")(settings.change_folder)
+    post("/mail/settings/filters")(settings.change_filters)
+    post("/mail/settings/name")(settings.change_name)
+    post("/mail/settings/signature")(settings.change_signature)
+    post("/mail/settings/vacation")(settings.change_vacation)
+
+    compose, recipients = ComposePages(context, messages), RecipientPages(context)
+    get("/mail/compose")(compose.compose)
+    get("/mail/compose/image")(compose.image)
+    get("/mail/drafts/<int:uid>")(compose.resume)
+    for how in ("reply", "reply-all", "forward", "edit"):
+        get(f"{message}/{how}", defaults={"how": how})(compose.page_from)
+    get("/mail/recipients")(recipients.suggest)
+    post("/mail/recipients/check")(recipients.check)
+    get("/mail/files", errors={FilesError: 404})(FilePicker(context).show)
+    max_bytes = context.cluster.max_message_bytes
+    post_draft = partial(post, streamed=True, csrf_in_body=True, max_body_bytes=max_bytes)
+    post_draft("/mail/send")(compose.send)
+    post_draft("/mail/save")(compose.save)
+    post_draft("/mail/discard")(compose.discard)
+    post_draft("/mail/convert")(compose.convert)
+    post("/mail/undo-send", errors={AlreadySent: 409, QuotaExceeded: 409, TooLarge: 409})(
+        compose.undo
+    )

@@ -114,7 +114,7 @@ async def send_mail(call: Call, body: NewMessage, idempotency_key: _Key = "") ->
         in_reply_to=body.in_reply_to,
         references=body.in_reply_to,
     )
-    composer = Composer(context, Messages(context.environment, mail.delivery), call.cloud.files)
+    composer = Composer(context, Messages(call.cloud))
     message = await composer.message(call.user, draft, _Attachments(body.attachments), ())
     message = evolve(message, text=body.text or message.text)
     is_new = await call.cloud.sending.send(call.user, token, body.sender, recipients, message)

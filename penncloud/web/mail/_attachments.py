@@ -6,32 +6,24 @@ import re
 from collections.abc import AsyncGenerator
 from urllib.parse import quote
 
-from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
-from penncloud.services.files.entries import ROOT, FilesError
+from penncloud.services.files.entries import ROOT
 from penncloud.services.mail import mime
 from penncloud.services.mail.contents import Item
 from penncloud.services.previews.renderer import CannotRender
 from penncloud.web.core.application import see_other
-from penncloud.web.core.context import WebContext
-from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import download_type
-from penncloud.web.files import MAX_TEXT_BYTES, Previews, icon
-from penncloud.web.mail._messages import Messages, ParsedMessage, preview_type
+from penncloud.web.files import MAX_TEXT_BYTES, icon, viewer_page
+from penncloud.web.mail._messages import MessagePages, ParsedMessage, preview_type
 
 _DOWNLOAD_POLICY = "default-src 'none'; sandbox"
 _IMAGE_POLICY = "sandbox; default-src 'none'; img-src 'self'; style-src 'unsafe-inline'"
 
 
-class AttachmentPages:
+class AttachmentPages(MessagePages):
     """Routes for attachments."""
-
-    def __init__(self, context: WebContext, messages: Messages) -> None:
-        self._files = context.cloud.files
-        self._messages = messages
-        self._previews = Previews(context)
-        self._renderer = context.renderer
 
     async def attachment(self, request: WebRequest, folder_id: str, uid: int, number: int) -> bytes:
         """Send an attachment as a download.
@@ -66,14 +58,16 @@ class AttachmentPages:
             "view": f"{url}?view=1",
             "picture": f"{url}?picture=1",
         }
-        return await self._previews.viewer(
-            request, file, message_url, _pieces(content[:MAX_TEXT_BYTES])
+        return await viewer_page(
+            self._context, request, file, message_url, _pieces(content[:MAX_TEXT_BYTES])
         )
 
     async def _picture(self, request: WebRequest, item: Item) -> bytes:
         content = _pieces(await self._messages.content(item))
         try:
-            picture = await self._renderer.render(request.login.name, "picture", "", content)
+            picture = await self._context.renderer.render(
+                request.login.name, "picture", "", content
+            )
         except CannotRender as error:
             raise WebError(404, "This attachment cannot be shown.") from error
         request.setHeader(b"content-type", b"image/webp")
@@ -95,24 +89,11 @@ class AttachmentPages:
             items = [_find(parsed, each.number) for each in view.attachments]
         else:
             items = [_find(parsed, number)]
+        home = self._cloud.files.home(request.login.name)
         for item in items:
-            await self._save(request.login.name, item.part, await self._messages.content(item))
+            content = await self._messages.content(item)
+            await home.create_file(ROOT, item.part.download_name, content, keep_both=True)
         return see_other(request, f"/mail/{folder_id}/{uid}?saved=1#attached")
-
-    async def _save(self, user: str, part: mime.Part, content: bytes) -> None:
-        home = self._files.home(user)
-        try:
-            upload = await home.upload(
-                ROOT, part.download_name, keep_both=True, size_bytes=len(content)
-            )
-            try:
-                await upload.write(content)
-                await upload.finish()
-            except PennCloudError:
-                await upload.abort()
-                raise
-        except FilesError as error:
-            raise WebError(409, sentence(error)) from error
 
 
 async def _pieces(content: bytes) -> AsyncGenerator[bytes, None]:

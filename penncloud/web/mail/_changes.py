@@ -11,16 +11,15 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.services.mail.bulk_changes import MARKS, BulkChange
-from penncloud.services.mail.folders import INBOX, TRASH, NoSuchFolder
-from penncloud.services.mail.local_delivery import LocalDelivery
+from penncloud.services.mail.folders import TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox_cells import FLAGGED, MAX_UID
 from penncloud.services.mail.search.query import BadQuery
 from penncloud.web.core.application import see_other
-from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._filters import folder_name
+from penncloud.web.mail._layout import MailPages, folder_path
 
 # Messages on a page of a list. One form changes at most as many.
 MESSAGES_PER_PAGE: Final = 50
@@ -29,20 +28,15 @@ MESSAGES_PER_PAGE: Final = 50
 _SECONDS: Final = 1.0
 
 
-class ChangePages:
-    def __init__(self, context: WebContext, local_delivery: LocalDelivery) -> None:
-        self._context = context
-        self._local_delivery = local_delivery
-
+class ChangePages(MailPages):
     async def move(self, request: WebRequest, folder_id: str) -> bytes:
         """Move messages to the folder `to` or `other`, and show the list with an undo button."""
         form = request.form()
         target = form.text("to", "") or form.text("other", "")
         if target in ("", folder_id):
             raise WebError(400, "Messages cannot be moved to this folder.")
-        mailbox = self._local_delivery.mailbox(request.login.name)
         try:
-            moved = await mailbox.move(folder_id, selected(request), target)
+            moved = await self._mailbox(request).move(folder_id, selected(request), target)
         except NoSuchFolder as error:
             raise WebError(404, "There is no such folder.") from error
         if form.text("undo", ""):
@@ -56,7 +50,7 @@ class ChangePages:
         uids = selected(request)
         if uids and not request.form().text("confirmed", ""):
             return self._context.page(request, "mail/delete.html", uids=uids)
-        await self._local_delivery.mailbox(request.login.name).delete(TRASH, uids)
+        await self._mailbox(request).delete(TRASH, uids)
         return see_other(request, folder_path(TRASH))
 
     async def mark(self, request: WebRequest, folder_id: str) -> bytes:
@@ -66,7 +60,7 @@ class ChangePages:
         if not flag:
             raise WebError(400, "Messages cannot be marked like this.")
         changed = frozenset({flag})
-        await self._local_delivery.mailbox(request.login.name).change_flags(
+        await self._mailbox(request).change_flags(
             folder_id, selected(request), lambda old: old | changed if is_set else old - changed
         )
         return see_other(request, folder_path(folder_id))
@@ -79,9 +73,8 @@ class ChangePages:
             raise WebError(400, "Messages cannot be moved to this folder.")
         if not (change.id or change.messages or change.folder or change.query):
             raise WebError(400, "No messages are selected.")
-        context = self._context
-        mailbox = self._local_delivery.mailbox(request.login.name)
-        changes = context.cloud.mail.bulk_changes(mailbox)
+        mailbox = self._mailbox(request)
+        changes = self._cloud.mail.bulk_changes(mailbox)
         try:
             is_new = not change.id
             if is_new:
@@ -98,7 +91,7 @@ class ChangePages:
             change, is_undo=True, is_complete=False, total=change.done, done=0, next_uid=0
         )
         folders = await mailbox.folders()
-        return context.page(
+        return self._context.page(
             request,
             "mail/changed.html",
             change=change,
@@ -114,7 +107,7 @@ class ChangePages:
         form = request.form()
         star, unstar = form.text("star", ""), form.text("unstar", "")
         uid, flags = _uid(star or unstar), frozenset({FLAGGED})
-        await self._local_delivery.mailbox(request.login.name).change_flags(
+        await self._mailbox(request).change_flags(
             folder_id, [uid], lambda old: old | flags if star else old - flags
         )
         return see_other(request, folder_path(folder_id))
@@ -133,7 +126,3 @@ def _uid(text: str) -> int:
     if uid is None or uid > MAX_UID:
         raise WebError(400, "Invalid selection.")
     return uid
-
-
-def folder_path(folder_id: str) -> str:
-    return "/mail" if folder_id == INBOX else f"/mail/{folder_id}"

@@ -3,41 +3,33 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final, Literal
 
 import msgspec
-from attrs import define, evolve
+from attrs import evolve
 from twisted.logger import Logger
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.addresses import (
-    NamedAddress,
-    parse_address,
-)
+from penncloud.services.base.addresses import NamedAddress, parse_address
 from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail import mime, plain_text
 from penncloud.services.mail.compose import OutgoingMessage, compose
-from penncloud.services.mail.drafts import AlreadySent, Drafts
 from penncloud.services.mail.folders import DRAFTS, INBOX, TRASH
 from penncloud.services.mail.html import embedded_images
-from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.outbox import (
     MailboxesFull,
-    Outbox,
     TooLarge,
     UnknownRecipients,
     max_attachment_bytes,
 )
-from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.sending import InvalidMessage
 from penncloud.services.mail.sending_limits import TooManyRecipients
 from penncloud.services.mail.typed_addresses import one_line
 from penncloud.web.core.application import json_response, see_other
-from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import CONTENT_SECURITY_POLICY, download_type
@@ -46,7 +38,8 @@ from penncloud.web.mail import _prefill as prefill
 from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._draft import TOKEN, Draft, DraftForm
-from penncloud.web.mail._messages import MessageNotFound, Messages, ParsedMessage
+from penncloud.web.mail._layout import folder_path
+from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage
 from penncloud.web.mail._outgoing import Composer
 from penncloud.web.mail._prefill import OriginalText, StoredAttachment, stored_attachments
 from penncloud.web.mail._recipients import draft_recipients, read_recipients
@@ -68,18 +61,14 @@ _REFUSALS: Final = (
 )
 
 
-@define
-class ComposePages:
+class ComposePages(MessagePages):
     """Routes for writing and sending mail."""
 
-    _context: WebContext
-    _outbox: Outbox
-    _drafts: Drafts
-    _messages: Messages
-    _suggestions: RecipientSuggestions
-    _composer: Composer
-
     _log = Logger()
+
+    @property
+    def _composer(self) -> Composer:
+        return Composer(self._context, self._messages)
 
     # -- forms -----------------------------------------------------------------------------------
 
@@ -92,7 +81,7 @@ class ComposePages:
         if token:
             raise WebError(404, "This draft has been sent or deleted.")
         draft = Draft(to=one_line(request.query.text("to", "")))
-        prefill.add_signature(draft, await self._signature(request.login.name))
+        prefill.add_signature(draft, await self._signature(request))
         return await self._page(request, draft, [])
 
     async def resume(self, request: WebRequest, uid: int) -> bytes:
@@ -101,26 +90,13 @@ class ComposePages:
         If it has been saved again since the list was loaded, the Message-ID in `id` finds the new version.
         """
         try:
-            return await self._page_from(request, "resume", DRAFTS, uid)
+            return await self.page_from(request, "resume", DRAFTS, uid)
         except WebError:
-            mailbox = self._mailbox(request.login.name)
+            mailbox = self._mailbox(request)
             uids = await mailbox.find(DRAFTS, request.query.text("id", ""))
             if not uids:
                 raise
-        return await self._page_from(request, "resume", DRAFTS, max(uids))
-
-    async def reply(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
-        return await self._page_from(request, "reply", folder_id, uid)
-
-    async def reply_all(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
-        return await self._page_from(request, "reply-all", folder_id, uid)
-
-    async def forward(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
-        return await self._page_from(request, "forward", folder_id, uid)
-
-    async def edit(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
-        """Show the form with a copy of a message."""
-        return await self._page_from(request, "edit", folder_id, uid)
+        return await self.page_from(request, "resume", DRAFTS, max(uids))
 
     async def _saved_page(self, request: WebRequest, token: str) -> bytes | None:
         """Show the draft with this token, if there is one.
@@ -128,14 +104,14 @@ class ComposePages:
         A page that is reloaded saves its draft at the same time, so the version that was found may be gone.
         """
         for _ in range(2):
-            uid = await self._find_draft(request.login.name, token)
+            uid = await self._find_draft(request, token)
             if uid is None:
                 break
             with suppress(MessageNotFound):
                 return await self._prefilled_page(request, "resume", DRAFTS, uid)
         return None
 
-    async def _page_from(self, request: WebRequest, how: _How, folder_id: str, uid: int) -> bytes:
+    async def page_from(self, request: WebRequest, how: _How, folder_id: str, uid: int) -> bytes:
         """Show the form for a message. `saved` is the token of the draft that this form may have become."""
         token = request.query.text("saved", "")
         try:
@@ -149,7 +125,7 @@ class ComposePages:
 
     async def _shared(self, addresses: Sequence[str]) -> list[str]:
         """Return the local addresses at which several users receive mail."""
-        find_users = self._context.cloud.mail.delivery.find_users
+        find_users = self._cloud.mail.delivery.find_users
         users = await gather(find_users(parse_address(each)) for each in addresses)
         return [each for each, found in zip(addresses, users, strict=True) if len(found) > 1]
 
@@ -162,7 +138,7 @@ class ComposePages:
         original = await self._messages.open(user, folder_id, uid)
         plain, is_cut = await self._messages.text(original)
         text = OriginalText(plain, await self._messages.editable_html(original))
-        own = await self._context.cloud.mail.delivery.sender_addresses(user)
+        own = await self._cloud.mail.delivery.sender_addresses(user)
         attachments = await self._attachments(original)
         if how in ("reply", "reply-all"):
             to_all = how == "reply-all"
@@ -179,7 +155,7 @@ class ComposePages:
         else:
             draft = (prefill.edit if how == "edit" else prefill.resume)(original, text, own)
         if how in ("reply", "reply-all", "forward"):
-            prefill.add_signature(draft, await self._signature(user))
+            prefill.add_signature(draft, await self._signature(request))
         draft.folder, draft.uid = folder_id, str(uid)
         return await self._page(request, draft, attachments, own=own)
 
@@ -193,9 +169,9 @@ class ComposePages:
     ) -> bytes:
         if not draft.token:
             draft.token = self._context.environment.entropy(16).hex()
-        user, local_delivery = request.login.name, self._context.cloud.mail.delivery
+        user, local_delivery = request.login.name, self._cloud.mail.delivery
         if draft.folder != DRAFTS and not draft.is_plain:
-            draft.is_plain = (await self._mailbox(user).settings.read()).writes_plain_text
+            draft.is_plain = (await self._mailbox(request).settings.read()).writes_plain_text
         # Browsers without scripts send no HTML.
         if not (draft.is_plain or draft.html):
             draft.html = plain_text.to_html(draft.text)
@@ -218,7 +194,7 @@ class ComposePages:
             is_locked=draft.kind == "reply" and not is_unlocked,
             senders=own or await local_delivery.sender_addresses(user),
             max_bytes=max_attachment_bytes(self._context.cluster.max_message_bytes),
-            folders=await local_delivery.mailbox(user).folders(),
+            folders=await self._mailbox(request).folders(),
         )
 
     async def image(self, request: WebRequest) -> bytes:
@@ -227,7 +203,7 @@ class ComposePages:
         draft.token, draft.folder = query.text("token"), query.text("folder", "")
         draft.uid = str(query.integer("uid", 0, 0, MAX_UID) or "")
         try:
-            (stored,) = await self._stored_attachments(request.login.name, draft)
+            (stored,) = await self._stored_attachments(request, draft)
         except InvalidMessage as error:
             raise WebError(404, "This image has been deleted.") from error
         content_type = stored.part.part.content_type
@@ -244,34 +220,34 @@ class ComposePages:
         try:
             recipients = await read_recipients(self._context, [draft.to], [draft.cc], [draft.bcc])
             # If the browser has not received the first response, the draft is already deleted.
-            if not await self._outbox.was_sent(user, draft.send_token):
-                stored = await self._stored_attachments(user, draft)
+            if not await self._cloud.mail.outbox.was_sent(user, draft.send_token):
+                stored = await self._stored_attachments(request, draft)
                 message = await self._composer.message(user, draft, form, stored)
-                await self._context.cloud.sending.send(
+                await self._cloud.sending.send(
                     user, draft.send_token, draft.sender, recipients, message, delay_s=UNDO_S
                 )
         except _REFUSALS as error:
             return await self._error_response(request, draft, stored, error)
         try:
-            uids = await self._saved_drafts(user, draft)
-            await self._mailbox(user).delete(DRAFTS, uids)
-            await self._suggestions.add(user, (*recipients.to, *recipients.cc, *recipients.bcc))
+            uids = await self._saved_drafts(request, draft)
+            await self._mailbox(request).delete(DRAFTS, uids)
+            await self._cloud.mail.suggestions.add(
+                user, (*recipients.to, *recipients.cc, *recipients.bcc)
+            )
         except PennCloudError as error:
             self._log.warn("could not clean up after sending: {error}", error=str(error))
         # Back to the message that was answered, or to the inbox. The page offers to undo sending.
-        folder = (
-            draft.folder if draft.folder != DRAFTS and _FOLDER_ID.fullmatch(draft.folder) else ""
-        )
-        return self._response(request, f"{_folder_path(folder)}?sent={draft.send_token}")
+        has_folder = draft.folder != DRAFTS and _FOLDER_ID.fullmatch(draft.folder)
+        path = folder_path(draft.folder if has_folder else INBOX)
+        return self._response(request, f"{path}?sent={draft.send_token}")
 
     async def undo(self, request: WebRequest) -> bytes:
         """Cancel a message that was just sent, and show it as a draft again."""
         user, token = request.login.name, request.form().text("token", "")
         message_id = self._draft_id(self._context.environment.entropy(16).hex())
-        try:
-            uid = await self._drafts.undo_send(self._outbox, user, token, message_id)
-        except (AlreadySent, QuotaExceeded, TooLarge) as error:
-            raise WebError(409, sentence(error)) from error
+        uid = await self._cloud.mail.drafts.undo_send(
+            self._cloud.mail.outbox, user, token, message_id
+        )
         return see_other(request, f"/mail/drafts/{uid}")
 
     async def save(self, request: WebRequest) -> bytes:
@@ -283,28 +259,29 @@ class ComposePages:
         user = request.login.name
         stored: list[StoredAttachment] = []
         try:
-            stored = await self._stored_attachments(user, draft)
+            stored = await self._stored_attachments(request, draft)
             has_new_files = bool(draft.cloud) or await form.has_uploads()
             message = evolve(
                 await self._composer.message(user, draft, form, stored),
-                sender=NamedAddress("", draft.sender or self._address(user)),
+                sender=NamedAddress("", draft.sender or f"{user}@{self._context.cluster.domain}"),
                 to=await draft_recipients(self._context, draft.to),
                 cc=await draft_recipients(self._context, draft.cc),
                 bcc=await draft_recipients(self._context, draft.bcc),
                 message_id=self._draft_id(draft.token),
             )
-            if await self._is_empty(user, message):
-                uids = await self._saved_drafts(user, draft)
-                await self._mailbox(user).delete(DRAFTS, uids)
+            if await self._is_empty(request, message):
+                uids = await self._saved_drafts(request, draft)
+                await self._mailbox(request).delete(DRAFTS, uids)
                 if request.wants_page:
                     return see_other(request, "/mail/compose")
                 return json_response(request, {"is_empty": True})
-            uid = await self._drafts.save(user, self._write(message))
+            pieces = compose(message, self._context.environment.entropy(12).hex())
+            uid = await self._cloud.mail.drafts.save(user, pieces)
         except _REFUSALS as error:
             return await self._error_response(request, draft, stored, error)
         if draft.folder == DRAFTS and draft.uid != str(uid):
             # The draft of a mail program, which has another Message-ID.
-            await self._mailbox(user).delete(DRAFTS, [int(draft.uid)])
+            await self._mailbox(request).delete(DRAFTS, [int(draft.uid)])
         if request.wants_page:
             return see_other(request, f"/mail/drafts/{uid}")
         if not has_new_files:
@@ -316,14 +293,11 @@ class ComposePages:
         image_keys = {each.content_id: each.key for each in stored if each.content_id in images}
         return json_response(request, {"attachments": keys, "images": image_keys})
 
-    def _mailbox(self, user: str) -> Mailbox:
-        return self._context.cloud.mail.mailbox(user)
-
     async def convert(self, request: WebRequest) -> bytes:
         """Return the message with formatting as plain text, or the other way, and remember the choice."""
         _, draft = await self._read(request)
         is_plain = bool(draft.html)
-        await self._mailbox(request.login.name).settings.change(
+        await self._mailbox(request).settings.change(
             lambda settings: msgspec.structs.replace(settings, writes_plain_text=is_plain)
         )
         convert = plain_text.from_html if is_plain else plain_text.to_html
@@ -334,9 +308,8 @@ class ComposePages:
     async def discard(self, request: WebRequest) -> bytes:
         """Move the draft to the trash. If it was not saved, return to the original message."""
         _, draft = await self._read(request)
-        user = request.login.name
-        uids = await self._saved_drafts(user, draft)
-        moved = await self._mailbox(user).move(DRAFTS, uids, TRASH)
+        uids = await self._saved_drafts(request, draft)
+        moved = await self._mailbox(request).move(DRAFTS, uids, TRASH)
         if moved:
             # This page has an undo button.
             new_uids = "-".join(map(str, moved.values()))
@@ -368,23 +341,17 @@ class ComposePages:
             raise WebError(422, sentence(problem))
         return await self._page(request, draft, stored, sentence(problem))
 
-    def _write(self, message: OutgoingMessage) -> AsyncIterator[bytes]:
-        return compose(message, self._context.environment.entropy(12).hex())
+    async def _signature(self, request: WebRequest) -> str:
+        return (await self._mailbox(request).settings.read()).signature
 
-    def _address(self, user: str) -> str:
-        return f"{user}@{self._context.cluster.domain}"
-
-    async def _signature(self, user: str) -> str:
-        return (await self._mailbox(user).settings.read()).signature
-
-    async def _is_empty(self, user: str, message: OutgoingMessage) -> bool:
+    async def _is_empty(self, request: WebRequest, message: OutgoingMessage) -> bool:
         """Return whether a draft contains at most the signature."""
         has_recipients = message.to or message.cc or message.bcc
         has_files = message.images is not None or message.attachments is not None
         if has_recipients or message.subject or has_files:
             return False
         words = message.text.split()
-        return not words or words == (await self._signature(user)).split()
+        return not words or words == (await self._signature(request)).split()
 
     # -- saved drafts ----------------------------------------------------------------------------
 
@@ -392,25 +359,21 @@ class ComposePages:
         """Return the Message-ID of a draft."""
         return f"<{token}@{self._context.cluster.domain}>"
 
-    async def _find_draft(self, user: str, token: str) -> int | None:
+    async def _find_draft(self, request: WebRequest, token: str) -> int | None:
         if not TOKEN.fullmatch(token):
             return None
-        mailbox = self._mailbox(user)
-        return max(await mailbox.find(DRAFTS, self._draft_id(token)), default=None)
+        return max(await self._mailbox(request).find(DRAFTS, self._draft_id(token)), default=None)
 
-    async def _saved_drafts(self, user: str, draft: Draft) -> list[int]:
+    async def _saved_drafts(self, request: WebRequest, draft: Draft) -> list[int]:
         """Return the UIDs of the saved draft, and of the opened draft if a mail program has written it."""
-        mailbox = self._mailbox(user)
-        uids = await mailbox.find(DRAFTS, self._draft_id(draft.token))
+        uids = await self._mailbox(request).find(DRAFTS, self._draft_id(draft.token))
         return [*uids, int(draft.uid)] if draft.folder == DRAFTS and draft.uid else uids
 
-    async def _stored_attachments(self, user: str, draft: Draft) -> list[StoredAttachment]:
-        saved = await self._find_draft(user, draft.token) if draft.keep else None
-        return await self._composer.stored_attachments(user, draft, saved)
+    async def _stored_attachments(
+        self, request: WebRequest, draft: Draft
+    ) -> list[StoredAttachment]:
+        saved = await self._find_draft(request, draft.token) if draft.keep else None
+        return await self._composer.stored_attachments(request.login.name, draft, saved)
 
     async def _attachments(self, message: ParsedMessage) -> list[StoredAttachment]:
         return await self._context.environment.run_in_thread(stored_attachments, message)
-
-
-def _folder_path(folder_id: str) -> str:
-    return "/mail" if folder_id in ("", INBOX) else f"/mail/{folder_id}"

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from attrs import frozen
-
 from penncloud.services.base.natural_order import natural_key
-from penncloud.services.files.entries import ROOT, Entry, FilesError
+from penncloud.services.files.entries import ROOT, Entry
 from penncloud.services.files.home import Home, list_all
-from penncloud.services.files.service import Files
 from penncloud.services.files.sorting import list_sorted
-from penncloud.web.core.context import WebContext
-from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files import icon
 
@@ -21,20 +17,13 @@ _MAX_SHOWN: Final = 200
 _MAX_SEARCHED: Final = 20_000
 
 
-@frozen
-class FilePicker:
-    _context: WebContext
-    _files: Files
-
+class FilePicker(Pages):
     async def show(self, request: WebRequest) -> bytes:
         """Show a folder, or the entries whose name contains the text `q`."""
-        home = self._files.home(request.login.name)
+        home = self._cloud.files.home(request.login.name)
         text = request.query.text("q", "").strip()
-        try:
-            folder = await home.folder(request.query.text("folder", ROOT))
-            entries = await _find(home, folder.id, text)
-        except FilesError as error:
-            raise WebError(404, sentence(error)) from error
+        folder = await home.folder(request.query.text("folder", ROOT))
+        entries = await _find(home, folder.id, text)
         return self._context.page(
             request,
             "mail/files.html",

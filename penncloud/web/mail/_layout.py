@@ -1,22 +1,34 @@
-"""Pages with messages. On wide screens, they show a list and one of its messages."""
+"""What the pages of mail have in common."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from penncloud.services.base.natural_order import natural_key
-from penncloud.services.mail.folders import SEPARATOR
+from penncloud.services.mail.folders import INBOX, SEPARATOR
+from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_reader import FolderStatus, Overview
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest
 
 
-def mail_page(
-    context: WebContext, request: WebRequest, template: str, overview: Overview, **values: Any
-) -> bytes:
-    """Render a page with a list or a message."""
-    common = {"folders": sorted_folders(overview), "has_reading_pane": overview.has_reading_pane}
-    return context.page(request, template, **common | values)
+class MailPages(Pages):
+    def _mailbox(self, request: WebRequest) -> Mailbox:
+        return self._cloud.mail.mailbox(request.login.name)
+
+    def _panes(
+        self, request: WebRequest, template: str, overview: Overview, **values: Any
+    ) -> bytes:
+        """Render a page with a list or a message. On wide screens, it shows both."""
+        common: dict[str, Any] = {
+            "folders": sorted_folders(overview),
+            "has_reading_pane": overview.has_reading_pane,
+        }
+        return self._context.page(request, template, **common | values)
+
+
+def folder_path(folder_id: str) -> str:
+    return "/mail" if folder_id == INBOX else f"/mail/{folder_id}"
 
 
 def sorted_folders(overview: Overview) -> list[FolderStatus]:

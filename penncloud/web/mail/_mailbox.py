@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from contextlib import aclosing
 
 from penncloud.services.base.addresses import parse_address_list
 from penncloud.services.base.concurrency import both
@@ -11,22 +10,18 @@ from penncloud.services.mail import mime
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.contents import Contents
 from penncloud.services.mail.folders import DRAFTS, INBOX, JUNK, TRASH
-from penncloud.services.mail.image_senders import ImageSenders
-from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox_cells import SEEN, added_fields
 from penncloud.services.mail.mailbox_cleanup import EXPIRE_DAYS
 from penncloud.services.mail.mailbox_reader import THREAD_NEIGHBOURS, FolderStatus, MailboxMessage
-from penncloud.services.mail.outbox import Outbox
 from penncloud.web.core.application import json_response, see_other
-from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._attachments import set_download_headers
-from penncloud.web.mail._changes import MESSAGES_PER_PAGE, folder_path
+from penncloud.web.mail._changes import MESSAGES_PER_PAGE
 from penncloud.web.mail._filters import claimed_local_sender, person
-from penncloud.web.mail._layout import mail_page
-from penncloud.web.mail._messages import MessageNotFound, Messages, with_links
+from penncloud.web.mail._layout import folder_path
+from penncloud.web.mail._messages import MessageNotFound, MessagePages, with_links
 from penncloud.web.mail._replies import offers_reply_to_all
 
 # New messages in one response. More notifications at the same time would not be read.
@@ -72,25 +67,10 @@ _CUT_NOTICE = (
 )
 
 
-class MailboxPages:
+class MailboxPages(MessagePages):
     """Routes for reading mail."""
 
-    def __init__(
-        self,
-        context: WebContext,
-        local_delivery: LocalDelivery,
-        messages: Messages,
-        outbox: Outbox,
-    ) -> None:
-        self._context = context
-        self._local_delivery = local_delivery
-        self._messages = messages
-        self._outbox = outbox
-
-    async def inbox(self, request: WebRequest) -> bytes:
-        return await self.folder(request, INBOX)
-
-    async def folder(self, request: WebRequest, folder_id: str) -> bytes:
+    async def folder(self, request: WebRequest, folder_id: str = INBOX) -> bytes:
         before = request.query.text("before", "")
         if re.fullmatch("[0-9a-f]{16}", before):
             before = ""  # A link to a list of version 0.2.
@@ -98,7 +78,7 @@ class MailboxPages:
             raise WebError(400, "Invalid message position.")
         target = request.query.text("to", "")
         sent = request.query.text("sent", "")
-        mailbox = self._local_delivery.mailbox(request.login.name)
+        mailbox = self._mailbox(request)
         overview, (messages, more) = await both(
             mailbox.overview(), mailbox.page(folder_id, before=before, limit=MESSAGES_PER_PAGE)
         )
@@ -107,8 +87,7 @@ class MailboxPages:
             messages, more = await mailbox.page(folder_id, before=before, limit=MESSAGES_PER_PAGE)
         folders = overview.folders
         folder = _find(folders, folder_id)
-        return mail_page(
-            self._context,
+        return self._panes(
             request,
             "mail/list.html",
             overview,
@@ -120,7 +99,8 @@ class MailboxPages:
             more=more,
             before=before,
             sent=sent,
-            can_undo=bool(sent) and await self._outbox.is_waiting(request.login.name, sent),
+            can_undo=bool(sent)
+            and await self._cloud.mail.outbox.is_waiting(request.login.name, sent),
             moved=[uid for uid in request.query.text("moved", "").split("-") if uid.isdecimal()],
             moved_to=next((each for each in folders if each.folder.id == target), None),
             expire_days=EXPIRE_DAYS if folder_id in (JUNK, TRASH) else None,
@@ -128,7 +108,7 @@ class MailboxPages:
 
     async def new_messages(self, request: WebRequest) -> bytes:
         """Return the unread messages that were delivered to the inbox after the UID `after`, as JSON."""
-        mailbox = self._local_delivery.mailbox(request.login.name)
+        mailbox = self._mailbox(request)
         last_uid = (await mailbox.folder(INBOX)).last_uid
         after = parse_number(request.query.text("after", str(last_uid)))
         if after is None:
@@ -152,7 +132,7 @@ class MailboxPages:
     async def message(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
         """Show a message, or the list if the message is no longer in this folder."""
         user = request.login.name
-        mailbox = self._local_delivery.mailbox(user)
+        mailbox = self._mailbox(request)
         try:
             overview, parsed = await both(
                 mailbox.overview(), self._messages.open(user, folder_id, uid)
@@ -165,9 +145,8 @@ class MailboxPages:
         as_text = request.query.text("view", "") == "text"
         view = await self._messages.view(parsed, as_text=as_text)
         image_sender = self._image_sender(parsed.message) if view.has_remote_images else ""
-        always_shows_images = await self._image_senders(user).contains(image_sender)
-        return mail_page(
-            self._context,
+        always_shows_images = await mailbox.image_senders.contains(image_sender)
+        return self._panes(
             request,
             "mail/message.html",
             overview,
@@ -201,18 +180,15 @@ class MailboxPages:
         The browser loads images from other servers with `?images=1`, or if the user always allows them for
         this sender. `?part=N` selects an attachment that is shown below the text.
         """
-        user = request.login.name
-        parsed = await self._messages.open(user, folder_id, uid)
-        shows_images = request.query.text("images", "") == "1" or await self._image_senders(
-            user
-        ).contains(self._image_sender(parsed.message))
+        parsed = await self._messages.open(request.login.name, folder_id, uid)
+        allowed, sender = self._mailbox(request).image_senders, self._image_sender(parsed.message)
+        shows_images = request.query.text("images", "") == "1" or await allowed.contains(sender)
         shown = _shown(parsed.contents, request.query.integer("part", -1, 0, mime.MAX_PARTS))
         safe = await self._messages.safe_html(shown, with_remote_images=shows_images)
         policy = _FRAME_POLICY.format(images="data: https:" if shows_images else "data:")
         request.setHeader(b"content-security-policy", policy.encode())
         request.setHeader(b"referrer-policy", b"no-referrer")
         request.setHeader(b"x-frame-options", b"SAMEORIGIN")
-        request.setHeader(b"content-type", b"text/html; charset=utf-8")
         head = _FRAME.format(
             fonts=self._context.static_url("css/fonts.css"),
             style=_STYLE
@@ -229,13 +205,10 @@ class MailboxPages:
         if not sender:
             raise WebError(400, "The sender of this message is not verified.")
         if request.form().text("show", "") == "ask":
-            await self._image_senders(user).remove(sender)
+            await self._mailbox(request).image_senders.remove(sender)
         else:
-            await self._image_senders(user).add(sender)
+            await self._mailbox(request).image_senders.add(sender)
         return see_other(request, f"/mail/{folder_id}/{uid}")
-
-    def _image_senders(self, user: str) -> ImageSenders:
-        return self._context.cloud.mail.mailbox(user).image_senders
 
     def _image_sender(self, message: MailboxMessage) -> str:
         """Return the address whose images the user can always allow, or "" if it is probably forged."""
@@ -249,7 +222,7 @@ class MailboxPages:
     async def raw(self, request: WebRequest, folder_id: str, uid: int) -> bytes | None:
         """Send the original message as a download."""
         message = await self._messages.find(request.login.name, folder_id, uid)
-        entry, bodies = message.entry, self._local_delivery.bodies
+        entry, bodies = message.entry, self._cloud.mail.bodies
         first = added_fields(entry)
         try:
             size = (await bodies.find(entry.id)).size
@@ -262,10 +235,7 @@ class MailboxPages:
             return b""
         if first:
             await request.send(first)
-        async with aclosing(bodies.read(entry.id)) as pieces:
-            async for piece in pieces:
-                await request.send(piece)
-        request.finish()
+        await request.send_all(bodies.read(entry.id))
         return None
 
 

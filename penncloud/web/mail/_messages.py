@@ -14,21 +14,22 @@ from zipfile import ZipFile, ZipInfo
 from attrs import define, frozen
 from twisted.internet.defer import DeferredSemaphore
 
-from penncloud.platform.environment import Environment
 from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.base.charsets import limits_guesses
+from penncloud.services.base.media_types import media_type
+from penncloud.services.cloud import Cloud
 from penncloud.services.mail import contents, html, mime, plain_text
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.contents import Budget, Contents, Item
 from penncloud.services.mail.folders import DRAFTS
 from penncloud.services.mail.headers import Headers, parse_date
 from penncloud.services.mail.invitation import MAX_CHARS, Invitation, parse_invitation
-from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.mailbox_reader import MailboxMessage, NoSuchEntry
+from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.files import icon as file_icon
-from penncloud.web.files import media_type
+from penncloud.web.mail._layout import MailPages
 
 # Messages that are read and parsed at the same time, and bytes that are read of each.
 _CONCURRENT_PARSERS = 3
@@ -119,9 +120,9 @@ class MessageNotFound(WebError):
 class Messages:
     """Reads and parses messages, a few at a time. Parsing runs in threads."""
 
-    def __init__(self, environment: Environment, local_delivery: LocalDelivery) -> None:
-        self._environment = environment
-        self._local_delivery = local_delivery
+    def __init__(self, cloud: Cloud) -> None:
+        self._environment = cloud.environment
+        self._mail = cloud.mail
         self._slots = DeferredSemaphore(_CONCURRENT_PARSERS)
 
     async def find(self, user: str, folder_id: str, uid: int) -> MailboxMessage:
@@ -129,7 +130,7 @@ class Messages:
         if uid > MAX_UID:
             raise MessageNotFound
         try:
-            return await self._local_delivery.mailbox(user).get(folder_id, uid)
+            return await self._mail.mailbox(user).get(folder_id, uid)
         except NoSuchEntry as error:
             raise MessageNotFound from error
 
@@ -138,7 +139,7 @@ class Messages:
         message = await self.find(user, folder_id, uid)
         await self._slots.acquire()
         try:
-            raw = await self._local_delivery.bodies.read_all(message.entry.id, MAX_PARSED_BYTES)
+            raw = await self._mail.bodies.read_all(message.entry.id, MAX_PARSED_BYTES)
             return await self._environment.run_in_thread(_parse, message, raw)
         except NoSuchMessage as error:
             raise MessageNotFound from error
@@ -168,6 +169,14 @@ class Messages:
     async def safe_html(self, shown: Contents, *, with_remote_images: bool) -> html.SafeHtml:
         """Return the text of a message, or of something enclosed in it, as sanitised HTML."""
         return await self._environment.run_in_thread(_safe_html, shown, with_remote_images)
+
+
+class MessagePages(MailPages):
+    """Base class of the pages that parse messages. They share one `Messages` for its limit."""
+
+    def __init__(self, context: WebContext, messages: Messages) -> None:
+        super().__init__(context)
+        self._messages = messages
 
 
 def _parse(message: MailboxMessage, raw: bytes) -> ParsedMessage:

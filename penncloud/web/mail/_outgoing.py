@@ -9,8 +9,8 @@ from typing import Final, Protocol
 from attrs import frozen
 
 from penncloud.services.base.addresses import NamedAddress
+from penncloud.services.base.media_types import media_type
 from penncloud.services.files.entries import Entry, FilesError
-from penncloud.services.files.service import Files
 from penncloud.services.mail import html, mime, plain_text
 from penncloud.services.mail.compose import (
     MAX_SUBJECT_CHARS,
@@ -22,7 +22,6 @@ from penncloud.services.mail.folders import DRAFTS
 from penncloud.services.mail.sending import InvalidMessage
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
-from penncloud.web.files import media_type
 from penncloud.web.mail._draft import Draft, Upload
 from penncloud.web.mail._messages import Messages
 from penncloud.web.mail._prefill import StoredAttachment, stored_attachments
@@ -47,7 +46,6 @@ class Uploads(Protocol):
 class Composer:
     _context: WebContext
     _messages: Messages
-    _files: Files
 
     async def stored_attachments(
         self, user: str, draft: Draft, saved_uid: int | None
@@ -114,7 +112,7 @@ class Composer:
         for path in paths:
             folder_id, _, name = path.partition("/")
             try:
-                entry = await self._files.home(user).find(folder_id, name)
+                entry = await self._context.cloud.files.home(user).find(folder_id, name)
             except FilesError:
                 entry = None
             if entry is None or entry.is_folder:
@@ -135,7 +133,7 @@ class Composer:
         for part in stored:
             yield part
         for entry in files:
-            content = self._files.home(user).read(entry)
+            content = self._context.cloud.files.home(user).read(entry)
             yield _attachment(Upload(entry.name, media_type(entry.name), content, ""))
         async for upload in form.uploads():
             yield _attachment(upload)

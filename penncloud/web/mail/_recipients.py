@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from attrs import frozen
-
 from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.services.base.addresses import (
     Address,
@@ -19,11 +17,10 @@ from penncloud.services.base.addresses import (
 from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.names import find_name
 from penncloud.services.mail.outbox import MAX_RECIPIENTS, UnknownRecipients
-from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.sending import InvalidMessage, Recipients
 from penncloud.services.mail.typed_addresses import MAX_TYPED_BYTES, as_typed, read_typed
 from penncloud.web.core.application import json_response
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 
@@ -35,17 +32,13 @@ _MAX_NAME_CHARS: Final = 64
 _MAX_PROBLEMS: Final = 3
 
 
-@frozen
-class RecipientPages:
+class RecipientPages(Pages):
     """Routes for the fields with recipients."""
-
-    _context: WebContext
-    _suggestions: RecipientSuggestions
 
     async def suggest(self, request: WebRequest) -> bytes:
         """Return suggestions for the beginning of a name or address, as options of a list."""
         text = request.query.text("q", "")[:100].strip()
-        found = await self._suggestions.find(request.login.name, text) if text else []
+        found = await self._cloud.mail.suggestions.find(request.login.name, text) if text else []
         options = [(each, as_typed([each])) for each in found]
         return self._context.page(request, "mail/recipients.html", options=options)
 
@@ -64,7 +57,7 @@ class RecipientPages:
                 found.append(_complete(each, self._context.cluster.domain)[1])
             except InvalidMessage as error:
                 problems.append(sentence(error))
-        local_delivery = self._context.cloud.mail.delivery
+        local_delivery = self._cloud.mail.delivery
         local = [each for each in found if local_delivery.is_local(each)]
         users = await gather(local_delivery.find_users(each) for each in local)
         unknown = [

@@ -6,50 +6,43 @@ import re
 from collections.abc import Sequence
 
 from penncloud.services.mail.bulk_changes import PageSearch, select_found
-from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.search.query import MAX_ADDRESSES, BadQuery, Circumstances, parse_query
 from penncloud.services.mail.search.searcher import SearchResult
 from penncloud.services.mail.search.segments import Document
-from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
-from penncloud.web.mail._layout import mail_page
+from penncloud.web.mail._layout import MailPages
 
 _POSITION = re.compile(r"(\d{1,12})-([0-9a-f]{1,40})")
 _ME = re.compile(r"\bme\b", re.IGNORECASE)
 
 
-class SearchPages:
+class SearchPages(MailPages):
     """Route for searching in all folders."""
-
-    def __init__(self, context: WebContext, local_delivery: LocalDelivery) -> None:
-        self._context = context
-        self._local_delivery = local_delivery
 
     async def search(self, request: WebRequest) -> bytes:
         text = request.query.text("q", "")
         before = _position(request.query.text("before", ""))
-        mailbox = self._local_delivery.mailbox(request.login.name)
+        mailbox = self._mailbox(request)
         result: SearchResult | None = None
         problem = ""
         notes: Sequence[str] = ()
         now = int(self._context.environment.now())
         addresses: Sequence[str] = ()
         if _ME.search(text):
-            addresses = await self._local_delivery.sender_addresses(request.login.name)
+            addresses = await self._cloud.mail.delivery.sender_addresses(request.login.name)
         circumstances = Circumstances(
             now, str(time_zone(request)), tuple(addresses[:MAX_ADDRESSES])
         )
         if text.strip():
-            search = self._context.cloud.mail.search(mailbox)
+            search = self._cloud.mail.search(mailbox)
             try:
                 query = parse_query(text, circumstances)
                 result, notes = await search.search(query, before=before), query.notes
             except BadQuery as error:
                 problem = str(error)
-        return mail_page(
-            self._context,
+        return self._panes(
             request,
             "mail/search.html",
             await mailbox.overview(),

@@ -2,30 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Final
 
 import msgspec
-from attrs import frozen
+from msgspec.structs import replace
 
 from penncloud.services.mail.folders import MAX_NAME_CHARS, BadFolder, NoSuchFolder
-from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.settings import (
     MAX_FILTER_CHARS,
     MAX_FILTERS,
     MAX_SENDER_NAME_CHARS,
     BadSenderName,
     Filter,
-    MailSettings,
     Vacation,
     check_sender_name,
 )
 from penncloud.web.core.application import see_other
-from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.rendering import day_text
 from penncloud.web.core.request import WebRequest
-from penncloud.web.mail._layout import sorted_folders
+from penncloud.web.mail._layout import MailPages, sorted_folders
 
 _PATH: Final = "/mail/settings"
 _MAX_TEXT_CHARS: Final = 10_000
@@ -33,13 +30,9 @@ _MAX_SIGNATURE_CHARS: Final = 2_000
 _DAY_S: Final = 86400
 
 
-@frozen
-class SettingsPages:
-    _context: WebContext
-    _local_delivery: LocalDelivery
-
+class SettingsPages(MailPages):
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
-        mailbox = self._local_delivery.mailbox(request.login.name)
+        mailbox = self._mailbox(request)
         settings = await mailbox.settings.read()
         vacation = settings.vacation
         today = self._context.environment.now()
@@ -52,7 +45,7 @@ class SettingsPages:
             is_pane_on=overview.has_reading_pane,
             settings=settings,
             is_away=vacation is not None and today < vacation.until,
-            last_day=datetime.fromtimestamp(last_day, UTC).date().isoformat(),
+            last_day=day_text(last_day),
             problem=problem,
             problem_status=409,
             max_chars=MAX_NAME_CHARS,
@@ -67,21 +60,18 @@ class SettingsPages:
             name = check_sender_name(request.form().text("name", ""))
         except BadSenderName as error:
             return await self.show(request, sentence(error))
-        await self._change(
-            request, lambda settings: msgspec.structs.replace(settings, sender_name=name)
-        )
-        return see_other(request, _PATH)
+        return await self._set(request, sender_name=name)
 
     async def change_reading_pane(self, request: WebRequest) -> bytes:
         """Switch the reading pane on if the field `show` is not empty, or off."""
-        mailbox = self._local_delivery.mailbox(request.login.name)
+        mailbox = self._mailbox(request)
         await mailbox.folder_list.set_reading_pane(is_shown=bool(request.form().text("show", "")))
         return see_other(request, _PATH)
 
     async def change_folder(self, request: WebRequest) -> bytes:
         """Create the folder `name`, or rename or delete the folder `id`."""
         form = request.form()
-        mailbox = self._local_delivery.mailbox(request.login.name)
+        mailbox = self._mailbox(request)
         folder_id, name = form.text("id", ""), form.text("name", "").strip()
         try:
             if not folder_id:
@@ -99,16 +89,13 @@ class SettingsPages:
 
     async def change_filters(self, request: WebRequest) -> bytes:
         """Add a filter, or delete one. The field `delete` contains that filter as JSON."""
-        form = request.form()
+        form, settings = request.form(), self._mailbox(request).settings
         fields = {name: form.text(name, "").strip() for name in ("field", "text", "folder")}
         try:
             if deleted := form.text("delete", ""):
                 old = msgspec.json.decode(deleted, type=Filter)
-                await self._change(
-                    request,
-                    lambda settings: msgspec.structs.replace(
-                        settings, filters=[each for each in settings.filters if each != old]
-                    ),
+                await settings.change(
+                    lambda now: replace(now, filters=[each for each in now.filters if each != old])
                 )
                 return see_other(request, _PATH)
             new = msgspec.convert(fields, Filter)
@@ -119,13 +106,9 @@ class SettingsPages:
                 request,
                 f"Enter a text of up to {MAX_FILTER_CHARS} characters, and choose a folder.",
             )
-        settings = await self._local_delivery.mailbox(request.login.name).settings.read()
-        if len(settings.filters) >= MAX_FILTERS:
+        if len((await settings.read()).filters) >= MAX_FILTERS:
             return await self.show(request, f"There can be at most {MAX_FILTERS} filters.")
-        await self._change(
-            request,
-            lambda settings: msgspec.structs.replace(settings, filters=[*settings.filters, new]),
-        )
+        await settings.change(lambda now: replace(now, filters=[*now.filters, new]))
         return see_other(request, _PATH)
 
     async def change_signature(self, request: WebRequest) -> bytes:
@@ -134,10 +117,7 @@ class SettingsPages:
             return await self.show(
                 request, f"The signature can have up to {_MAX_SIGNATURE_CHARS} characters."
             )
-        await self._change(
-            request, lambda settings: msgspec.structs.replace(settings, signature=signature)
-        )
-        return see_other(request, _PATH)
+        return await self._set(request, signature=signature)
 
     async def change_vacation(self, request: WebRequest) -> bytes:
         """Set the reply `text` until the end of the day `last_day` (UTC), or switch it off."""
@@ -152,12 +132,9 @@ class SettingsPages:
             if not text or len(text) > _MAX_TEXT_CHARS:
                 return await self.show(request, "Enter a text for the reply.")
             vacation = Vacation(text, last_day.timestamp() + _DAY_S)
-        await self._change(
-            request, lambda settings: msgspec.structs.replace(settings, vacation=vacation)
-        )
-        return see_other(request, _PATH)
+        return await self._set(request, vacation=vacation)
 
-    async def _change(
-        self, request: WebRequest, change: Callable[[MailSettings], MailSettings]
-    ) -> None:
-        await self._local_delivery.mailbox(request.login.name).settings.change(change)
+    async def _set(self, request: WebRequest, **values: object) -> bytes:
+        """Change fields of `MailSettings`, and return to the page."""
+        await self._mailbox(request).settings.change(lambda old: replace(old, **values))
+        return see_other(request, _PATH)

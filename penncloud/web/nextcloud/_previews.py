@@ -11,12 +11,12 @@ from penncloud.platform.resources import static_dir
 from penncloud.services.files.entries import Entry, FilesError
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.web.core.application import Application
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.rendering import initials, tone
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.errors import error_body
-from penncloud.web.files import Previews, has_thumbnail
+from penncloud.web.files import has_thumbnail, picture_response
 from penncloud.web.nextcloud._ids import find_number
 
 # Larger previews are shown on the whole screen, and not cropped.
@@ -31,11 +31,7 @@ _AVATAR_PIXELS: Final = (64, 128, 256, 512)
 _SEMIBOLD: Final = 600
 
 
-class PreviewRoutes:
-    def __init__(self, context: WebContext) -> None:
-        self._files = context.cloud.files
-        self._previews = Previews(context)
-
+class PreviewRoutes(Pages):
     def mount(self, app: Application) -> None:
         for url, function in (
             ("/index.php/core/preview", self.by_number),
@@ -50,7 +46,8 @@ class PreviewRoutes:
             )
 
     async def by_number(self, request: WebRequest) -> bytes:
-        _, entry = await find_number(self._files, request.login.name, request.query.text("fileId"))
+        number = request.query.text("fileId")
+        _, entry = await find_number(self._cloud.files, request.login.name, number)
         return await self._respond(request, entry, _pixels(request))
 
     async def by_path(self, request: WebRequest) -> bytes:
@@ -61,16 +58,16 @@ class PreviewRoutes:
         return await self._respond(request, await self._lookup(request, path), max(x, y))
 
     async def _lookup(self, request: WebRequest, path: str) -> Entry:
-        home = self._files.home(request.login.name)
+        home = self._cloud.files.home(request.login.name)
         return await home.lookup([name for name in path.split("/") if name])
 
     async def _respond(self, request: WebRequest, entry: Entry, pixels: int) -> bytes:
         if entry.is_folder or not has_thumbnail(entry):
             raise WebError(404, "There is no preview of this file.")
-        home = self._files.home(request.login.name)
+        home = self._cloud.files.home(request.login.name)
         is_small = pixels <= _MAX_THUMBNAIL_PIXELS
-        picture = await self._previews.picture(
-            request, home, entry, "thumbnail" if is_small else "picture"
+        picture = await picture_response(
+            self._context, request, home, entry, "thumbnail" if is_small else "picture"
         )
         # Unlike on the web pages, the address stays the same when the content changes.
         request.setHeader("cache-control", "private, no-cache")

@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 from penncloud.services.files.entries import NoSuchEntry
 from penncloud.web.core.application import Application, json_response, see_other
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files import url_of
@@ -27,11 +27,7 @@ _PROFILE: Final = ("phone", "address", "website", "twitter", "organisation", "ro
 _MAX_CHUNK_BYTES: Final = 100 * 1024 * 1024
 
 
-class ServerInfo:
-    def __init__(self, context: WebContext) -> None:
-        self._context = context
-        self._files = context.cloud.files
-
+class ServerInfo(Pages):
     def mount(self, app: Application) -> None:
         app.route("/status.php", access="open")(self.status)
         app.route("/index.php/204", access="open")(self.no_content)
@@ -77,7 +73,7 @@ class ServerInfo:
 
     async def open_file(self, request: WebRequest, number: str) -> bytes:
         """Open the folder that contains a file. Clients open this address in the browser."""
-        folder, entry = await find_number(self._files, request.login.name, number)
+        folder, entry = await find_number(self._cloud.files, request.login.name, number)
         names = (*folder.names, entry.name) if entry.is_folder else folder.names
         return see_other(request, url_of(names))
 
@@ -175,7 +171,7 @@ class ServerInfo:
         user = request.login.name
         if name not in ("", user):
             raise WebError(404, "You can only see your own account.")
-        usage = await self._context.cloud.quotas.usage(user)
+        usage = await self._cloud.quotas.usage(user)
         total = usage.quota or usage.total
         quota = {
             "free": usage.free if usage.quota else _UNLIMITED,

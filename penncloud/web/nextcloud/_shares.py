@@ -9,16 +9,17 @@ from urllib.parse import quote
 
 from msgspec import UNSET
 
+from penncloud.services.base.media_types import media_type
 from penncloud.services.files.entries import ROOT, Entry, FilesError, Folder, NoSuchEntry
 from penncloud.services.files.home import list_all
 from penncloud.services.files.shares import Link, Share, Shares
 from penncloud.services.files.sharing import last_day_of
 from penncloud.web.core.application import Application, ErrorStatuses
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
-from penncloud.web.files import media_type, parse_day
+from penncloud.web.files import parse_day
 from penncloud.web.nextcloud._addresses import base_url
 from penncloud.web.nextcloud._files import BY_LINK, WITH_USER
 from penncloud.web.nextcloud._ids import file_number
@@ -31,12 +32,7 @@ _SUGGESTED_USERS: Final = 50
 _ERRORS: Final[ErrorStatuses] = {NoSuchEntry: 404, FilesError: 403}
 
 
-class ShareRoutes:
-    def __init__(self, context: WebContext) -> None:
-        self._context = context
-        self._files = context.cloud.files
-        self._sharing = context.cloud.sharing
-
+class ShareRoutes(Pages):
     def mount(self, app: Application) -> None:
         ocs_route(app, f"{_URL}/shares")(self.show_all)
         ocs_route(app, f"{_URL}/shares", methods=["POST"], errors=_ERRORS)(self.create)
@@ -70,12 +66,12 @@ class ShareRoutes:
     async def create(self, request: WebRequest) -> dict[str, Any]:
         form, user = fields(request), request.login.name
         entry = await self._lookup(user, form.text("path"))
-        shares = self._files.shares(user)
+        shares = self._cloud.files.shares(user)
         kind = form.integer("shareType", -1, -1, 100)
         permissions = form.integer("permissions", 0, 0, 31)
         share: Share | Link
         if kind == BY_LINK:
-            share = await self._sharing.create_link(
+            share = await self._cloud.sharing.create_link(
                 user,
                 entry,
                 last_day=_last_day(form),
@@ -83,9 +79,9 @@ class ShareRoutes:
                 can_upload=_is_upload_only(permissions),
             )
         elif kind == WITH_USER:
-            recipient = self._context.cloud.mail.delivery.user_name(form.text("shareWith"))
+            recipient = self._user_name(form.text("shareWith"))
             can_edit = _can_edit(permissions or _CHANGE)
-            await self._sharing.share(user, entry, [recipient], can_edit=can_edit)
+            await self._cloud.sharing.share(user, entry, [recipient], can_edit=can_edit)
             share = await self._grant(shares, entry.id, recipient)
         else:
             raise WebError(400, "Files can only be shared with users and by links.")
@@ -94,16 +90,16 @@ class ShareRoutes:
     async def change(self, request: WebRequest, number: str) -> dict[str, Any]:
         """Change what the client sends: permissions, password, expiry. An empty value removes it."""
         form = fields(request)
-        shares = self._files.shares(request.login.name)
+        shares = self._cloud.files.shares(request.login.name)
         share = await self._find(request, number)
         permissions = form.integer("permissions", 0, 0, 31)
         if isinstance(share, Share):
             if permissions:
-                _, entry = await self._files.tree(request.login.name).find_id(share.entry_id)
+                _, entry = await self._cloud.files.tree(request.login.name).find_id(share.entry_id)
                 await shares.share(entry, share.user, can_edit=_can_edit(permissions))
             share = await self._grant(shares, share.entry_id, share.user)
         else:
-            share = await self._sharing.change_link(
+            share = await self._cloud.sharing.change_link(
                 request.login.name,
                 share.token,
                 can_upload=_is_upload_only(permissions) if permissions else UNSET,
@@ -114,7 +110,7 @@ class ShareRoutes:
 
     async def delete(self, request: WebRequest, number: str) -> list[str]:
         share = await self._find(request, number)
-        shares = self._files.shares(request.login.name)
+        shares = self._cloud.files.shares(request.login.name)
         if isinstance(share, Share):
             await shares.unshare(share.entry_id, share.user)
         else:
@@ -123,8 +119,8 @@ class ShareRoutes:
 
     async def find_users(self, request: WebRequest) -> dict[str, Any]:
         """Return users whose names begin with the text that the user has typed."""
-        text = self._context.cloud.mail.delivery.user_name(request.query.text("search", ""))
-        names = await self._context.cloud.accounts.find_names(text, _SUGGESTED_USERS)
+        text = self._user_name(request.query.text("search", ""))
+        names = await self._cloud.accounts.find_names(text, _SUGGESTED_USERS)
         users = [
             {"label": name, "value": {"shareType": WITH_USER, "shareWith": name}}
             for name in names
@@ -136,7 +132,7 @@ class ShareRoutes:
         return {"exact": {"users": exact, **nobody}, "users": others, **nobody}
 
     async def _all(self, user: str) -> list[Share | Link]:
-        shares = self._files.shares(user)
+        shares = self._cloud.files.shares(user)
         return [*await shares.grants(), *await shares.links()]
 
     async def _find(self, request: WebRequest, number: str) -> Share | Link:
@@ -153,7 +149,9 @@ class ShareRoutes:
 
     async def _lookup(self, user: str, path: str) -> Entry:
         try:
-            return await self._files.home(user).lookup([each for each in path.split("/") if each])
+            return await self._cloud.files.home(user).lookup(
+                [each for each in path.split("/") if each]
+            )
         except FilesError as error:
             raise WebError(404, sentence(error)) from error
 
@@ -167,7 +165,7 @@ class ShareRoutes:
         """Return a share for clients, or None if its file or folder is in the trash."""
         user = request.login.name
         try:
-            folder, entry = await self._files.tree(user).find_id(share.entry_id)
+            folder, entry = await self._cloud.files.tree(user).find_id(share.entry_id)
         except NoSuchEntry:
             return None
         described = _describe_entry(entry, folder, user)
@@ -203,7 +201,7 @@ class ShareRoutes:
                 "share_with_displayname": user,
                 "permissions": _permissions(entry, can_edit=not entry.is_read_only),
             }
-            async for entry in list_all(self._files.home(user), ROOT)
+            async for entry in list_all(self._cloud.files.home(user), ROOT)
             if entry.owner
         ]
 
