@@ -1,10 +1,6 @@
 """Chat rooms. The store determines the order of the messages.
 
-Row `chat/ROOM`
-    m/VERSION         one message, `Message` as JSON. VERSION is the version of the mutation in 16 hex digits
-    sent/AUTHOR/ID    empty; ID was chosen by the client for this message
-
-The order of the columns is the order of the commits. The cursor of a message is its VERSION. A message is
+The order of the columns is the order of the commits. The cursor of a message is its version. A message is
 only appended if its `sent/` cell is missing; the same mutation writes that cell. So a client that received no
 response can send the message again without duplicating it.
 

@@ -1,15 +1,5 @@
 """User accounts: names, passwords and whether logging in is allowed.
 
-Rows
-    user/NAME     account            `Account` as JSON
-                  logins             time of the latest login; every login changes the version of this cell
-                  reset              `_Reset` as JSON: a link with which a new password can be chosen
-                  session/HASH       one cell per session, see `sessions.py`
-                  app/HASH           one cell per app password, see `app_passwords.py`
-                  two-factor         authenticator app, passkeys and recovery codes, see `two_factor.py`
-                  trusted-devices, pending-logins    see `two_factor.py`
-    users/index   NAME               empty; one column per name
-
 Sessions are stored in the row of their account, so that changing the password and ending all sessions is one
 atomic mutation.
 

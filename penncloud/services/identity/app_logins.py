@@ -6,9 +6,6 @@
 
 Until access is granted, nothing is stored: both tokens are signed and contain the id of the login. The app
 password is derived from this id and the key of the cluster, so it is never stored either, only its hash.
-
-Row
-    app-logins    DAY/ID    the username that granted access, see `idempotency`
 """
 
 from __future__ import annotations

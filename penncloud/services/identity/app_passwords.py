@@ -2,9 +2,6 @@
 
 A user can revoke one without changing the others, and a stolen one does not allow changing the account. They
 have 80 random bits, so a SHA-256 is enough to protect them, and checking one takes no time.
-
-Cell in the row of the account (see `accounts`)
-    app/HASH     `_Record` as JSON; HASH is the SHA-256 of the password in hex
 """
 
 from __future__ import annotations

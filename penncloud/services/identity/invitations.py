@@ -1,8 +1,4 @@
-"""Invitations: links with which one person each can create an account.
-
-Cell in the row `invitations`
-    HASH     `_Record` as JSON; HASH is the SHA-256 of the secret token in the link
-"""
+"""Invitations: links with which one person each can create an account."""
 
 from __future__ import annotations
 

@@ -3,12 +3,7 @@
 It is on while the account has an authenticator app or a passkey (see `passkeys.py`). Then
 `Account.two_factor` is true, and programs need an app password.
 
-Cells in the row of the account (see `accounts.py`)
-    two-factor         `SecondFactors` as JSON
-    trusted-devices    devices that log in without a second factor
-    pending-logins     clients that have proved the password, but not yet the second factor
-
-The last two are JSON objects: SHA-256 of the client's token -> time of expiry in Unix seconds.
+The cells `trusted-devices` and `pending-logins` map the SHA-256 of a client's token to its expiry.
 
 Adding or removing a factor, or replacing the recovery codes, also changes the account, so that logins in
 progress have to start again, and deletes `trusted-devices` and `pending-logins`.
