@@ -55,19 +55,19 @@ def _put(arguments: argparse.Namespace) -> int:
     targets = get_user_names(arguments, arguments.targets)
     return change_cloud(
         arguments,
-        lambda cloud, by: cloud.mail_admin.put_alias(by, arguments.address, targets, domains),
+        lambda cloud, by: cloud.mail.admin.put_alias(by, arguments.address, targets, domains),
     )
 
 
 def _remove(arguments: argparse.Namespace) -> int:
     return change_cloud(
-        arguments, lambda cloud, by: cloud.mail_admin.delete_alias(by, arguments.address)
+        arguments, lambda cloud, by: cloud.mail.admin.delete_alias(by, arguments.address)
     )
 
 
 def _list(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> int:
-        aliases = await cloud.mail_admin.aliases()
+        aliases = await cloud.mail.admin.aliases()
         rows = [(each.address, " ".join(each.targets)) for each in aliases]
         header = ("ADDRESS", "USERS AND GROUPS")
         print(format_json(aliases=aliases) if arguments.json else format_table(header, rows))

@@ -142,7 +142,7 @@ def _run_change(arguments: argparse.Namespace) -> int:
 
         async def change_one(item_id: str) -> None:
             try:
-                await cloud.mail_admin.change_queued(
+                await cloud.mail.admin.change_queued(
                     actor(), item_id, arguments.change, notify=notify
                 )
             except NotChanged as error:

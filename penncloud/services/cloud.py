@@ -8,26 +8,21 @@ from typing import Final
 
 from argon2 import PasswordHasher
 
-from penncloud.platform.config import Cluster, Http, Role
+from penncloud.platform.config import Cluster, Role
 from penncloud.platform.environment import Environment
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.feature import BaseFeature
-from penncloud.services.base.job_administration import JobAdministration
 from penncloud.services.base.migrator import Migrator
 from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.common import Common
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.sharing import Sharing
-from penncloud.services.identity.administration import UserAdministration
 from penncloud.services.identity.api_tokens import ApiTokens
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.names import next_owners
-from penncloud.services.identity.passkeys import Passkeys
 from penncloud.services.leaving.feature import LeavingFeature
-from penncloud.services.mail.administration import MailAdministration
 from penncloud.services.mail.feature import MailFeature
-from penncloud.services.mail.sending import Sending
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 
@@ -73,30 +68,10 @@ class Cloud(Common):
         owners = partial(next_owners, table)
         migrator = Migrator(table, environment.now, self.jobs, self.migrations, owners, directory)
         self.jobs.declare(migrator.jobs())
-        self.job_admin = JobAdministration(self.jobs, self.migrations, self.audit)
         self.files = self.feature(FilesFeature).files
         self.mail = self.feature(MailFeature)
         self.chat = self.feature(ChatFeature).room
         self.deletions = self.feature(LeavingFeature).deletions
         self.exports = self.feature(LeavingFeature).exports
-        self.sharing = Sharing(
-            self.files,
-            self.accounts.passwords,
-            self.throttle,
-            self.mail.notices.send_to_user,
-            (role if isinstance(role, Http) else Http()).lb_url,
-        )
-        self.sending = Sending(environment, self.mail.delivery, self.mail.outbox)
-        self.passkeys = Passkeys(
-            environment, self.accounts, self.authenticator.tokens, self.authenticator.two_factor
-        )
+        self.sharing = Sharing(self, self.files, self.mail.notices.send_to_user)
         self.api_tokens = ApiTokens(table, environment, self.audit, FEATURE_SCOPES)
-        self.user_admin = UserAdministration(
-            self.accounts,
-            self.authenticator,
-            self.groups,
-            self.invitations,
-            self.quotas,
-            self.audit,
-        )
-        self.mail_admin = MailAdministration(self.mail.aliases, self.mail.queue, self.audit)

@@ -12,16 +12,19 @@ from penncloud.rpc.registration import new_incarnation
 from penncloud.services.base.audit import AuditLog
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.feature import BaseFeature
+from penncloud.services.base.job_administration import JobAdministration
 from penncloud.services.base.job_runner import JobRunner
 from penncloud.services.base.jobs import Jobs
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.throttle import Throttle
 from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.administration import UserAdministration
 from penncloud.services.identity.authentication import Authenticator
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.grants import Grants
 from penncloud.services.identity.groups import Groups
 from penncloud.services.identity.invitations import Invitations
+from penncloud.services.identity.passkeys import Passkeys
 from penncloud.services.identity.quotas import Quotas
 from penncloud.services.identity.sessions import Sessions
 from penncloud.store.table import Table
@@ -32,7 +35,8 @@ _F = TypeVar("_F", bound=Feature)
 class Common:
     """The services of `base` and `identity`, and the features that are built so far.
 
-    `role` is the configuration of the server that uses them; a command has none.
+    `role` is the configuration of the server that uses them; a command has none. `http` is the same in a
+    frontend, and has the defaults elsewhere.
     """
 
     def __init__(
@@ -48,6 +52,7 @@ class Common:
         self.environment = environment
         self.cluster = cluster
         self.role = role or Role()
+        self.http = role if isinstance(role, Http) else Http()
         self.incarnation = new_incarnation(environment)
         self.features: list[Feature] = []
         self.jobs = Jobs(table, environment)
@@ -58,21 +63,27 @@ class Common:
         self.throttle = Throttle(table, environment.now)
         self.accounts = Accounts(table, environment, hasher)
         self.authenticator = Authenticator(table, environment, self.accounts)
-        session_hours = (role if isinstance(role, Http) else Http()).session_hours
-        self.sessions = Sessions(table, environment, session_hours * 3600)
+        self.passkeys = Passkeys(
+            environment, self.accounts, self.authenticator.tokens, self.authenticator.two_factor
+        )
+        self.sessions = Sessions(table, environment, self.http.session_hours * 3600)
         self.groups = Groups(table, self.accounts, self.jobs, self.migrations, self.features)
         self.grants = Grants(table, environment, self.accounts, self.groups, self.features)
         self.invitations = Invitations(table, environment)
         self.quotas = Quotas(table, self.features, cluster.quota_bytes)
+        self.job_admin = JobAdministration(self.jobs, self.migrations, self.audit)
+        self.user_admin = UserAdministration(
+            self.accounts,
+            self.authenticator,
+            self.groups,
+            self.invitations,
+            self.quotas,
+            self.audit,
+        )
         self.features += [
             BaseFeature(table, self.jobs),
             IdentityFeature(
-                table,
-                self.accounts,
-                self.authenticator,
-                self.groups,
-                self.invitations,
-                grants=self.grants,
+                table, self.accounts, self.authenticator, self.groups, self.invitations, self.grants
             ),
         ]
 

@@ -98,11 +98,8 @@ class FilesFeature(Feature):
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
-        self._migrations = common.migrations
-        self._throttle = common.throttle
-        self.files = Files(
-            common.table, common.environment, common.jobs, common.quotas, common.grants
-        )
+        self._common = common
+        self.files = Files(common)
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {CLEANUP: self._clean_up}
@@ -114,7 +111,7 @@ class FilesFeature(Feature):
         }
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
-        for grant in await self.files.grants.received(self.name, group, is_group=True):
+        for grant in await self._common.grants.received(self.name, group, is_group=True):
             shares = self.files.shares(grant.owner)
             await (shares.mount_for_member if is_member else shares.unmount_if_ended)(
                 grant.item, user
@@ -135,11 +132,11 @@ class FilesFeature(Feature):
 
     async def delete(self, owner: str) -> None:
         await delete_owner(self.files, owner)
-        await self._throttle.forget(NOTICE_LIMIT, owner)
+        await self._common.throttle.forget(NOTICE_LIMIT, owner)
 
     async def _clean_up(self, owner: str) -> float | None:
         due = await self.files.clean_up(owner)
         # Older servers understand these conversions, so owners who are active need not wait for them to go.
         for migration, convert in self.migrations().items():
-            await self._migrations.ensure(migration, owner, convert)
+            await self._common.migrations.ensure(migration, owner, convert)
         return due

@@ -22,9 +22,9 @@ from typing import Any, Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.environment import Environment
 from penncloud.services.base import base64url
 from penncloud.services.base.concurrency import TaskPool, both, retry_on_conflict
+from penncloud.services.common import Common
 from penncloud.services.files.entries import ROOT, Entry, FilesError, NameTaken, NoSuchEntry
 from penncloud.services.files.folder_sizes import add_to_sizes
 from penncloud.services.files.space import FILES
@@ -39,7 +39,7 @@ from penncloud.services.files.tree import (
     put_entry,
 )
 from penncloud.services.identity.accounts import find_account
-from penncloud.services.identity.grants import CannotGrant, Grants, Right
+from penncloud.services.identity.grants import CannotGrant, Right
 from penncloud.services.identity.groups import find_group, group_members
 from penncloud.store.table import (
     Cell,
@@ -107,12 +107,12 @@ class OpenLink:
 class Shares:
     """The files and folders that one owner shares. The item of a grant is the id of an entry."""
 
-    def __init__(self, table: Table, environment: Environment, grants: Grants, owner: str) -> None:
-        self._table = table
-        self._environment = environment
-        self._grants = grants
+    def __init__(self, common: Common, owner: str) -> None:
+        self._table = common.table
+        self._environment = common.environment
+        self._grants = common.grants
         self._owner = owner
-        self._tree = Tree(table, owner)
+        self._tree = Tree(common.table, owner)
         self._row = self._tree.row
 
     async def grants(self) -> list[Share]:

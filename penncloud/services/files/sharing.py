@@ -10,11 +10,11 @@ import msgspec
 from attrs import frozen
 from msgspec import UNSET, UnsetType
 
-from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
+from penncloud.services.base.throttle import Limit, TooManyAttempts
+from penncloud.services.common import Common
 from penncloud.services.files.entries import Entry
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares import CannotShare, Link
-from penncloud.services.identity.passwords import Passwords
 
 MAX_USERS_AT_ONCE: Final = 100
 # Mails that one user can cause by sharing files.
@@ -27,11 +27,9 @@ _FIRST_DAY: Final = date(1970, 1, 1)
 class Sharing:
     """`notify` sends a user a mail with a subject and a text. Methods raise the errors of `Shares`."""
 
+    _common: Common
     _files: Files
-    _passwords: Passwords
-    _throttle: Throttle
     _notify: Callable[[str, str, str], None]
-    _cloud_url: str
 
     async def share(
         self, owner: str, entry: Entry, users: Sequence[str], *, can_edit: bool
@@ -79,20 +77,21 @@ class Sharing:
         return link
 
     async def _hash(self, owner: str, password: str) -> str:
-        return await self._passwords.hash(password, client=owner) if password else ""
+        passwords = self._common.accounts.passwords
+        return await passwords.hash(password, client=owner) if password else ""
 
     async def _send_notice(self, owner: str, user: str, entry: Entry) -> None:
         try:
-            await self._throttle.check(NOTICE_LIMIT, owner)
+            await self._common.throttle.check(NOTICE_LIMIT, owner)
         except TooManyAttempts:
             return
-        await self._throttle.add(NOTICE_LIMIT, owner)
+        await self._common.throttle.add(NOTICE_LIMIT, owner)
         kind = "folder" if entry.is_folder else "file"
         self._notify(
             user,
             f"{owner} shared “{entry.name}” with you",
             f"{owner} has shared the {kind} “{entry.name}” with you. You find it in your files:\n\n"
-            f"{self._cloud_url.rstrip('/')}/files/\n",
+            f"{self._common.http.lb_url.rstrip('/')}/files/\n",
         )
 
 

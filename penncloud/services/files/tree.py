@@ -26,7 +26,8 @@ from penncloud.platform.environment import Environment
 from penncloud.services.base import base64url
 from penncloud.services.base.blobs import Blobs, BlobWriter
 from penncloud.services.base.concurrency import gather
-from penncloud.services.base.jobs import JobKind, Jobs
+from penncloud.services.base.jobs import JobKind
+from penncloud.services.common import Common
 from penncloud.services.files.entries import (
     ROOT,
     BadName,
@@ -347,14 +348,12 @@ class Tree:
 class WritableTree(Tree):
     """A tree with the means to change it. They schedule the cleanup, which finds what a change has left."""
 
-    def __init__(
-        self, table: Table, environment: Environment, blobs: Blobs, jobs: Jobs, user: str
-    ) -> None:
-        super().__init__(table, user)
-        self.environment = environment
-        self.now = environment.now
+    def __init__(self, common: Common, blobs: Blobs, user: str) -> None:
+        super().__init__(common.table, user)
+        self.environment = common.environment
+        self.now = common.environment.now
         self.blobs = blobs
-        self._jobs = jobs
+        self._jobs = common.jobs
 
     async def mutate(self, operations: Sequence[SubOperation]) -> MutationResult:
         """Change the owner's row, see `Table.mutate`."""

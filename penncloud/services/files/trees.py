@@ -2,47 +2,31 @@
 
 from __future__ import annotations
 
-from penncloud.platform.environment import Environment
 from penncloud.services.base.blobs import Blobs
-from penncloud.services.base.jobs import Jobs
 from penncloud.services.base.locks import Locks, Path
+from penncloud.services.common import Common
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.name_search import NameSearch
 from penncloud.services.files.shares import OpenLink, Shares, open_link
 from penncloud.services.files.tree import files_row
-from penncloud.services.identity.grants import Grants
-from penncloud.services.identity.quotas import Quotas
-from penncloud.store.table import Table
 
 
 class Trees:
     """The trees of all owners, who are users or groups."""
 
-    def __init__(
-        self, table: Table, environment: Environment, jobs: Jobs, quotas: Quotas, grants: Grants
-    ) -> None:
-        self.table = table
-        self.environment = environment
-        self.blobs = Blobs(table, environment)
-        self.names = NameSearch(environment.run_in_thread)
-        self._jobs = jobs
-        self._quotas = quotas
-        self.grants = grants
+    def __init__(self, common: Common) -> None:
+        self._common = common
+        self.table = common.table
+        self.environment = common.environment
+        self.blobs = Blobs(self.table, self.environment)
+        self.names = NameSearch(self.environment.run_in_thread)
 
     def tree(self, owner: str, actor: str = "") -> FileTree:
         """Return the files that belong to an owner. `actor` is who changes them, if that is somebody else."""
-        return FileTree(
-            self.table,
-            self.environment,
-            self.blobs,
-            self._jobs,
-            owner,
-            quotas=self._quotas,
-            actor=actor,
-        )
+        return FileTree(self._common, self.blobs, owner, actor)
 
     def shares(self, owner: str) -> Shares:
-        return Shares(self.table, self.environment, self.grants, owner)
+        return Shares(self._common, owner)
 
     def locks(
         self, owner: str, root: Path = (), seen_root: Path = (), *, can_edit: bool = True

@@ -8,11 +8,10 @@ from typing import Any, Final, Protocol
 import msgspec
 from attrs import define, frozen
 
-from penncloud.platform.environment import Environment
 from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter, UploadExpired
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
-from penncloud.services.base.jobs import Jobs
+from penncloud.services.common import Common
 from penncloud.services.files.aside import SAVING_S, Aside, find_aside
 from penncloud.services.files.entries import (
     AlreadyStored,
@@ -43,7 +42,7 @@ from penncloud.services.files.versions import (
     read_versions,
     superfluous_versions,
 )
-from penncloud.services.identity.quotas import QuotaExceeded, Quotas, add_to_used
+from penncloud.services.identity.quotas import QuotaExceeded, add_to_used
 from penncloud.store.table import (
     AppendCell,
     Cell,
@@ -52,7 +51,6 @@ from penncloud.store.table import (
     LimitExceeded,
     Page,
     SubOperation,
-    Table,
     delete_all,
     prefix_stop,
 )
@@ -125,22 +123,12 @@ class RecentUpload:
 class UploadTree(WritableTree):
     """A user's tree to which files can be added. `actor` is who does that: a user, or `VISITOR`."""
 
-    def __init__(
-        self,
-        table: Table,
-        environment: Environment,
-        blobs: Blobs,
-        jobs: Jobs,
-        user: str,
-        *,
-        quotas: Quotas,
-        actor: str = "",
-    ) -> None:
-        super().__init__(table, environment, blobs, jobs, user)
+    def __init__(self, common: Common, blobs: Blobs, user: str, actor: str = "") -> None:
+        super().__init__(common, blobs, user)
         self.trash = Trash(self)
         self.actor = actor or user
-        self.space = Space(self, self.trash, quotas, is_owner=self.actor == user)
-        self._uploads = IdempotencyMarks(table, self.row, UPLOADED, environment.now)
+        self.space = Space(self, self.trash, common.quotas, is_owner=self.actor == user)
+        self._uploads = IdempotencyMarks(self.table, self.row, UPLOADED, self.now)
 
     async def upload(
         self,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping
 
 import msgspec
+from attrs import define
 
 from penncloud.services.base.declarations import ExportedFile, Feature, RowKind
 from penncloud.services.base.jobs import Handler, JobKind
@@ -25,6 +26,7 @@ from penncloud.services.identity.invitations import Invitations
 from penncloud.store.table import Table
 
 
+@define(eq=False)
 class IdentityFeature(Feature):
     """Accounts, logins, groups and invitations."""
 
@@ -61,22 +63,12 @@ class IdentityFeature(Feature):
         ),
     )
 
-    def __init__(
-        self,
-        table: Table,
-        accounts: Accounts,
-        authenticator: Authenticator,
-        groups: Groups,
-        invitations: Invitations,
-        *,
-        grants: Grants,
-    ) -> None:
-        super().__init__(table)
-        self._accounts = accounts
-        self._authenticator = authenticator
-        self._groups = groups
-        self._grants = grants
-        self._invitations = invitations
+    _table: Table
+    _accounts: Accounts
+    _authenticator: Authenticator
+    _groups: Groups
+    _invitations: Invitations
+    _grants: Grants
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {FOLLOW_MEMBERS: self._groups.follow}

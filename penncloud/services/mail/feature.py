@@ -14,6 +14,7 @@ from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.common import Common
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.names import is_reserved
+from penncloud.services.mail.administration import MailAdministration
 from penncloud.services.mail.aliases import Aliases
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.bulk_changes import BulkChanges
@@ -36,6 +37,7 @@ from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.references import MailReferences
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
+from penncloud.services.mail.sending import Sending
 from penncloud.services.mail.training import TRAINING, TRAINING_JOB
 from penncloud.services.mail.transfer import MailTransfer
 
@@ -174,6 +176,8 @@ class MailFeature(Feature):
             cluster.max_message_bytes,
             role.max_recipients_per_day if isinstance(role, Http | Smtp) else 0,
         )
+        self.sending = Sending(environment, self.delivery, self.outbox)
+        self.admin = MailAdministration(self.aliases, self.queue, common.audit)
         self.notices = Notices(environment, self.outbox, cluster.domain)
         self.drafts = Drafts(self.delivery, cluster.max_message_bytes)
         self.suggestions = RecipientSuggestions(self.delivery, common.accounts)

@@ -82,9 +82,9 @@ class AddressPages(AdminPages):
                 await cloud.deletions.delete_group(name, actor=actor)
             case "create alias" | "save alias":
                 is_new = action == "create alias"
-                await cloud.mail_admin.put_alias(actor, name, members, domains, is_new=is_new)
+                await cloud.mail.admin.put_alias(actor, name, members, domains, is_new=is_new)
             case "delete alias":
-                await cloud.mail_admin.delete_alias(actor, name)
+                await cloud.mail.admin.delete_alias(actor, name)
 
     def _title(self, alias: Alias) -> str:
         """Return the text that the page shows for an alias."""

@@ -85,14 +85,14 @@ class MailQueuePages(AdminPages):
     async def _change(self, item_id: str, action: QueueAction, user: str, *, notify: bool) -> str:
         """Execute an action. Return the reason if it is not possible."""
         try:
-            await self._cloud.mail_admin.change_queued(user, item_id, action, notify=notify)
+            await self._cloud.mail.admin.change_queued(user, item_id, action, notify=notify)
         except NotChanged as error:
             return sentence(error)
         return ""
 
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
         """Return the table of messages, oldest first. The argument `after` is a `queue_position`."""
-        items = await self._cloud.mail_admin.waiting()
+        items = await self._cloud.mail.admin.waiting()
         page = Paging(request.query.text("after", ""), PER_PAGE).cut(items, queue_position)
         count = request.query.integer("count", 0, 0, 10_000)
         done = _DONE.get(request.query.text("done", ""), "")

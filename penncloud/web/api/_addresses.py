@@ -97,7 +97,7 @@ async def remove_member(call: Call, name: Name, user: Name) -> None:
 @api.route("GET", "/aliases")
 async def list_aliases(call: Call, paging: Paging) -> Page[MailAlias]:
     """List the aliases in the order of their addresses."""
-    return paging.cut(await call.cloud.mail_admin.aliases(), lambda each: each.address)
+    return paging.cut(await call.cloud.mail.admin.aliases(), lambda each: each.address)
 
 
 @api.route("PUT", "/aliases/{address}", Refusal(409, "bad_alias", BadAlias))
@@ -107,14 +107,14 @@ async def set_alias(call: Call, address: Name, body: Targets) -> MailAlias:
     The address is NAME@DOMAIN, or NAME for all domains. The name `*` stands for all that do not exist.
     """
     address, targets = bare_address(address), _names(call, body.targets)
-    await call.cloud.mail_admin.put_alias(call.user, address, targets, call.context.cluster.domains)
+    await call.cloud.mail.admin.put_alias(call.user, address, targets, call.context.cluster.domains)
     return MailAlias(address, tuple(targets))
 
 
 @api.route("DELETE", "/aliases/{address}", Refusal(404, "no_such_alias", BadAlias))
 async def delete_alias(call: Call, address: Name) -> None:
     """Delete an alias."""
-    await call.cloud.mail_admin.delete_alias(call.user, bare_address(address))
+    await call.cloud.mail.admin.delete_alias(call.user, bare_address(address))
 
 
 def _names(call: Call, typed: list[str]) -> list[str]:

@@ -109,7 +109,7 @@ async def change_server(call: Call, id: Name, action: Action, confirm: str = "")
 @api.route("GET", "/queue", items="messages")
 async def list_queue(call: Call, paging: Paging) -> Page[QueuedMessage]:
     """List the outgoing mail that waits for other mail servers, the oldest first."""
-    page = paging.cut(await call.cloud.mail_admin.waiting(), queue_position)
+    page = paging.cut(await call.cloud.mail.admin.waiting(), queue_position)
     return Page([_describe(each) for each in page.items], page.after)
 
 
@@ -119,7 +119,7 @@ async def change_queued(call: Call, id: Name, action: QueueAction, notify: bool 
 
     The author is told about a deletion, unless `notify` is false.
     """
-    await call.cloud.mail_admin.change_queued(call.user, id, action, notify=notify)
+    await call.cloud.mail.admin.change_queued(call.user, id, action, notify=notify)
 
 
 @api.route("GET", "/jobs")

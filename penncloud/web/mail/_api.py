@@ -117,7 +117,7 @@ async def send_mail(call: Call, body: NewMessage, idempotency_key: _Key = "") ->
     composer = Composer(context, Messages(call.cloud))
     message = await composer.message(call.user, draft, _Attachments(body.attachments), ())
     message = evolve(message, text=body.text or message.text)
-    is_new = await call.cloud.sending.send(call.user, token, body.sender, recipients, message)
+    is_new = await call.cloud.mail.sending.send(call.user, token, body.sender, recipients, message)
     return Sent(repeated=not is_new)
 
 

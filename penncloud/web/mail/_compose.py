@@ -223,7 +223,7 @@ class ComposePages(MessagePages):
             if not await self._cloud.mail.outbox.was_sent(user, draft.send_token):
                 stored = await self._stored_attachments(request, draft)
                 message = await self._composer.message(user, draft, form, stored)
-                await self._cloud.sending.send(
+                await self._cloud.mail.sending.send(
                     user, draft.send_token, draft.sender, recipients, message, delay_s=UNDO_S
                 )
         except _REFUSALS as error:
