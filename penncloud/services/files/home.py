@@ -33,7 +33,6 @@ from penncloud.services.files.restored_folders import reunite
 from penncloud.services.files.transfers import Transfers
 from penncloud.services.files.trash import Trash, TrashPage
 from penncloud.services.files.tree import Listing, Tree
-from penncloud.services.files.trees import Trees
 from penncloud.services.files.uploads import RecentUpload, Upload, UploadedContent
 from penncloud.services.files.versions import FileVersion
 from penncloud.services.identity.quotas import Usage
@@ -71,20 +70,13 @@ class _SharedUpload(Upload):
         return entry
 
 
-class Home:
+class Home(Transfers):
     """The files that a user sees. Folders are given by id.
 
     The methods raise the same errors as those of `FileTree`, which also has their documentation. In addition,
     they raise NoSuchEntry if something is no longer shared with the user, and ReadOnly if the user may not
     change it.
     """
-
-    def __init__(self, trees: Trees, user: str) -> None:
-        self._trees = trees
-        self._user = user
-        self._own = trees.tree(user)
-        self._places = Places(self._own, trees)
-        self._transfers = Transfers(self._places, trees.shares)
 
     @property
     def trash(self) -> Trash:
@@ -313,44 +305,20 @@ class Home:
             )
         return place.seen(folder)
 
-    async def upload(
-        self,
-        folder_id: str,
-        name: str,
-        *,
-        replace: int | None = None,
-        overwrite: bool = False,
-        keep_both: bool = False,
-        modified: float | None = None,
-        created: float | None = None,
-        checksum: str = "",
-        upload_id: str = "",
-        size_bytes: int = 0,
-    ) -> Upload:
-        """Start an upload. The file belongs to the owner of the folder."""
+    async def upload(self, folder_id: str, name: str, **options: Any) -> Upload:
+        """Start an upload, see `UploadTree.upload`. The file belongs to the owner of the folder."""
         if folder_id == ROOT:
             await self._places.release_name(ROOT, name)
-            if not keep_both and await self._transfers.put_back(clean_name(name)):
-                overwrite = True
-        if replace is None and not overwrite:
+            if not options.get("keep_both") and await self._put_back(clean_name(name)):
+                options["overwrite"] = True
+        if options.get("replace") is None and not options.get("overwrite"):
             place = await self._places.place(folder_id)
             item = Item(place.folder_id, name)
         else:
             place, item = await self._places.locate(Item(folder_id, name))
         place.check_edit()
         with place.errors_as_seen():
-            upload = await place.tree.upload(
-                item.folder,
-                item.name,
-                replace=replace,
-                overwrite=overwrite,
-                keep_both=keep_both,
-                modified=modified,
-                created=created,
-                checksum=checksum,
-                upload_id=upload_id,
-                size_bytes=size_bytes,
-            )
+            upload = await place.tree.upload(item.folder, item.name, **options)
         if not place.shared:
             return upload
         return _SharedUpload(
@@ -388,32 +356,6 @@ class Home:
             await upload.abort()
             raise
 
-    async def move(
-        self,
-        items: Sequence[Item],
-        target_id: str,
-        new_name: str | None = None,
-        *,
-        overwrite: bool = False,
-    ) -> BatchResult:
-        """Move entries. Between the folders of different owners, they are copied and then deleted."""
-        return await self._transfers.move(items, target_id, new_name, overwrite)
-
-    async def undelete_target(self, item: Item, target_id: str, name: str) -> bool:
-        """Restore the file that a client has just deleted to move `item` onto it. Return whether it has."""
-        return await self._transfers.undelete_target(item, target_id, name)
-
-    async def rename(self, item: Item, new_name: str, target_id: str | None = None) -> Entry:
-        target_id = item.folder if target_id is None else target_id
-        return (await self.move([item], target_id, new_name)).single()
-
-    async def copy(
-        self, item: Item, target_id: str, new_name: str | None = None, *, overwrite: bool = False
-    ) -> Entry:
-        """Copy a file or folder, see `Copier.copy`."""
-        name = item.name if new_name is None else new_name
-        return await self._transfers.copy(item, target_id, name, overwrite)
-
     async def delete(self, items: Sequence[Item]) -> BatchResult:
         """Move files and folders to the trash. `restore` accepts the `trash_ids` of the result."""
 
@@ -428,7 +370,7 @@ class Home:
         If the user has just renamed a file with shares or versions, and a new one has its previous name, they
         become one file.
         """
-        if not await self._transfers.merge_with_successor(item):
+        if not await self._merge_with_successor(item):
             (await self.delete([item])).single()
 
     async def restore(self, trash_id: str) -> Entry:

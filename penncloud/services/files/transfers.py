@@ -7,11 +7,11 @@ stored elsewhere.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from attrs import evolve, frozen
+from attrs import evolve
 
 from penncloud.services.files.aside import SAVING_S, find_aside
 from penncloud.services.files.copying import Copier
@@ -27,8 +27,8 @@ from penncloud.services.files.entries import (
 )
 from penncloud.services.files.file_tree import BatchResult, Item
 from penncloud.services.files.places import Place, Places
-from penncloud.services.files.shares import Shares
 from penncloud.services.files.temporary_names import is_temporary, is_temporary_folder
+from penncloud.services.files.trees import Trees
 from penncloud.services.identity.quotas import QuotaExceeded
 
 # The name of a shared file while a program believes that it is in a temporary folder.
@@ -41,16 +41,24 @@ _REPLACING_S: Final = 5.0
 _BY_PROGRAM_S: Final = 15.0
 
 
-@frozen
 class Transfers:
-    """Moves and copies of one user. See `Home` for the methods."""
+    """The part of `Home` that moves and copies."""
 
-    _places: Places
-    _shares_of: Callable[[str], Shares]
+    def __init__(self, trees: Trees, user: str) -> None:
+        self._trees = trees
+        self._user = user
+        self._own = trees.tree(user)
+        self._places = Places(self._own, trees)
 
     async def move(
-        self, items: Sequence[Item], target_id: str, new_name: str | None, overwrite: bool
+        self,
+        items: Sequence[Item],
+        target_id: str,
+        new_name: str | None = None,
+        *,
+        overwrite: bool = False,
     ) -> BatchResult:
+        """Move entries. Between the folders of different owners, they are copied and then deleted."""
         target = await self._places.place(target_id, to_edit=True)
         if new_name is not None:
             new_name = clean_name(new_name)
@@ -69,12 +77,19 @@ class Transfers:
 
         return await self._places.by_folder(items, move)
 
-    async def copy(self, item: Item, target_id: str, name: str, overwrite: bool) -> Entry:
-        name = clean_name(name)
+    async def rename(self, item: Item, new_name: str, target_id: str | None = None) -> Entry:
+        target_id = item.folder if target_id is None else target_id
+        return (await self.move([item], target_id, new_name)).single()
+
+    async def copy(
+        self, item: Item, target_id: str, new_name: str | None = None, *, overwrite: bool = False
+    ) -> Entry:
+        """Copy a file or folder, see `Copier.copy`."""
+        name = clean_name(item.name if new_name is None else new_name)
         target = await self._places.place(target_id, to_edit=True)
         source, original = await self._places.locate(item)
         _, entry = await source.tree.find_item(original)
-        if not entry.is_folder and target_id == ROOT and await self.put_back(name):
+        if not entry.is_folder and target_id == ROOT and await self._put_back(name):
             overwrite = True
             source, original = await self._places.locate(Item(item.folder, item.name))
         place, destination = await self._destination(entry, target, name, overwrite)
@@ -84,7 +99,7 @@ class Transfers:
             )
         return place.seen_at(copy, target_id, name)
 
-    async def merge_with_successor(self, item: Item) -> bool:
+    async def _merge_with_successor(self, item: Item) -> bool:
         """If a new file has the name that this one just had, make them one file. Return whether they are."""
         place = await self._places.place(item.folder, to_edit=True)
         original = evolve(item, folder=place.folder_id)
@@ -93,7 +108,7 @@ class Transfers:
             return False
         if not entry.owner:
             # A person can take the same steps, and then expects the file in the trash.
-            shares = self._shares_of(place.tree.user)
+            shares = self._trees.shares(place.tree.user)
             if not entry.has_versions and entry.id not in await shares.shared_ids():
                 return False
             with place.errors_as_seen():
@@ -110,6 +125,7 @@ class Transfers:
         return True
 
     async def undelete_target(self, item: Item, target_id: str, name: str) -> bool:
+        """Restore the file that a client has just deleted to move `item` onto it. Return whether it has."""
         source = await self._places.place(item.folder, to_edit=True)
         target = await self._places.place(target_id, to_edit=True)
         _, file = await source.tree.find_item(evolve(item, folder=source.folder_id))
@@ -117,12 +133,12 @@ class Transfers:
             source, file, target, clean_name(name), _REPLACING_S
         )
 
-    async def put_back(self, name: str) -> bool:
+    async def _put_back(self, name: str) -> bool:
         """Give a shared file in the root its name back if it was just set aside, and return whether it was.
 
         The program expects the old content under the temporary name, so a copy is left there.
         """
-        own = self._places.own
+        own = self._own
         aside = await find_aside(own, ROOT, name, own.user, own.now())
         if aside is None or not aside.entry.owner or await own.find(ROOT, name) is not None:
             return False
@@ -147,7 +163,7 @@ class Transfers:
         if entry.owner:
             return await self._move_shared(entry, target, name, overwrite)
         if not entry.is_folder and await target.tree.find(target.folder_id, name) is None:
-            is_back = target_id == ROOT and await self.put_back(name)
+            is_back = target_id == ROOT and await self._put_back(name)
             if not is_back and is_temporary(folder.names, entry.name, name):
                 is_back = await self._undelete(source, entry, target, name, SAVING_S)
             overwrite = overwrite or is_back
@@ -166,7 +182,7 @@ class Transfers:
         self, shared: Entry, target: Place, name: str, overwrite: bool
     ) -> BatchResult:
         """Rename a shared entry of the root. A program may also set a shared file aside in its own folder."""
-        own, item = self._places.own, Item(ROOT, shared.name)
+        own, item = self._own, Item(ROOT, shared.name)
         if target.shared:
             raise SharedEntry(shared)
         folders = (await own.folder(target.folder_id)).names
@@ -183,7 +199,7 @@ class Transfers:
 
     async def _back_up(self, name: str, copy: Item) -> Entry:
         """Copy the shared file with this name in the root to a folder of the user, as its backup."""
-        own = self._places.own
+        own = self._own
         place, original = await self._places.locate(Item(ROOT, name))
         _, file = await place.tree.find_item(original)
         backup = Backup(file.id, own.now())
