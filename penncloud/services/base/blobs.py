@@ -132,8 +132,6 @@ class InlineBlob:
 
     ref: BlobRef
     _content: bytes
-    # As for `BlobWriter`.
-    counted_bytes: int = 0
 
     def publish_operations(self) -> list[SubOperation]:
         """Return operations for the mutation that stores the reference in the owner's row."""
@@ -159,8 +157,6 @@ class BlobWriter:
     ) -> None:
         self.id = blob_id
         self.size = 0
-        # No bytes count towards a quota before the blob is published.
-        self.counted_bytes = 0
         self._table = table
         self._slots = slots
         self._owner = owner

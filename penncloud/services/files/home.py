@@ -33,7 +33,7 @@ from penncloud.services.files.restored_folders import reunite
 from penncloud.services.files.transfers import Transfers
 from penncloud.services.files.trash import Trash, TrashPage
 from penncloud.services.files.tree import Listing, Tree
-from penncloud.services.files.uploads import RecentUpload, Upload, UploadedContent
+from penncloud.services.files.uploads import RecentUpload, Upload
 from penncloud.services.files.versions import FileVersion
 from penncloud.services.identity.quotas import Usage
 
@@ -51,7 +51,7 @@ class _SharedUpload(Upload):
     place: Place
     root_name: str  # of a shared file in the user's root; "" for a file in a shared folder
 
-    async def finish_with(self, ref: BlobRef, content: UploadedContent) -> Entry:
+    async def finish_with(self, ref: BlobRef) -> Entry:
         tree, shared = self.place.tree, self.place.shared
         current = await self.places.shared(shared)
         if current.tree.user != tree.user:
@@ -64,7 +64,7 @@ class _SharedUpload(Upload):
         elif not (await tree.folder(self.file.folder_id)).is_within(shared):
             raise NoSuchEntry("this folder is no longer shared with you")
         with self.place.errors_as_seen():
-            entry = self.place.seen(await super().finish_with(ref, content))
+            entry = self.place.seen(await super().finish_with(ref))
         if self.root_name:
             return msgspec.structs.replace(entry, name=self.root_name, folder=ROOT)
         return entry

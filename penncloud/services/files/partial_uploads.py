@@ -26,11 +26,11 @@ from __future__ import annotations
 import contextlib
 import math
 import re
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable
 from typing import Any, Final, Literal
 
 import msgspec
-from attrs import define, frozen
+from attrs import define, evolve
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.blobs import CHUNK_BYTES, BlobRef, BlobWriter
@@ -341,17 +341,17 @@ class PartialUploads:
             if upload.tree.row == self._row:
                 column = _upload_column(upload_id)
                 stored = _encode(msgspec.structs.replace(partial, state="stored"))
-                joined = _JoinedParts(
-                    upload.writer,
-                    [IfVersion(column, partial.version), PutCell(column, stored)],
+                upload.file = evolve(
+                    upload.file,
+                    operations=[IfVersion(column, partial.version), PutCell(column, stored)],
                     counted_bytes=sum(part.blob.size for part in parts if not part.is_waiting),
                 )
             else:
                 blob = upload.writer.id
                 await self._change(partial, state="creating", owner=upload.tree.user, blob=blob)
                 received = PutCell(_RECEIVED + blob.encode(), self._user.encode())
-                joined = _JoinedParts(upload.writer, [received])
-            entry = await upload.finish_with(content, joined)
+                upload.file = evolve(upload.file, operations=[received])
+            entry = await upload.finish_with(content)
         except Conflict as conflict:
             raise ContinuedElsewhere from conflict
         finally:
@@ -591,22 +591,6 @@ class PartialUploads:
                 operations += [IfVersion(column, ended.version), DeleteCell(column)]
             if operations:
                 await self._tree.mutate(operations)
-
-
-@frozen
-class _JoinedParts:
-    """All parts as the content of a new file, see `UploadedContent`."""
-
-    _writer: BlobWriter
-    # Executed by the mutation that creates the file.
-    _operations: Sequence[SubOperation]
-    counted_bytes: int = 0
-
-    def publish_operations(self) -> list[SubOperation]:
-        return [*self._writer.publish_operations(), *self._operations]
-
-    async def check_not_expired(self) -> None:
-        await self._writer.check_not_expired()
 
 
 async def end_uploads_of_others(trees: Trees, owner: str) -> None:

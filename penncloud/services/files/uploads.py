@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from typing import Any, Final, Protocol
+from collections.abc import Collection, Sequence
+from typing import Any, Final
 
 import msgspec
 from attrs import define, frozen
 
-from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter, UploadExpired
+from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter, InlineBlob, UploadExpired
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.common import Common
@@ -84,23 +84,8 @@ class NewFile:
     properties: dict[str, str] | None = None  # None: those of the replaced file
     backup: Backup | None = None
     started: float | None = None  # when the upload began; None: now
-
-
-class UploadedContent(Protocol):
-    """Content that is complete, but does not belong to a file yet. `BlobWriter` is one."""
-
-    @property
-    def counted_bytes(self) -> int:
-        """Number of bytes that already count towards the quota."""
-        ...
-
-    def publish_operations(self) -> list[SubOperation]:
-        """Return operations for the mutation that creates the file."""
-        ...
-
-    async def check_not_expired(self) -> None:
-        """Raise UploadExpired if the content has been deleted."""
-        ...
+    counted_bytes: int = 0  # of the content, which count towards the quota already
+    operations: Sequence[SubOperation] = ()  # further ones for the mutation that creates the file
 
 
 class _UploadedFile(msgspec.Struct, frozen=True):
@@ -229,7 +214,7 @@ class UploadTree(WritableTree):
 
     @retry_on_conflict
     async def store_file(
-        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: UploadedContent
+        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
     ) -> Entry:
         """Create a file, unless the same upload has created it before, and return it.
 
@@ -245,10 +230,10 @@ class UploadTree(WritableTree):
             return stored
 
     async def _store_file(
-        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: UploadedContent
+        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
     ) -> Entry:
         """Create a file. Raises also Conflict, for example if the same upload has created it before."""
-        added_bytes = content.size - uploaded.counted_bytes
+        added_bytes = content.size - file.counted_bytes
         tree_version, reorganized = await self.last_reorganized()
         found: Any = await gather(
             (
@@ -277,7 +262,7 @@ class UploadTree(WritableTree):
             backup=file.backup,
         )
         replaced_bytes = 0 if replaced is None else replaced.size
-        is_counted = replaced is not None or uploaded.counted_bytes > 0
+        is_counted = replaced is not None or file.counted_bytes > 0
         if added_bytes > usage.free or not (usage.free or is_counted):
             # Delete no versions for a file that cannot be created.
             await self._check_not_stored(upload_id)
@@ -301,6 +286,7 @@ class UploadTree(WritableTree):
         operations += [
             IfVersion(TREE, tree_version),
             *uploaded.publish_operations(),
+            *file.operations,
             *self._uploads.put(upload_id, recent.value),
             recent,
             *if_name_unchanged(folder.id, name, replaced),
@@ -419,14 +405,14 @@ class Upload:
         """
         if self._ref is None:
             self._ref = await self.writer.finish()
-        entry = await self.finish_with(self._ref, self.writer)
+        entry = await self.finish_with(self._ref)
         if entry.blob.id != self._ref.id:
             await self.writer.abort()
         return entry
 
-    async def finish_with(self, ref: BlobRef, content: UploadedContent) -> Entry:
-        """Like `finish`, for a content that was not written by this object."""
-        return await self.tree.store_file(self.file, self.id, ref, content)
+    async def finish_with(self, ref: BlobRef) -> Entry:
+        """Like `finish`, for a content that `writer` has completed or joined."""
+        return await self.tree.store_file(self.file, self.id, ref, self.writer)
 
     async def abort(self) -> None:
         """Delete the uploaded data, unless the file has become visible. Never fails."""
