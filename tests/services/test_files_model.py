@@ -20,7 +20,8 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.files.entries import ROOT, FilesError
 from penncloud.services.files.file_tree import Item
-from penncloud.services.files.versions import version_sizes
+from penncloud.services.files.tree import Tree
+from penncloud.services.files.versions import all_versions
 from tests.harness.clouds import cloud_on
 from tests.services.files_case import ROW, FilesWorld
 from tests.services.files_model import FilesModel
@@ -227,7 +228,7 @@ class OneClientMachine(RuleBasedStateMachine):
         assert len(columns) == 2 * len(entries) + folders, columns
 
     async def version_sizes(self) -> list[int]:
-        return [size async for size in version_sizes(self.both.world.table, ROW)]
+        return [each.size async for _, each in all_versions(Tree(self.both.world.table, "ann"))]
 
 
 class OneClientTests(SynchronousTestCase):

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from typing import Final, Literal
+from collections.abc import Awaitable
+from typing import Final, Literal, TypeVar
 
 import msgspec
 from attrs import frozen
@@ -23,6 +24,7 @@ MAX_NAME_BYTES: Final = 255
 _DIRECTION_OVERRIDES: Final = re.compile("[\u202a-\u202e\u2066-\u2069]")
 
 Kind = Literal["folder", "file"]
+_T = TypeVar("_T")
 
 
 class Backup(msgspec.Struct, frozen=True):
@@ -183,6 +185,14 @@ class AlreadyStored(FilesError):
     def __init__(self, entry: Entry) -> None:
         super().__init__(f"“{entry.name}” has already been uploaded")
         self.entry = entry
+
+
+async def if_exists(lookup: Awaitable[_T]) -> _T | None:
+    """Return the result of a lookup, or None if it raises NoSuchEntry."""
+    try:
+        return await lookup
+    except NoSuchEntry:
+        return None
 
 
 def clean_name(text: str) -> str:

@@ -253,7 +253,7 @@ class FileTree(SavingTree):
 
     async def versions(self, file: Entry) -> list[FileVersion]:
         """Return the earlier contents of a file, oldest first. Read one with `read(version.of(file))`."""
-        return await read_versions(self.table, self.row, file.id) if file.has_versions else []
+        return await read_versions(self, file)
 
     @retry_on_conflict
     async def restore_version(self, item: Item, number: int) -> Entry:

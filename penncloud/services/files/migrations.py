@@ -16,7 +16,7 @@ from penncloud.services.files.folder_sizes import ROOT_SIZE, size_column
 from penncloud.services.files.partial_uploads import part_sizes
 from penncloud.services.files.trash import all_trashed
 from penncloud.services.files.tree import Tree
-from penncloud.services.files.versions import version_sizes
+from penncloud.services.files.versions import all_versions
 from penncloud.store.table import IfVersion, PutCell, SubOperation
 
 _USED_IS_COUNTED: Final = b"counted"
@@ -60,9 +60,10 @@ async def sum_used(tree: Tree) -> int:
         total += entry.size
     async for trashed in all_trashed(tree):
         total += 0 if trashed.entry.is_folder else trashed.entry.size
-    for sizes in (version_sizes(tree.table, tree.row), part_sizes(tree.table, tree.row)):
-        async for size in sizes:
-            total += size
+    async for _, version in all_versions(tree):
+        total += version.size
+    async for size in part_sizes(tree.table, tree.row):
+        total += size
     return total
 
 

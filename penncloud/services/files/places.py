@@ -8,7 +8,7 @@ and SHARED that of the shared folder through which the user sees it. The right t
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from itertools import groupby
 from typing import Final
 
@@ -24,6 +24,7 @@ from penncloud.services.files.entries import (
     NameTaken,
     NoSuchEntry,
     ReadOnly,
+    if_exists,
 )
 from penncloud.services.files.file_tree import BatchResult, FileTree, Item
 from penncloud.services.files.tree import MOUNTS
@@ -110,9 +111,7 @@ class Places:
         raise NoSuchEntry("this is no longer shared with you")
 
     async def find_shared(self, shared: str) -> Place | None:
-        with suppress(NoSuchEntry):
-            return await self.shared(shared)
-        return None
+        return await if_exists(self.shared(shared))
 
     async def locate(self, item: Item) -> tuple[Place, Item]:
         """Return where an entry is stored. For a shared one in the root, that is a folder of its owner."""

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from penncloud.services.files.aside import SAVING_S, find_aside
-from penncloud.services.files.entries import Entry, Folder
+from penncloud.services.files.entries import Entry, Folder, if_exists
 from penncloud.services.files.folder_sizes import add_to_sizes
 from penncloud.services.files.temporary_names import (
     is_backup_name,
@@ -133,7 +133,7 @@ class SavingTree(UploadTree):
 
         Its versions go to the trash, so that those who can see the other file cannot read them.
         """
-        versions = await read_versions(self.table, self.row, file.id) if file.has_versions else []
+        versions = await read_versions(self, file)
         if not versions:
             return [if_unchanged(file), delete_entry(file), delete_node(file)]
         now = self.now()
@@ -152,7 +152,7 @@ class SavingTree(UploadTree):
 
     async def _absorb(self, folder: Folder, entry: Entry, tree_version: int) -> bool:
         """If an entry is the backup of an existing file, turn it into a version and return True."""
-        found = entry.backup and await self._find_existing(entry.backup.file_id)
+        found = await if_exists(self.find_id(entry.backup.file_id)) if entry.backup else None
         if not found:
             return False
         _, file = found

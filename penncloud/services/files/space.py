@@ -17,7 +17,6 @@ from penncloud.services.files.versions import (
     FileVersion,
     all_versions,
     delete_versions,
-    version_sizes,
 )
 from penncloud.services.identity.quotas import QuotaExceeded, Quotas, Usage
 
@@ -78,7 +77,7 @@ class Space:
         return SpaceUse(
             await self.usage(),
             files=(await tree.root()).size,
-            versions=sum([size async for size in version_sizes(tree.table, tree.row)]),
+            versions=sum([version.size async for _, version in all_versions(tree)]),
             trash=await self._trash.size(),
         )
 
@@ -115,7 +114,7 @@ class Space:
     async def delete_all_versions(self) -> None:
         """Delete the earlier contents of all files."""
         batch: list[tuple[str, FileVersion]] = []
-        async for version in all_versions(self._tree.table, self._tree.row):
+        async for version in all_versions(self._tree):
             batch.append(version)
             if len(batch) == _BATCH_VERSIONS:
                 await delete_versions(self._tree, batch)
@@ -126,7 +125,7 @@ class Space:
         """Return the versions that this writer may delete, with the ids of their files, oldest first."""
         versions: list[tuple[str, FileVersion]] = []
         if self._is_owner:
-            async for version in all_versions(self._tree.table, self._tree.row):
+            async for version in all_versions(self._tree):
                 versions.append(version)
                 if len(versions) == _MAX_COMPARED:
                     break

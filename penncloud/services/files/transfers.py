@@ -24,6 +24,7 @@ from penncloud.services.files.entries import (
     NoSuchEntry,
     SharedEntry,
     clean_name,
+    if_exists,
 )
 from penncloud.services.files.file_tree import BatchResult, Item
 from penncloud.services.files.places import Place, Places
@@ -116,9 +117,7 @@ class Transfers:
         # A person who removes a share in this way must not send a private file to its owner.
         if entry.renamed is None or place.tree.now() - entry.renamed.time > _BY_PROGRAM_S:
             return False
-        try:
-            await self._places.locate(item)
-        except NoSuchEntry:
+        if await if_exists(self._places.locate(item)) is None:
             return False  # The share has ended.
         await self._move(place, Item(ROOT, successor.name), place, entry.name, overwrite=True)
         await place.tree.rename(Item(ROOT, entry.name), successor.name)

@@ -340,9 +340,7 @@ class Trash:
         ]
 
     async def _delete_versions(self, entry: Entry) -> None:
-        if not entry.has_versions:
-            return
-        for version in await read_versions(self._table, self._row, entry.id):
+        for version in await read_versions(self._tree, entry):
             # Conflict: another server has deleted it.
             with contextlib.suppress(Conflict):
                 await self._tree.mutate(delete_version(entry.id, version, self._blobs))

@@ -21,8 +21,8 @@ from penncloud.services.files.entries import (
     FilesError,
     Folder,
     NameTaken,
-    NoSuchEntry,
     clean_name,
+    if_exists,
 )
 from penncloud.services.files.folder_sizes import add_to_sizes
 from penncloud.services.files.space import FILES, Space
@@ -185,7 +185,7 @@ class UploadTree(WritableTree):
         if shared:
             # Most uploads can be in other folders, so do not search for each of these files.
             folder_ids = {upload.folder for upload in uploads.values()}
-            folders = await gather(self._find_folder(each) for each in folder_ids)
+            folders = await gather(if_exists(self.folder(each)) for each in folder_ids)
             known = {folder.id: folder for folder in folders if folder is not None}
             ids = [
                 each
@@ -195,7 +195,7 @@ class UploadTree(WritableTree):
         found: list[RecentUpload] = []
         while ids and len(found) < limit:
             count = limit - len(found)
-            existing = await gather(self._find_existing(each) for each in ids[:count])
+            existing = await gather(if_exists(self.find_id(each)) for each in ids[:count])
             found += [
                 RecentUpload(uploads[entry.id].stored, folder, entry)
                 for folder, entry in filter(None, existing)
@@ -311,10 +311,9 @@ class UploadTree(WritableTree):
         """
         now = self.now()
         operations: list[SubOperation] = []
-        if replaced.has_versions:
-            versions = await read_versions(self.table, self.row, replaced.id)
-            for version in superfluous_versions(versions, now)[:_MAX_DELETED_VERSIONS]:
-                operations += delete_version(replaced.id, version, self.blobs)
+        versions = await read_versions(self, replaced)
+        for version in superfluous_versions(versions, now)[:_MAX_DELETED_VERSIONS]:
+            operations += delete_version(replaced.id, version, self.blobs)
         if keeps_version:
             return [*operations, append_version(replaced, now)]
         return [
@@ -343,18 +342,6 @@ class UploadTree(WritableTree):
         if file.keep_both or started - reorganized > SAVING_S:
             return None
         return await find_aside(self, file.folder_id, file.name, self.actor, started)
-
-    async def _find_existing(self, entry_id: str) -> tuple[Folder, Entry] | None:
-        try:
-            return await self.find_id(entry_id)
-        except NoSuchEntry:
-            return None
-
-    async def _find_folder(self, folder_id: str) -> Folder | None:
-        try:
-            return await self.folder(folder_id)
-        except NoSuchEntry:
-            return None
 
     async def _recent(self, limit: int) -> Page:
         return await self.table.scan(

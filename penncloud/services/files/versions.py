@@ -16,7 +16,7 @@ import msgspec
 
 from penncloud.services.base.blobs import BlobRef, Blobs
 from penncloud.services.files.entries import Entry
-from penncloud.services.files.tree import TREE, WritableTree
+from penncloud.services.files.tree import TREE, Tree, WritableTree
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import (
     AppendCell,
@@ -24,7 +24,6 @@ from penncloud.store.table import (
     DeleteCell,
     IfVersion,
     SubOperation,
-    Table,
     scan_all,
 )
 from penncloud.store.wire.messages import appended_column
@@ -66,20 +65,16 @@ def append_version(replaced: Entry, now: float) -> AppendCell:
     return AppendCell(_prefix(replaced.id), msgspec.json.encode(version))
 
 
-async def read_versions(table: Table, row: bytes, file_id: str) -> list[FileVersion]:
+async def read_versions(tree: Tree, file: Entry) -> list[FileVersion]:
     """Return the versions of a file, oldest first."""
-    return [_decode(cell) async for cell in scan_all(table, row, _prefix(file_id))]
+    if not file.has_versions:
+        return []
+    return [_decode(cell) async for cell in scan_all(tree.table, tree.row, _prefix(file.id))]
 
 
-async def version_sizes(table: Table, row: bytes) -> AsyncIterator[int]:
-    """Yield the sizes of the versions of all files."""
-    async for _, version in all_versions(table, row):
-        yield version.size
-
-
-async def all_versions(table: Table, row: bytes) -> AsyncIterator[tuple[str, FileVersion]]:
+async def all_versions(tree: Tree) -> AsyncIterator[tuple[str, FileVersion]]:
     """Yield the versions of all files, each with the id of its file."""
-    async for cell in scan_all(table, row, b"version/"):
+    async for cell in scan_all(tree.table, tree.row, b"version/"):
         yield cell.col.split(b"/")[1].decode(), _decode(cell)
 
 
