@@ -169,6 +169,14 @@ async def find_account(table: Table, name: str) -> Account | None:
     return msgspec.structs.replace(account, name=name, version=cell.version)
 
 
+async def get_account(table: Table, name: str) -> Account:
+    """Return the account with this name. Raises NoSuchAccount."""
+    account = await find_account(table, name)
+    if account is None:
+        raise NoSuchAccount(f"There is no account {name}.")
+    return account
+
+
 class Accounts:
     """All accounts of the cluster.
 
@@ -469,9 +477,7 @@ class Accounts:
         return msgspec.structs.replace(changed, version=result.version)
 
     async def _changeable(self, name: str) -> Account:
-        account = await self.get(name)
-        if account is None:
-            raise NoSuchAccount(f"There is no account {name}.")
+        account = await get_account(self._table, name)
         if account.is_leaving:
             raise AccountLeaving(f"The account {name} is being deleted.")
         return account

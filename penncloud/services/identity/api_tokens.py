@@ -27,8 +27,8 @@ from penncloud.services.base.times import utc_time
 from penncloud.services.identity.accounts import (
     API_TOKEN_PREFIX,
     Account,
-    NoSuchAccount,
     find_account,
+    get_account,
     is_valid_name,
     user_row,
 )
@@ -155,7 +155,7 @@ class ApiTokens:
 
     @retry_on_conflict
     async def _store(self, name: str, record: _Record) -> None:
-        account = await self._account(name)
+        account = await get_account(self._table, name)
         if account.disabled:
             raise TokenRefused(f"the account {name} is disabled")
         if ADMIN_SCOPE in record.scopes and not account.is_admin:
@@ -167,7 +167,7 @@ class ApiTokens:
 
     async def all(self, name: str) -> list[ApiToken]:
         """Return the tokens of an account, also expired ones, the oldest first. Raises NoSuchAccount."""
-        await self._account(name)
+        await get_account(self._table, name)
         cells = scan_all(self._table, user_row(name), API_TOKEN_PREFIX)
         found = [_describe(_record(cell)) async for cell in cells]
         return sorted(found, key=ApiToken.position)
@@ -204,12 +204,6 @@ class ApiTokens:
                 await self._table.put_if_version(row, cell.col, cell.version, used)
         scopes = [each for each in record.scopes if each != ADMIN_SCOPE or account.is_admin]
         return Rights(account, scopes, record.expires)
-
-    async def _account(self, name: str) -> Account:
-        account = await find_account(self._table, name)
-        if account is None:
-            raise NoSuchAccount(f"There is no account {name}.")
-        return account
 
 
 def _hash(token: str) -> str:

@@ -17,8 +17,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.random_codes import hash_random_code, is_random_code, new_random_code
 from penncloud.services.identity.accounts import (
     APP_PASSWORD_PREFIX,
-    NoSuchAccount,
-    find_account,
+    get_account,
     is_valid_name,
     user_row,
 )
@@ -66,8 +65,7 @@ class AppPasswords:
 
         `password` is a random code, or "" to choose one. Raises NoSuchAccount, TooManyPasswords.
         """
-        if await find_account(self._table, name) is None:
-            raise NoSuchAccount(f"There is no account {name}.")
+        await get_account(self._table, name)
         if len(await self.all(name)) >= MAX_PER_ACCOUNT:
             raise TooManyPasswords("Please delete an app password that you no longer use.")
         password = password or new_random_code(self._environment.entropy)

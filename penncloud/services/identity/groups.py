@@ -24,6 +24,7 @@ from penncloud.services.identity.accounts import (
     NoSuchAccount,
     check_not_foreign,
     check_not_reserved,
+    get_account,
     is_valid_name,
 )
 from penncloud.services.identity.names import GROUPS, find_name
@@ -211,8 +212,7 @@ class Groups:
     async def _check_accounts(self, names: Collection[str]) -> None:
         for name in names:
             check_not_foreign(name, NoSuchAccount)
-            if not await self._accounts.exists(name):
-                raise NoSuchAccount(f"There is no account {name}.")
+            await get_account(self._table, name)
 
     async def _read(self, name: str) -> tuple[Group, int]:
         cell = await self._table.get(_ROW, name.encode()) if is_valid_name(name) else None

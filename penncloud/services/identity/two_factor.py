@@ -31,7 +31,7 @@ from penncloud.services.identity.accounts import (
     TRUSTED_DEVICES,
     Account,
     Accounts,
-    NoSuchAccount,
+    get_account,
     is_valid_name,
     user_row,
 )
@@ -138,9 +138,7 @@ class TwoFactor:
 
         Return new recovery codes if this turns two-factor authentication on, else an empty list.
         """
-        account = await self._accounts.get(name)
-        if account is None:
-            raise NoSuchAccount(f"There is no account {name}.")
+        account = await get_account(self._table, name)
         old, version = await self._read(name)
         new = change(old)
         codes = self._new_recovery_codes() if new.is_on and not old.is_on else []
