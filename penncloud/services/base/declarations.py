@@ -85,6 +85,16 @@ class ExportedFile:
     size: int | None = None
 
 
+def json_file(path: str, value: object) -> ExportedFile:
+    """Return a file with a value as indented JSON."""
+    text = msgspec.json.format(msgspec.json.encode(value)) + b"\n"
+
+    async def content() -> AsyncIterator[bytes]:
+        yield text
+
+    return ExportedFile(path, content(), None, len(text))
+
+
 class Feature:
     """A part of the product with rows of its own.
 

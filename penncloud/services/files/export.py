@@ -15,9 +15,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final
 
-import msgspec
-
-from penncloud.services.base.declarations import ExportedFile
+from penncloud.services.base.declarations import ExportedFile, json_file
 from penncloud.services.files.entries import ROOT, Entry, NoSuchEntry, numbered_name
 from penncloud.services.files.favourites import Favourites, is_shared
 from penncloud.services.files.file_tree import FileTree
@@ -42,8 +40,8 @@ async def export_files(trees: Trees, owner: str) -> AsyncIterator[ExportedFile]:
     async for file in _trash(tree):
         yield file
     favourite_paths += await _shared_favourites(home, favourites)
-    yield _json("favourites.json", favourite_paths)
-    yield _json("shares.json", await _shares(trees, tree))
+    yield json_file("favourites.json", favourite_paths)
+    yield json_file("shares.json", await _shares(trees, tree))
     links = [
         {
             "path": await _path(tree, link.entry_id),
@@ -54,7 +52,7 @@ async def export_files(trees: Trees, owner: str) -> AsyncIterator[ExportedFile]:
         }
         for link in await trees.shares(owner).links()
     ]
-    yield _json("links.json", links)
+    yield json_file("links.json", links)
 
 
 async def _trash(tree: FileTree) -> AsyncIterator[ExportedFile]:
@@ -124,12 +122,3 @@ async def _path(tree: FileTree, entry_id: str) -> str | None:
 
 def _time(seconds: float) -> str:
     return datetime.fromtimestamp(min(seconds, _LATEST_TIME), UTC).isoformat(timespec="seconds")
-
-
-def _json(path: str, value: object) -> ExportedFile:
-    text = msgspec.json.format(msgspec.json.encode(value)) + b"\n"
-
-    async def content() -> AsyncIterator[bytes]:
-        yield text
-
-    return ExportedFile(path, content(), None, len(text))

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
 
-import msgspec
 from attrs import define
 
-from penncloud.services.base.declarations import ExportedFile, Feature, RowKind
+from penncloud.services.base.declarations import ExportedFile, Feature, RowKind, json_file
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.times import utc_time
@@ -79,7 +78,7 @@ class IdentityFeature(Feature):
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         account = await self._accounts.get(owner)
         if account is not None:
-            yield ExportedFile("account.json", self._account_as_json(account))
+            yield json_file("account.json", await self._exported_fields(account))
 
     async def delete(self, owner: str) -> None:
         await self._groups.set_groups(owner, ())
@@ -93,11 +92,11 @@ class IdentityFeature(Feature):
         await self._grants.delete(owner)
         await self._accounts.delete(owner)
 
-    async def _account_as_json(self, account: Account) -> AsyncIterator[bytes]:
-        """Yield chosen fields, because the row also has secrets and their hashes."""
+    async def _exported_fields(self, account: Account) -> Mapping[str, object]:
+        """Return chosen fields, because the row also has secrets and their hashes."""
         name = account.name
         last_login = await self._accounts.last_login(name)
-        fields = {
+        return {
             "name": name,
             "created": utc_time(account.created),
             "last_login": utc_time(last_login) if last_login else None,
@@ -112,4 +111,3 @@ class IdentityFeature(Feature):
                 for each in await self._authenticator.app_passwords.all(name)
             ],
         }
-        yield msgspec.json.format(msgspec.json.encode(fields)) + b"\n"

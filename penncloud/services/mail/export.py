@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from penncloud.services.base.addresses import NamedAddress
-from penncloud.services.base.declarations import ExportedFile
+from penncloud.services.base.declarations import ExportedFile, json_file
 from penncloud.services.mail.bodies import Bodies, NoSuchMessage
 from penncloud.services.mail.folders import SEPARATOR, Folder, unused_name
 from penncloud.services.mail.imports.status_fields import own_fields
@@ -42,15 +42,11 @@ async def export_mailbox(
     filters = [each | {"folder": names.get(each["folder"])} for each in settings.pop("filters")]
     settings["image_senders"] = await mailbox.image_senders.all()
     written_to = [{"name": each.name, "address": each.address} for each in recent]
-    yield ExportedFile("settings.json", _json(settings))
-    yield ExportedFile("filters.json", _json(filters))
-    yield ExportedFile("addresses.json", _json({"own": addresses, "written_to": written_to}))
+    yield json_file("settings.json", settings)
+    yield json_file("filters.json", filters)
+    yield json_file("addresses.json", {"own": addresses, "written_to": written_to})
     for folder_id, path in _paths(folders).items():
         yield ExportedFile(f"{path}.mbox", _mbox(mailbox, bodies, folder_id))
-
-
-async def _json(value: object) -> AsyncIterator[bytes]:
-    yield msgspec.json.format(msgspec.json.encode(value)) + b"\n"
 
 
 def _paths(folders: Iterable[Folder]) -> Mapping[str, str]:
