@@ -24,7 +24,7 @@ class BulkChangesTests(TestCase):
     async def setUp(self) -> None:  # type: ignore[override]
         self.world = world = MailWorld()
         self.box = world.local_delivery.mailbox("bob")
-        search = MailSearch(world.table, world.bodies, world.environment, self.box)
+        search = MailSearch(self.box, world.bodies)
         self.changes = BulkChanges(self.box, search)
 
     async def deliver(self, count: int, folder: str = "inbox", subject: str = "news") -> None:
@@ -106,7 +106,7 @@ class BulkChangesTests(TestCase):
         await self.deliver(3, "archive")
         await self.deliver(4, subject="other")
         world = self.world
-        await MailIndex(world.table, world.bodies, world.environment, self.box).update()
+        await MailIndex(self.box, world.bodies).update()
         change = await self.change(action="move", target="archive", query="news")
         self.assertEqual(change.done, COUNT)
         self.assertEqual((await self.counts())["inbox"], (4, 4))

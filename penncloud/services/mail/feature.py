@@ -189,10 +189,10 @@ class MailFeature(Feature):
         return self.delivery.mailbox(owner)
 
     def index(self, mailbox: MailboxReader) -> MailIndex:
-        return MailIndex(self._table, self.bodies, self._environment, mailbox)
+        return MailIndex(mailbox, self.bodies)
 
     def search(self, mailbox: MailboxReader) -> MailSearch:
-        return MailSearch(self._table, self.bodies, self._environment, mailbox)
+        return MailSearch(mailbox, self.bodies)
 
     def bulk_changes(self, mailbox: Mailbox) -> BulkChanges:
         return BulkChanges(mailbox, self.search(mailbox))

@@ -16,7 +16,6 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.mailbox_reader import FolderStatus, MailboxReader
 from penncloud.services.mail.search.segments import pack, unpack
-from penncloud.store.table import Table
 
 # State -> flag, and whether messages in this state have it.
 STATES: Final[Mapping[str, tuple[str, bool]]] = {
@@ -37,10 +36,10 @@ class FolderFlags(msgspec.Struct, frozen=True):
 
 
 async def read_flags(
-    table: Table, row: bytes, mailbox: MailboxReader, folders: Sequence[FolderStatus]
+    row: bytes, mailbox: MailboxReader, folders: Sequence[FolderStatus]
 ) -> Mapping[str, FolderFlags]:
     """Return the present flags by folder. `row` is that of the index, where they are stored."""
-    cell = await table.get(row, _FLAGS)
+    cell = await mailbox.row.table.get(row, _FLAGS)
     known: dict[str, FolderFlags] = (
         {} if cell is None else unpack(cell.value, dict[str, FolderFlags])
     )
@@ -48,7 +47,7 @@ async def read_flags(
     updated = {each.folder.id: flags for each, flags in zip(folders, found, strict=True)}
     if updated != known:
         # Another server may write at the same time. Both values are correct.
-        await table.put(row, _FLAGS, pack(updated))
+        await mailbox.row.table.put(row, _FLAGS, pack(updated))
     return updated
 
 

@@ -20,7 +20,6 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.mail.bodies import Bodies
@@ -28,7 +27,6 @@ from penncloud.services.mail.mailbox_cells import (
     Entry,
     at_prefix,
     decode_message,
-    mailbox_row,
     message_column,
     message_prefix,
     uid_of,
@@ -57,7 +55,6 @@ from penncloud.store.table import (
     DeleteCell,
     IfVersion,
     PutCell,
-    Table,
     delete_all,
     prefix_stop,
     scan_all,
@@ -116,15 +113,13 @@ class IndexState(msgspec.Struct, frozen=True):
 class MailIndex:
     """The search index of one user's mailbox."""
 
-    def __init__(
-        self, table: Table, bodies: Bodies, environment: Environment, mailbox: MailboxReader
-    ) -> None:
-        self._table = table
-        self._bodies = bodies
-        self._environment = environment
+    def __init__(self, mailbox: MailboxReader, bodies: Bodies) -> None:
+        self._table = mailbox.row.table
+        self._environment = mailbox.row.environment
         self._mailbox = mailbox
+        self._bodies = bodies
         self.row = b"mail-index/" + mailbox.name.encode()
-        self.segments = SegmentReader(table, self.row)
+        self.segments = SegmentReader(self._table, self.row)
 
     async def read_state(self) -> tuple[int, IndexState]:
         """Return the version of the state, and the state."""
@@ -210,7 +205,7 @@ class MailIndex:
         if first <= 1 or count <= 0:
             return
         page = await self._table.scan(
-            mailbox_row(self._mailbox.name),
+            self._mailbox.row.key,
             message_prefix(folder_id),
             message_column(folder_id, first),
             limit=count,
@@ -274,7 +269,7 @@ class MailIndex:
             await self._merge_small()
             if not has_more:
                 break
-        await read_flags(self._table, self.row, self._mailbox, await self._mailbox.folders())
+        await read_flags(self.row, self._mailbox, await self._mailbox.folders())
         await self._remove_deleted_messages()
         await self._delete_abandoned()
         return has_more
@@ -286,7 +281,7 @@ class MailIndex:
         await self._delete_segments(old.segments)
         while await self.add_new(_NEW_PER_SEGMENT):
             await self._merge_small()
-        await read_flags(self._table, self.row, self._mailbox, await self._mailbox.folders())
+        await read_flags(self.row, self._mailbox, await self._mailbox.folders())
         _, state = await self.read_state()
         return sum(each.documents for each in state.segments)
 
@@ -340,15 +335,11 @@ class MailIndex:
 
     async def _existing(self, ids: Collection[str]) -> set[str]:
         """Return those of the messages that are in the mailbox."""
-        existing = set(await find_places(self._table, self._mailbox.name, ids))
+        existing = set(await find_places(self._mailbox, ids))
         # Look up the others one by one, because the scan may have missed messages that were just moved.
         missing = [each for each in ids if each not in existing]
         for start in range(0, len(missing), _SINGLE_LOOKUPS):
-            existing |= set(
-                await find_places(
-                    self._table, self._mailbox.name, missing[start:][:_SINGLE_LOOKUPS]
-                )
-            )
+            existing.update(await find_places(self._mailbox, missing[start:][:_SINGLE_LOOKUPS]))
         return existing
 
     @retry_on_conflict
@@ -415,10 +406,10 @@ def in_batches(messages: Iterable[_T], size_of: Callable[[_T], int]) -> Iterator
 
 
 async def find_places(
-    table: Table, name: str, ids: Collection[str]
+    mailbox: MailboxReader, ids: Collection[str]
 ) -> Mapping[str, list[tuple[str, int]]]:
     """Return the folders and UIDs of those of the messages that are in a user's mailbox."""
-    row = mailbox_row(name)
+    table, row = mailbox.row.table, mailbox.row.key
     if len(ids) > _SINGLE_LOOKUPS:
         start, stop = at_prefix(min(ids)), prefix_stop(at_prefix(max(ids)))
         cells = [cell async for cell in scan_all(table, row, start=start, stop=stop)]

@@ -15,7 +15,6 @@ from typing import Final
 
 from attrs import define, field, frozen
 
-from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.folding import fold
 from penncloud.services.mail.bodies import Bodies
@@ -47,7 +46,7 @@ from penncloud.services.mail.search.segments import (
 )
 from penncloud.services.mail.search.terms import HAS_MORE, TermRange, only
 from penncloud.services.mail.search.texts import read_texts
-from penncloud.store.table import Conflict, Table
+from penncloud.store.table import Conflict
 
 # If so few messages have the right folder and flags, only they are examined.
 _FEW: Final = 500
@@ -77,13 +76,10 @@ class SearchResult:
 class MailSearch:
     """Searches in one user's mailbox."""
 
-    def __init__(
-        self, table: Table, bodies: Bodies, environment: Environment, mailbox: MailboxReader
-    ) -> None:
-        self._table = table
-        self._environment = environment
+    def __init__(self, mailbox: MailboxReader, bodies: Bodies) -> None:
+        self._environment = mailbox.row.environment
         self._mailbox = mailbox
-        self._index = MailIndex(table, bodies, environment, mailbox)
+        self._index = MailIndex(mailbox, bodies)
 
     async def search(
         self, query: Query, *, before: Document | None = None, limit: int = 50
@@ -103,7 +99,7 @@ class MailSearch:
         folders = await self._mailbox.folders()
         flags: Mapping[str, FolderFlags] = {}
         if any(isinstance(each, InState) for each, _ in simple_conditions(condition)):
-            flags = await read_flags(self._table, self._index.row, self._mailbox, folders)
+            flags = await read_flags(self._index.row, self._mailbox, folders)
         selection = _select(condition, folders, flags)
         matches = await gather(self._look_up(each, condition) for each in state.segments)
         few = await self._few_ids(condition, selection)
@@ -184,7 +180,7 @@ class MailSearch:
         if not batch:
             return
         ids = {each.document[1] for each in batch}
-        places = await find_places(self._table, self._mailbox.name, ids)
+        places = await find_places(self._mailbox, ids)
         uids: dict[str, list[int]] = defaultdict(list)
         for each in batch:
             each.copies = page.selection.copies(each, places.get(each.document[1], ()))
