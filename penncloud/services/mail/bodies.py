@@ -219,21 +219,18 @@ class BodyWriter:
 
     async def write(self, data: bytes) -> None:
         """Append data. Returns when there is room for more. Raises MessageExpired, Unavailable."""
-        try:
-            await self._write(data)
-        except UploadExpired as error:
-            raise MessageExpired from error
-
-    async def _write(self, data: bytes) -> None:
         self.size += len(data)
         if self._blob is None and self.size <= INLINE_BYTES:
             self._held += data
             return
-        if self._blob is None:
-            self._blob = await self._blobs.create(_row(self.message_id))
-            await self._blob.write(bytes(self._held))
-            self._held.clear()
-        await self._blob.write(data)
+        try:
+            if self._blob is None:
+                self._blob = await self._blobs.create(_row(self.message_id))
+                await self._blob.write(bytes(self._held))
+                self._held.clear()
+            await self._blob.write(data)
+        except UploadExpired as error:
+            raise MessageExpired from error
 
     async def finish(self, references: Sequence[str], prefix: bytes = b"") -> Body:
         """Store the body with its references. Raises MessageExpired, Unavailable.

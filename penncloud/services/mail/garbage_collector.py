@@ -21,6 +21,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.jobs import JobKind
 from penncloud.services.mail.bodies import INTENT_SHARDS, Bodies, ids_of_intent
 from penncloud.services.mail.local_delivery import LocalDelivery
+from penncloud.services.mail.mailbox_cells import ReferenceKind
 from penncloud.services.mail.queue import SHARDS, Done, Queue, queue_reference
 from penncloud.store.table import Cell, Table, Unavailable, scan_all
 
@@ -127,20 +128,15 @@ class GarbageCollector:
 
     async def _is_used(self, reference: str, message_id: str) -> bool:
         """Return whether the reference is used. If not, prevent that it is used later."""
-        if await self._has_message(reference, message_id):
+        kind, _, name = reference.partition("/")
+        if kind == "queue":
+            return await self._queue.has(name)  # The queue already has a tombstone.
+        references = self._local_delivery.mailbox(name).references
+        entry_kind: ReferenceKind = "sent" if kind == "sent" else "inbox"
+        if await references.has(entry_kind, message_id):
             return True
-        kind, _, name = reference.partition("/")
-        if kind == "queue":
-            return False  # The queue already has a tombstone.
-        await self._local_delivery.mailbox(name).references.put_tombstone(message_id)
-        return await self._has_message(reference, message_id)
-
-    async def _has_message(self, reference: str, message_id: str) -> bool:
-        kind, _, name = reference.partition("/")
-        if kind == "queue":
-            return await self._queue.has(name)
-        mailbox = self._local_delivery.mailbox(name)
-        return await mailbox.references.has("sent" if kind == "sent" else "inbox", message_id)
+        await references.put_tombstone(message_id)
+        return await references.has(entry_kind, message_id)
 
 
 def _item_ids(references: list[str]) -> list[str]:

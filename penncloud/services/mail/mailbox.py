@@ -115,7 +115,7 @@ class Mailbox(MailboxReader):
             *add_to_used(new_entry.summary.size - freed),
         ]
         if deleted:
-            operations.append(self._log_change(folder_id, deleted=list(deleted)))
+            operations.append(_log(Change(folder_id, self.row.now(), deleted=list(deleted))))
         try:
             result = await self.row.change(operations)
         except Conflict:
@@ -177,7 +177,7 @@ class Mailbox(MailboxReader):
         if not changed:
             return unchanged, refused
         operations += change_counters(folder_id, 0, unread)
-        operations.append(self._log_change(folder_id, changed=list(changed), operation=operation))
+        operations.append(_log(Change(folder_id, self.row.now(), list(changed), [], operation)))
         version = (await self.row.change(operations)).version
         found = [*unchanged, *(MessageFlags(uid, new, version) for uid, new in changed.items())]
         return sorted(found, key=lambda each: each.uid), refused
@@ -196,29 +196,21 @@ class Mailbox(MailboxReader):
 
         `operation`: see `Change`.
         """
-        return await self._transfer(folder_id, uids, target, is_copy=False, operation=operation)
+        new_uids: dict[int, int] = {}
+        for batch in batches(uids, ENTRIES_PER_MUTATION):
+            new_uids |= await self._transfer(folder_id, batch, target, operation, is_copy=False)
+        return new_uids
 
     async def copy(self, folder_id: str, uids: Iterable[int], target: str) -> dict[int, int]:
         """Copy messages to a folder. Return the new UIDs by the old ones. Raises NoSuchFolder."""
-        return await self._transfer(folder_id, uids, target, is_copy=True)
-
-    async def _transfer(
-        self,
-        folder_id: str,
-        uids: Iterable[int],
-        target: str,
-        *,
-        is_copy: bool,
-        operation: str = "",
-    ) -> dict[int, int]:
         new_uids: dict[int, int] = {}
         for batch in batches(uids, ENTRIES_PER_MUTATION):
-            new_uids |= await self._transfer_batch(folder_id, batch, target, is_copy, operation)
+            new_uids |= await self._transfer(folder_id, batch, target, "", is_copy=True)
         return new_uids
 
     @retry_on_conflict
-    async def _transfer_batch(
-        self, folder_id: str, uids: Sequence[int], target: str, is_copy: bool, operation: str
+    async def _transfer(
+        self, folder_id: str, uids: Sequence[int], target: str, operation: str, *, is_copy: bool
     ) -> dict[int, int]:
         operations = await self.folder_list.conditions(target)
         cells = await self._selected(folder_id, uids)
@@ -244,7 +236,7 @@ class Mailbox(MailboxReader):
             operations += add_to_used(size)
         else:
             operations += change_counters(folder_id, -len(cells), -unread)
-            operations.append(self._log_change(folder_id, deleted=moved, operation=operation))
+            operations.append(_log(Change(folder_id, now, deleted=moved, operation=operation)))
         sums = (await self.row.change(operations)).sums
         return dict(zip(moved, sums, strict=False))
 
@@ -266,7 +258,7 @@ class Mailbox(MailboxReader):
         operations += await stop_threading(self.row, folder_id, deleted)
         operations += change_counters(folder_id, -len(deleted), -_unread(cells))
         operations += add_to_used(-sum(entry.size for entry in deleted.values()))
-        operations.append(self._log_change(folder_id, deleted=list(deleted)))
+        operations.append(_log(Change(folder_id, self.row.now(), deleted=list(deleted))))
         await self.row.change(operations)
         return deleted
 
@@ -294,17 +286,9 @@ class Mailbox(MailboxReader):
             operations.append(PutCell(released_column(entry.id, entry.reference), b""))
         return deleted, operations
 
-    def _log_change(
-        self,
-        folder_id: str,
-        *,
-        changed: list[int] | None = None,
-        deleted: list[int] | None = None,
-        operation: str = "",
-    ) -> SubOperation:
-        now = self.row.now()
-        change = Change(folder_id, now, changed or [], deleted or [], operation)
-        return AppendCell(CHANGE, msgspec.json.encode(change))
+
+def _log(change: Change) -> AppendCell:
+    return AppendCell(CHANGE, msgspec.json.encode(change))
 
 
 def _unread(cells: Iterable[Cell]) -> int:

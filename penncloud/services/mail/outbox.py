@@ -30,7 +30,6 @@ from penncloud.services.mail.bodies import Bodies, BodyWriter
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.folders import SENT
 from penncloud.services.mail.local_delivery import LocalDelivery, RecipientsLeft
-from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.mailbox_storage import MailboxClosed
@@ -174,9 +173,9 @@ class Outbox:
     ) -> bool:
         """Store and process a complete message, see `send`."""
         user, writer, count = message.user, message.writer, len(message.addresses)
-        mailbox = self._local_delivery.mailbox(user)
+        limits = self._local_delivery.mailbox(user).limits
         await self._local_delivery.quotas.check(user, writer.size)
-        await self._count_recipients(mailbox, count)
+        await limits.count_recipients(count, self.max_recipients_per_day)
         message.is_finished = True
         item_id = submission_id(user, token)
         references = [
@@ -209,7 +208,7 @@ class Outbox:
             for each in references:
                 await self._bodies.release(writer.message_id, each)
             await writer.settle()
-            await self._count_recipients(mailbox, -count)
+            await limits.count_recipients(-count, self.max_recipients_per_day)
             if isinstance(error, MessageExpired):
                 raise
             return False
@@ -232,7 +231,8 @@ class Outbox:
         # Before the last reference to the queue is gone, because this server may fail at any time.
         await self._bodies.collect_later(item.message_id)
         await self._queue.finish(claimed)
-        await self._count_recipients(self._local_delivery.mailbox(item.user), -len(item.recipients))
+        limits = self._local_delivery.mailbox(item.user).limits
+        await limits.count_recipients(-len(item.recipients), self.max_recipients_per_day)
 
     async def send_notice(self, recipient: Address, content: AsyncIterator[bytes]) -> None:
         """Send a message that no user has written. If it cannot be delivered, there is no notice of that."""
@@ -361,9 +361,6 @@ class Outbox:
                 await self.send_notice(recipient, compose(reply, "reply"))
             except PennCloudError as error:
                 self.log.warn("no vacation reply of {user}: {error}", user=user, error=str(error))
-
-    async def _count_recipients(self, mailbox: Mailbox, more: int) -> None:
-        await mailbox.limits.count_recipients(more, self.max_recipients_per_day)
 
     async def _classify(self, addresses: Sequence[Address]) -> tuple[list[str], list[Address]]:
         """Return the names of the local recipients without duplicates, and the external addresses."""
