@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable
 import re
 from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_address
@@ -20,12 +21,15 @@ from penncloud.services.mail.spf import check_sender
 
 # Services that mail programs look up (RFC 6186, RFC 8314), and their usual ports.
 SERVICE_PORTS: Final = {"imap": 143, "imaps": 993, "submission": 587, "submissions": 465}
+_SPF: Final = '"v=spf1 mx -all"'
+_DMARC: Final = '"v=DMARC1; p=quarantine"'
 # A string in a TXT record.
 _STRING_CHARS: Final = 255
 # Terms of an SPF record that name other hosts than the domain's own.
 _OTHER_SENDERS = re.compile(r" \+?(?:include|ip4|ip6|a|mx|exists):| redirect=", re.I)
 
 Status = Literal["ok", "missing", "wrong", "unknown"]
+_Finding = tuple[Status, str]  # the last two fields of `RecordCheck`
 
 
 @frozen
@@ -73,21 +77,29 @@ class RecordChecker:
             addresses, error = await self._addresses(self._hostname), ""
         except LookupFailed as failure:
             addresses, error = [], str(failure)
-        checks = [await self._check_mx()]
+        checks = [await _check("MX", self._domain, f"10 {self._hostname}.", self._find_mx())]
         if not addresses:
             value = "public address of the mail server"
             status: Status = "unknown" if error else "missing"
             checks.append(RecordCheck("A", self._hostname, value, status, error))
-        checks += [await self._check_ptr(address) for address in addresses]
-        checks.append(await self._check_spf(addresses))
-        checks += [await self._check_dkim(key) for key in await self._keys.all()]
-        checks.append(await self._check_dmarc())
+        for each in addresses:
+            name = each.reverse_pointer
+            checks.append(await _check("PTR", name, f"{self._hostname}.", self._find_ptr(each)))
+        checks.append(await _check("TXT", self._domain, _SPF, self._find_spf(addresses)))
+        for key in await self._keys.all():
+            value = _quoted(key.dns_record)
+            checks.append(await _check("TXT", key.dns_name, value, self._find_dkim(key)))
+        name = f"_dmarc.{self._domain}"
+        checks.append(await _check("TXT", name, _DMARC, self._find_dmarc(name)))
         for url in self._service_urls:
             parts = urlsplit(url)
             host = parts.hostname or ""
             if not is_loopback(host):  # Programs on this machine need no record.
                 port = parts.port or SERVICE_PORTS[parts.scheme]
-                checks.append(await self._check_service(parts.scheme, host, port))
+                name, value = f"_{parts.scheme}._tcp.{self._domain}", f"0 1 {port} {host}."
+                checks.append(
+                    await _check("SRV", name, value, self._find_service(name, host, port))
+                )
         return checks
 
     async def advice(self) -> list[str]:
@@ -133,76 +145,57 @@ class RecordChecker:
     async def _addresses(self, host: str) -> list[IPv4Address | IPv6Address]:
         return [*await self._dns.ipv4_addresses(host), *await self._dns.ipv6_addresses(host)]
 
-    async def _check_mx(self) -> RecordCheck:
-        record = "MX", self._domain, f"10 {self._hostname}."
-        try:
-            hosts = [host for _, host in await self._dns.mail_servers(self._domain)]
-        except LookupFailed as error:
-            return RecordCheck(*record, "unknown", str(error))
-        return _compare(record, self._hostname, hosts)
+    async def _find_mx(self) -> _Finding:
+        hosts = [host for _, host in await self._dns.mail_servers(self._domain)]
+        return _compare(self._hostname, hosts)
 
-    async def _check_ptr(self, address: IPv4Address | IPv6Address) -> RecordCheck:
-        record = "PTR", address.reverse_pointer, f"{self._hostname}."
-        try:
-            names = await self._dns.names(str(address))
-        except LookupFailed as error:
-            return RecordCheck(*record, "unknown", str(error))
-        return _compare(record, self._hostname, names)
+    async def _find_ptr(self, address: IPv4Address | IPv6Address) -> _Finding:
+        return _compare(self._hostname, await self._dns.names(str(address)))
 
-    async def _check_spf(self, addresses: list[IPv4Address | IPv6Address]) -> RecordCheck:
-        record = "TXT", self._domain, _quoted("v=spf1 mx -all")
-        try:
-            texts = await self._dns.texts(self._domain)
-        except LookupFailed as error:
-            return RecordCheck(*record, "unknown", str(error))
-        policies = [text for text in texts if _is_spf(text)]
+    async def _find_spf(self, addresses: list[IPv4Address | IPv6Address]) -> _Finding:
+        policies = [text for text in await self._dns.texts(self._domain) if _is_spf(text)]
         if not policies:
-            return RecordCheck(*record, "missing")
+            return "missing", ""
         sender = f"postmaster@{self._domain}"
         for address in addresses:
             result = await check_sender(self._dns, str(address), sender, self._hostname)
             if result != "pass":
                 found = f"{' '.join(policies)} (result for {address}: {result})"
-                return RecordCheck(*record, "unknown" if result == "temperror" else "wrong", found)
-        return RecordCheck(*record, "ok")
+                return "unknown" if result == "temperror" else "wrong", found
+        return "ok", ""
 
-    async def _check_dkim(self, key: SigningKey) -> RecordCheck:
-        record = "TXT", key.dns_name, _quoted(key.dns_record)
-        try:
-            texts = await self._dns.texts(key.dns_name)
-        except LookupFailed as error:
-            return RecordCheck(*record, "unknown", str(error))
+    async def _find_dkim(self, key: SigningKey) -> _Finding:
+        texts = await self._dns.texts(key.dns_name)
         if any(key.is_published_in(text) for text in texts):
-            return RecordCheck(*record, "ok")
-        return _compare(record, key.dns_record, texts)
+            return "ok", ""
+        return _compare(key.dns_record, texts)
 
-    async def _check_dmarc(self) -> RecordCheck:
-        record = "TXT", f"_dmarc.{self._domain}", _quoted("v=DMARC1; p=quarantine")
-        try:
-            policy = await find_policy(self._dns, self._domain)
-            texts = await self._dns.texts(record[1])
-        except LookupFailed as error:
-            return RecordCheck(*record, "unknown", str(error))
-        return RecordCheck(*record, "ok") if policy else _compare(record, "", texts)
+    async def _find_dmarc(self, name: str) -> _Finding:
+        policy = await find_policy(self._dns, self._domain)
+        texts = await self._dns.texts(name)
+        return ("ok", "") if policy else _compare("", texts)
 
-    async def _check_service(self, service: str, host: str, port: int) -> RecordCheck:
-        record = "SRV", f"_{service}._tcp.{self._domain}", f"0 1 {port} {host}."
-        try:
-            services = await self._dns.services(record[1])
-        except LookupFailed as error:
-            return RecordCheck(*record, "unknown", str(error))
+    async def _find_service(self, name: str, host: str, port: int) -> _Finding:
+        services = await self._dns.services(name)
         found = [f"{found_port} {found_host}" for found_host, found_port in services]
-        return _compare(record, f"{port} {host}", found)
+        return _compare(f"{port} {host}", found)
+
+
+async def _check(kind: str, name: str, value: str, lookup: Awaitable[_Finding]) -> RecordCheck:
+    try:
+        return RecordCheck(kind, name, value, *await lookup)
+    except LookupFailed as error:
+        return RecordCheck(kind, name, value, "unknown", str(error))
 
 
 def _is_spf(text: str) -> bool:
     return text.lower().startswith("v=spf1")
 
 
-def _compare(record: tuple[str, str, str], expected: str, found: list[str]) -> RecordCheck:
+def _compare(expected: str, found: list[str]) -> _Finding:
     if expected in found:
-        return RecordCheck(*record, "ok")
-    return RecordCheck(*record, "wrong" if found else "missing", ", ".join(found))
+        return "ok", ""
+    return "wrong" if found else "missing", ", ".join(found)
 
 
 def _quoted(text: str) -> str:
