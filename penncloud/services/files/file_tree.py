@@ -169,13 +169,9 @@ class FileTree(SavingTree):
             lambda batch: self._move_batch(batch, target_id, new_name, overwrite),
         )
 
-    async def rename(self, item: Item, new_name: str, target_id: str | None = None) -> Entry:
-        """Rename an entry, and move it if `target_id` is given.
-
-        Raises BadName, NameTaken, NoSuchEntry, Changed, IntoItself.
-        """
-        target_id = item.folder if target_id is None else target_id
-        return (await self.move([item], target_id, new_name)).single()
+    async def rename(self, item: Item, new_name: str) -> Entry:
+        """Rename an entry. Raises BadName, NameTaken, NoSuchEntry, Changed."""
+        return (await self.move([item], item.folder, new_name)).single()
 
     async def find_item(self, item: Item) -> tuple[Folder, Entry]:
         """Return an entry and the folder that contains it. Raises NoSuchEntry, Changed."""

@@ -158,11 +158,6 @@ class Tree:
             current = node.parent
         return Folder(folder_id, tuple(reversed(path)))
 
-    async def resolve(self, names: Sequence[str]) -> Folder | Entry:
-        """Return the folder or file at a path from the root. Raises NoSuchEntry, TooDeep."""
-        folder, entry = await self.walk(names)
-        return folder if entry is None or entry.is_folder else entry
-
     async def lookup(self, names: Sequence[str]) -> Entry:
         """Return the file or folder at a path from the root, folders with size and ETag.
 
