@@ -17,7 +17,7 @@ from penncloud.services.files.partial_uploads import part_sizes
 from penncloud.services.files.trash import all_trashed
 from penncloud.services.files.tree import Tree
 from penncloud.services.files.versions import all_versions
-from penncloud.store.table import IfVersion, PutCell, SubOperation
+from penncloud.store.table import IfVersion, PutCell, scan_all
 
 _USED_IS_COUNTED: Final = b"counted"
 _SIZES_ARE_COUNTED: Final = b"sizes-counted"
@@ -46,11 +46,16 @@ async def count_folder_sizes(tree: Tree) -> None:
         return
     version = (await tree.root()).tree_version
     total, counters = await _sum_sizes(tree)
-    cells = [*counters, PutCell(_SIZES_ARE_COUNTED, b"")]
+    # Writing a counter changes an ETag, and version 0.3 has kept the counters right without the mark.
+    stored = {cell.col: cell.value async for cell in scan_all(tree.table, tree.row, ROOT_SIZE)}
+    wrong = [each for each in counters if stored.get(each.col) != each.value]
+    root = PutCell(ROOT_SIZE, b"%d" % total)
+    roots = [root] if wrong or stored.get(ROOT_SIZE, b"0") != root.value else []
+    cells = [*wrong, PutCell(_SIZES_ARE_COUNTED, b"")]
     for start in range(0, len(cells), _COUNTED_AT_ONCE):
-        root = IfVersion(ROOT_SIZE, version), PutCell(ROOT_SIZE, b"%d" % total)
-        operations: list[SubOperation] = [*root, *cells[start : start + _COUNTED_AT_ONCE]]
-        version = (await tree.table.mutate(tree.row, operations)).version
+        changes = [*roots, *cells[start : start + _COUNTED_AT_ONCE]]
+        result = await tree.table.mutate(tree.row, [IfVersion(ROOT_SIZE, version), *changes])
+        version = result.version
 
 
 async def sum_used(tree: Tree) -> int:
