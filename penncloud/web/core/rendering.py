@@ -17,7 +17,7 @@ from penncloud.platform.sizes import size_text
 
 
 def create_templates(static_url: Callable[[str], str]) -> Templates:
-    """Return the templates. They escape all values."""
+    """Return the templates. They escape all values, and can use the macro `icon` of `icons.html`."""
     templates = Templates(
         loader=FunctionLoader(_read_template),
         autoescape=True,
@@ -37,7 +37,7 @@ def create_templates(static_url: Callable[[str], str]) -> Templates:
         tone=tone,
     )
     icons: Any = templates.get_template("icons.html").module
-    icons.icon = cache(icons.icon)
+    templates.globals["icon"] = cache(icons.icon)
     return templates
 
 
