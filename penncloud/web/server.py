@@ -115,7 +115,6 @@ class SiteServer:
                 environment, backend.directory, backend.control, cloud.audit, stopped, role.id
             ),
             config=role,
-            registry=registry,
             events=Events(backend.table, environment, cloud.sessions, registry),
             static_url=statics.url,
             dns=dns,

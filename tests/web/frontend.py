@@ -79,6 +79,7 @@ class Frontend:
     control: FakeServerControl
     listening: IListeningPort
     reactor: Any
+    registry: CollectorRegistry
     browsers: list[Browser] = field(factory=list)
 
     @property
@@ -120,17 +121,20 @@ def start_frontend(
         Tablet(number, lo, hi, 1, f"127.0.0.1:{8700 + number % 2}", ())
         for number, (lo, hi) in enumerate(even_ranges(4))
     )
+    registry = CollectorRegistry()
     server = SiteServer(
         environment or environment_for(reactor, now),
         cluster or Cluster(),
         config or Http(id="http-1", port=0),
         Backend(table, MemoryRawCells(table, TabletMap(1, tablets)), directory, control),
-        CollectorRegistry(),
+        registry,
         hasher=QUICK,
         proxy_token=proxy_token,
     )
     listening = reactor.listenTCP(port, server.site, interface="127.0.0.1")
-    return Frontend(server.site, server.context, table, directory, control, listening, reactor)
+    return Frontend(
+        server.site, server.context, table, directory, control, listening, reactor, registry
+    )
 
 
 @define

@@ -209,7 +209,7 @@ class EventStreamTests(FrontendTests):
         answer = await browser.get("/events?topics=chat")
         self.assertEqual(answer.status, 429)
         await self.close(readers[0])
-        metrics = self.frontend.context.registry
+        metrics = self.frontend.registry
         while metrics.get_sample_value("penncloud_http_event_streams") == MAX_PER_SESSION:
             await _turn()
         await self.open(browser, "topics=chat")

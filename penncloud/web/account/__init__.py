@@ -2,11 +2,60 @@
 
 from __future__ import annotations
 
-from penncloud.web.account import _pages, _recovery, _tokens, _two_factor
+from functools import partial
+
+from penncloud.web.account._pages import AccountPages
+from penncloud.web.account._recovery import RecoveryPages
+from penncloud.web.account._tokens import TokenPage
+from penncloud.web.account._two_factor import LoginPages, SettingsPages
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 
 
 def mount(app: Application, context: WebContext) -> None:
-    for module in (_pages, _recovery, _tokens, _two_factor):
-        module.mount(app, context)
+    get, post = app.route, partial(app.route, methods=["POST"])
+
+    pages = AccountPages(context)
+    get("/healthz", access="open")(pages.healthz)
+    get("/session", programs=True)(pages.session)
+    get("/login", access="public")(pages.login_form)
+    post("/login", access="public")(pages.log_in)
+    post("/logout")(pages.log_out)
+    get("/signup", access="public")(pages.sign_up_form)
+    post("/signup", access="public")(pages.sign_up)
+    get("/account")(pages.account)
+    get("/account/export")(pages.export)
+    post("/account/password")(pages.change_password)
+    post("/account/recovery")(pages.set_recovery_address)
+    post("/account/sessions/end")(pages.end_session)
+    post("/account/app-passwords")(pages.create_app_password)
+    post("/account/app-passwords/delete")(pages.delete_app_password)
+
+    recovery = RecoveryPages(context)
+    get("/forgot", access="public")(recovery.forgot_form)
+    post("/forgot", access="public")(recovery.forgot)
+    get("/reset", access="public")(recovery.reset_form)
+    post("/reset", access="public")(recovery.reset)
+
+    tokens = TokenPage(context)
+    get("/account/tokens")(tokens.show)
+    post("/account/tokens")(tokens.create)
+    post("/account/tokens/revoke")(tokens.revoke)
+
+    login = LoginPages(context)
+    get("/login/code", access="public")(login.code_form)
+    post("/login/code", access="public")(login.verify_code)
+    post("/login/passkey", access="public")(login.log_in_with_passkey)
+    post("/login/passkey/options", access="public")(login.passkey_options)
+
+    settings = SettingsPages(context)
+    get("/account/two-factor")(settings.settings)
+    post("/account/two-factor/password")(settings.confirm_password)
+    get("/account/two-factor/app")(settings.app_form)
+    post("/account/two-factor/app")(settings.set_up_app)
+    post("/account/two-factor/app/delete")(settings.remove_app)
+    post("/account/two-factor/passkeys")(settings.create_passkey)
+    post("/account/two-factor/passkeys/options")(settings.passkey_options)
+    post("/account/two-factor/passkeys/delete")(settings.remove_passkey)
+    post("/account/two-factor/recovery-codes")(settings.create_recovery_codes)
+    post("/account/two-factor/off")(settings.turn_off)

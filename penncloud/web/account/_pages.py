@@ -12,8 +12,7 @@ from penncloud.services.identity.app_passwords import TooManyPasswords
 from penncloud.services.identity.invitations import InvalidInvitation
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.web.account._login import LoginSteps
-from penncloud.web.core.application import Application, json_response, see_other, send_zip_file
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.application import json_response, see_other, send_zip_file
 from penncloud.web.core.errors import WebError, wait_text
 from penncloud.web.core.request import SESSION_COOKIE, WebRequest
 from penncloud.web.core.security import local_path
@@ -27,10 +26,15 @@ _DONE: Final = {
 }
 
 
-class _AccountPages(LoginSteps):
+class AccountPages(LoginSteps):
     def session(self, request: WebRequest) -> bytes:
         """Return the user name as JSON. Scripts and programs use this to check the login."""
         return json_response(request, {"name": request.login.name})
+
+    def healthz(self, request: WebRequest) -> bytes:
+        """Respond while the reactor runs, also if the store is unavailable."""
+        request.setHeader(b"content-type", b"text/plain; charset=utf-8")
+        return b"ok\n"
 
     def login_form(self, request: WebRequest) -> bytes:
         target = local_path(request.query.text("next", "/"))
@@ -234,26 +238,3 @@ class _AccountPages(LoginSteps):
             problem=problem,
             min_characters=MIN_CHARACTERS,
         )
-
-
-def mount(app: Application, context: WebContext) -> None:
-    pages = _AccountPages(context)
-    app.route("/session", programs=True)(pages.session)
-    app.route("/login", access="public")(pages.login_form)
-    app.route("/login", methods=["POST"], access="public")(pages.log_in)
-    app.route("/logout", methods=["POST"])(pages.log_out)
-    app.route("/signup", access="public")(pages.sign_up_form)
-    app.route("/signup", methods=["POST"], access="public")(pages.sign_up)
-    app.route("/account")(pages.account)
-    app.route("/account/export")(pages.export)
-    app.route("/account/password", methods=["POST"])(pages.change_password)
-    app.route("/account/recovery", methods=["POST"])(pages.set_recovery_address)
-    app.route("/account/sessions/end", methods=["POST"])(pages.end_session)
-    app.route("/account/app-passwords", methods=["POST"])(pages.create_app_password)
-    app.route("/account/app-passwords/delete", methods=["POST"])(pages.delete_app_password)
-
-    @app.route("/healthz", access="open")
-    def healthz(request: WebRequest) -> bytes:
-        """Respond while the reactor runs, also if the store is unavailable."""
-        request.setHeader(b"content-type", b"text/plain; charset=utf-8")
-        return b"ok\n"

@@ -11,8 +11,7 @@ from penncloud.platform.connection_table import client_key
 from penncloud.services.identity.accounts import InvalidLink
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.web.account._login import LoginSteps
-from penncloud.web.core.application import Application, see_other
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.application import see_other
 from penncloud.web.core.request import WebRequest
 
 _MAIL = """Hello {name},
@@ -26,7 +25,7 @@ If it was not you, you can ignore this message. Your password has not changed.
 """
 
 
-class _RecoveryPages(LoginSteps):
+class RecoveryPages(LoginSteps):
     _log = Logger()
 
     def forgot_form(self, request: WebRequest, problem: str = "") -> bytes:
@@ -88,11 +87,3 @@ class _RecoveryPages(LoginSteps):
             problem=problem,
             min_characters=MIN_CHARACTERS,
         )
-
-
-def mount(app: Application, context: WebContext) -> None:
-    pages = _RecoveryPages(context)
-    app.route("/forgot", access="public")(pages.forgot_form)
-    app.route("/forgot", methods=["POST"], access="public")(pages.forgot)
-    app.route("/reset", access="public")(pages.reset_form)
-    app.route("/reset", methods=["POST"], access="public")(pages.reset)

@@ -3,21 +3,17 @@
 from __future__ import annotations
 
 import contextlib
-from typing import Final
 
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE, MAX_DAYS, NoSuchToken, TokenRefused
 from penncloud.web.account._login import LoginSteps
-from penncloud.web.core.application import Application, see_other
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import sentence, wait_text
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 
-_PAGE: Final = "/account/tokens"
 
-
-class _TokenPage(LoginSteps):
+class TokenPage(LoginSteps):
     async def show(
         self, request: WebRequest, problem: str = "", status: int = 400, new_token: str = ""
     ) -> bytes:
@@ -56,16 +52,9 @@ class _TokenPage(LoginSteps):
         name = request.login.name
         with contextlib.suppress(NoSuchToken):
             await self._cloud.api_tokens.revoke(name, request.form().text("id"), actor=name)
-        return see_other(request, f"{_PAGE}?done=revoked")
+        return see_other(request, "/account/tokens?done=revoked")
 
     def _subjects(self, scope: str) -> str:
         """Return what the endpoints of a scope are about, such as "Shares, links"."""
         subjects = (each.subject for each in self._context.endpoints if each.scope == scope)
         return ", ".join(dict.fromkeys(subjects)).capitalize()
-
-
-def mount(app: Application, context: WebContext) -> None:
-    page = _TokenPage(context)
-    app.route(_PAGE)(page.show)
-    app.route(_PAGE, methods=["POST"])(page.create)
-    app.route(f"{_PAGE}/revoke", methods=["POST"])(page.revoke)

@@ -11,8 +11,7 @@ from penncloud.services.identity.passkeys import InvalidPasskey
 from penncloud.services.identity.two_factor import TRUSTED_DEVICE_S, TwoFactor, WrongCode
 from penncloud.web.account._devices import describe_device
 from penncloud.web.account._login import DEVICE_COOKIE, LoginSteps, trusted_cookie
-from penncloud.web.core.application import Application, see_other
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, wait_text
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import local_path
@@ -32,7 +31,7 @@ _DONE: Final = {
 }
 
 
-class _LoginPages(LoginSteps):
+class LoginPages(LoginSteps):
     """Second step of a login, and login with a passkey."""
 
     async def code_form(self, request: WebRequest) -> bytes:
@@ -102,7 +101,7 @@ class _LoginPages(LoginSteps):
         )
 
 
-class _SettingsPages(LoginSteps):
+class SettingsPages(LoginSteps):
     """Settings of a user's second factors. The user has to enter the password again before."""
 
     @property
@@ -240,25 +239,3 @@ def _origin(request: WebRequest) -> str:
     if origin is None:
         raise WebError(400, "Your browser did not send the header Origin.")
     return origin
-
-
-def mount(app: Application, context: WebContext) -> None:
-    login = _LoginPages(context)
-    app.route("/login/code", access="public")(login.code_form)
-    app.route("/login/code", methods=["POST"], access="public")(login.verify_code)
-    app.route("/login/passkey", methods=["POST"], access="public")(login.log_in_with_passkey)
-    app.route("/login/passkey/options", methods=["POST"], access="public")(login.passkey_options)
-    settings = _SettingsPages(context)
-    app.route(_SETTINGS)(settings.settings)
-    app.route(f"{_SETTINGS}/app")(settings.app_form)
-    for path, function in (
-        ("/password", settings.confirm_password),
-        ("/app", settings.set_up_app),
-        ("/app/delete", settings.remove_app),
-        ("/passkeys", settings.create_passkey),
-        ("/passkeys/options", settings.passkey_options),
-        ("/passkeys/delete", settings.remove_passkey),
-        ("/recovery-codes", settings.create_recovery_codes),
-        ("/off", settings.turn_off),
-    ):
-        app.route(_SETTINGS + path, methods=["POST"])(function)

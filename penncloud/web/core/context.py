@@ -7,7 +7,6 @@ from typing import Any
 
 from attrs import define, field, frozen
 from jinja2 import Environment as Templates
-from prometheus_client import CollectorRegistry
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.dns import DnsClient
@@ -57,7 +56,6 @@ class WebContext:
     directory: ServerDirectory
     administration: Administration
     config: Http
-    registry: CollectorRegistry
     events: Events
     static_url: Callable[[str], str]
     dns: DnsClient | None = None
@@ -116,7 +114,7 @@ class WebContext:
 
 
 class Pages:
-    """Base class of related routes. The `mount` of their package gives them their addresses."""
+    """Base class of related routes, with what all of them use."""
 
     def __init__(self, context: WebContext) -> None:
         self._context = context

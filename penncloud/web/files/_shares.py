@@ -156,9 +156,8 @@ class LinkPages(FilePages):
                 await send_content(request, tree, entry, wants_view)
                 return None
             file = _describe(opened, entry, names[:-1])
-            folder_url = f"/s/{token}/{_path(tuple(names[:-1]))}".rstrip("/")
             preview = await requested_preview(
-                self._context, request, tree, entry, file, folder_url=folder_url
+                self._context, request, tree, entry, file, folder_url=_url(opened, names[:-1])
             )
             if preview is not None:
                 return preview
@@ -227,7 +226,7 @@ class LinkPages(FilePages):
             entry,
             entries=[_describe(opened, each, folder.names) for each in listing.entries],
             crumbs=[
-                (name, f"/s/{opened.link.token}/{_path(folder.names[: depth + 1])}")
+                (name, _url(opened, folder.names[: depth + 1]))
                 for depth, name in enumerate(folder.names)
             ],
             cursor=listing.cursor,
@@ -244,19 +243,20 @@ class LinkPages(FilePages):
             entry=entry,
             shared=opened.entry,
             owner=opened.owner,
-            root=f"/s/{opened.link.token}",
+            root=_url(opened),
             **common | values,
         )
 
 
 def _describe(opened: OpenLink, entry: Entry, names: Sequence[str]) -> dict[str, Any]:
     """Return an entry for the pages of a link. `names` is its path below the shared folder."""
-    path = _path((*names, entry.name)) if opened.entry.is_folder else ""
-    return describe(entry, tuple(names), f"/s/{opened.link.token}/{path}".rstrip("/"))
+    path = (*names, entry.name) if opened.entry.is_folder else ()
+    return describe(entry, tuple(names), _url(opened, path))
 
 
-def _path(names: tuple[str, ...]) -> str:
-    return "/".join(quote(name, safe="") for name in names)
+def _url(opened: OpenLink, names: Sequence[str] = ()) -> str:
+    """Return the address of a link, or of a path below its folder."""
+    return "/".join((f"/s/{opened.link.token}", *(quote(name, safe="") for name in names)))
 
 
 def _unlocked(link: Link) -> str:
