@@ -58,6 +58,12 @@ class FrontendTests(TestCase):
         return await protocol.ended
 
 
+class NavigationTests(FrontendTests):
+    def test_unknown_icon_is_refused_with_the_known_names(self):
+        with self.assertRaisesRegex(ValueError, "“no-such-icon”.*chat, .*mail, "):
+            self.frontend.context.navigation.add("Notes", "/notes", icon="no-such-icon")
+
+
 class AdmissionTests(FrontendTests):
     async def test_visitors_are_led_to_the_login_page(self) -> None:
         """After the login, visitors get the page that they had requested."""

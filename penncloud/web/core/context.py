@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any
 
 from attrs import define, field, frozen
@@ -38,9 +38,14 @@ class NavigationEntry:
 class Navigation:
     """Entries of the navigation bar, in the order of the features."""
 
+    _icons: Collection[str]
     entries: list[NavigationEntry] = field(factory=list)
 
     def add(self, label: str, path: str, *, icon: str, admin_only: bool = False) -> None:
+        """Add an entry. Raises ValueError for an unknown icon, with which every page would fail."""
+        if icon not in self._icons:
+            known = ", ".join(sorted(self._icons))
+            raise ValueError(f"{label}: there is no icon “{icon}”; icons.html has {known}")
         self.entries.append(NavigationEntry(label, path, icon, admin_only))
 
     def visible(self, is_admin: bool) -> list[NavigationEntry]:
@@ -59,7 +64,7 @@ class WebContext:
     events: Events
     static_url: Callable[[str], str]
     dns: DnsClient | None = None
-    navigation: Navigation = field(factory=Navigation)
+    navigation: Navigation = field(init=False)
     endpoints: list[Endpoint] = field(factory=list)  # of the JSON API
     renderer: Renderer = field(init=False)
     templates: Templates = field(init=False)
@@ -67,6 +72,8 @@ class WebContext:
     def __attrs_post_init__(self) -> None:
         self.renderer = Renderer(self.environment.reactor)
         self.templates = create_templates(self.static_url)
+        icons: Any = self.templates.get_template("icons.html").module
+        self.navigation = Navigation(icons.shapes)
 
     @property
     def environment(self) -> Environment:
