@@ -6,7 +6,7 @@ import argparse
 import os
 import sys
 import tempfile
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from datetime import UTC, datetime
 from pathlib import Path
@@ -14,11 +14,20 @@ from typing import Any
 
 from penncloud.cli._cloud import actor, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import DONE, add_command, add_json_option, format_json, format_table
+from penncloud.cli._command import (
+    DONE,
+    FAILED,
+    add_command,
+    add_json_option,
+    format_json,
+    format_table,
+)
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.sizes import size_text
+from penncloud.services.base.declarations import Inheritance
 from penncloud.services.cloud import Cloud
 from penncloud.services.leaving.deletions import DeletionRefused, NotConfirmed
+from penncloud.services.leaving.exports import MISSING
 from penncloud.services.leaving.status import DeletionStatus
 
 
@@ -68,26 +77,43 @@ def add_delete_options(parser: argparse.ArgumentParser) -> None:
         help="first give the files, the mail and the address to this user",
     )
     choice.add_argument(
-        "--cancel", action="store_true", help="give up a deletion whose transfer is not complete"
+        "--cancel", action="store_true", help="give up a deletion whose transfer has not begun"
     )
 
 
 def _export(arguments: argparse.Namespace) -> int:
     name, path = get_user_name(arguments, arguments.name), arguments.file.expanduser()
+    is_complete = True
+
+    def report(line: str) -> None:
+        nonlocal is_complete
+        is_complete = False
+        print(line, file=sys.stderr)
 
     async def run(cloud: Cloud) -> int:
+        pieces = cloud.exports.zip(name, actor=actor(), on_missing=report)
         try:
-            size = await _write_file(path, cloud.exports.zip(name, actor=actor()))
+            written = await _write_file(path, pieces, may_replace=lambda: is_complete)
+            size = size_text(written.stat().st_size)
         except OSError as error:
             raise CannotWrite(f"cannot write {path}: {error.strerror or error}") from error
-        print(f"Exported {name} to {path} ({size_text(size)}).")
-        return DONE
+        if is_complete:
+            print(f"Exported {name} to {path} ({size}).")
+            return DONE
+        print(
+            f"The export of {name} is incomplete, because contents are lost. {written} ({size}) has"
+            f" everything else, and names them in {MISSING}.",
+            file=sys.stderr,
+        )
+        return FAILED
 
     return with_cloud(arguments, run)
 
 
-async def _write_file(path: Path, pieces: AsyncGenerator[bytes, None]) -> int:
-    """Write a private file, which gets its name when it is complete and durable. Return its size."""
+async def _write_file(
+    path: Path, pieces: AsyncGenerator[bytes, None], may_replace: Callable[[], bool]
+) -> Path:
+    """Write a private file, which gets its name when it is complete and durable. Return its path."""
     path = path.resolve()
     if path.exists() and not path.is_file():
         raise OSError("it is not a regular file; give the name of the zip file")
@@ -100,14 +126,16 @@ async def _write_file(path: Path, pieces: AsyncGenerator[bytes, None]) -> int:
                     file.write(piece)
             file.flush()
             os.fsync(file.fileno())
-            size = file.tell()
+        if path.exists() and not may_replace():
+            # An earlier export may have the last copy of what is lost.
+            path = path.with_suffix(".incomplete.zip")
         part.replace(path)
     directory = os.open(path.parent, os.O_RDONLY)
     try:
         os.fsync(directory)
     finally:
         os.close(directory)
-    return size
+    return path
 
 
 def _delete_user(arguments: argparse.Namespace) -> int:
@@ -127,7 +155,7 @@ def _delete(arguments: argparse.Namespace, name: str, *, is_group: bool) -> int:
             raise ConfigurationError("--transfer-to needs the name of a user")
 
     async def run(cloud: Cloud) -> int:
-        deletions = cloud.deletions
+        deletions, inheritance = cloud.deletions, cloud.deletions.inheritance()
         if arguments.cancel:
             await deletions.cancel(name, actor=actor())
             print(f"Cancelled the deletion of {name}.")
@@ -140,21 +168,30 @@ def _delete(arguments: argparse.Namespace, name: str, *, is_group: bool) -> int:
             else:
                 return DONE
         if not arguments.yes:
-            _confirm(name, heir)
+            _confirm(name, heir, inheritance)
         await (deletions.start_group if is_group else deletions.start)(name, heir, actor=actor())
         await _complete(cloud, name, "group" if is_group else "user")
-        print(f"Deleted {name}." + (f" The data and the address are now {heir}'s." if heir else ""))
+        print(f"Deleted {name}.")
+        if heir:
+            print(f"Given to {heir}: {_listed(inheritance.given)}")
+            print(f"Deleted: {_listed(inheritance.deleted)}")
         return DONE
 
     return with_cloud(arguments, run)
 
 
-def _confirm(name: str, heir: str) -> None:
+def _listed(parts: tuple[str, ...]) -> str:
+    return "; ".join(parts) + "."
+
+
+def _confirm(name: str, heir: str, inheritance: Inheritance) -> None:
     """Raise an error unless somebody types the name on a terminal."""
     if not sys.stdin.isatty():
         raise ConfigurationError(f"add --yes to delete {name}; this cannot be undone")
-    fate = f"go to {heir}" if heir else "will be deleted"
-    print(f"All files and mail of {name} {fate}. This cannot be undone.")
+    if heir:
+        print(f"Will be given to {heir}: {_listed(inheritance.given)}")
+    deleted = inheritance.deleted if heir else inheritance.given + inheritance.deleted
+    print(f"Will be deleted: {_listed(deleted)}\nThis cannot be undone.")
     print(f"Type {name} to continue: ", end="", flush=True)
     if sys.stdin.readline().strip().lower() != name:
         raise DeletionRefused("nothing was deleted")

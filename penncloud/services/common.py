@@ -68,7 +68,14 @@ class Common:
         )
         self.sessions = Sessions(table, environment, self.http.session_hours * 3600)
         self.groups = Groups(table, self.accounts, self.jobs, self.migrations, self.features)
-        self.grants = Grants(table, environment, self.accounts, self.groups, self.features)
+        self.grants = Grants(
+            table,
+            environment,
+            self.accounts,
+            self.groups,
+            self.features,
+            migrations=self.migrations,
+        )
         self.invitations = Invitations(table, environment)
         self.quotas = Quotas(table, self.features, cluster.quota_bytes)
         self.job_admin = JobAdministration(self.jobs, self.migrations, self.audit)

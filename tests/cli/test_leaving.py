@@ -14,7 +14,9 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli import _cloud
 from penncloud.cli._main import run
+from penncloud.services import cloud
 from tests.services.leaving_world import LeavingWorld
+from tests.services.test_leaving import Notes
 
 
 class Terminal(io.StringIO):
@@ -62,12 +64,22 @@ class LeavingCommandTests(SynchronousTestCase):
     def test_failed_export_keeps_the_earlier_file(self):
         path = self.directory / "leavy.zip"
         path.write_text("an earlier export")
-        for row in self.world.rows(b"blob/"):
-            self.world.run(self.world.table.delete(row, b"data"))
-        self.command(1, "user", "export", "leavy", path)
         self.assertIn("no account nobody", self.command(1, "user", "export", "nobody", path))
         self.assertEqual(list(self.directory.iterdir()), [path])
         self.assertEqual(path.read_text(), "an earlier export")
+
+    def test_incomplete_export_says_so_and_replaces_no_file(self):
+        path = self.directory / "leavy.zip"
+        for row in self.world.rows(b"blob/"):
+            self.world.run(self.world.table.delete(row, b"data"))
+        output = self.command(1, "user", "export", "leavy", path)
+        self.assertIn("files/home/Größe/large.bin: missing", output)
+        self.assertIn("MISSING.txt", output)
+        self.assertTrue(zipfile.is_zipfile(path))
+        path.write_text("an earlier export")
+        self.assertIn("leavy.incomplete.zip", self.command(1, "user", "export", "leavy", path))
+        self.assertEqual(path.read_text(), "an earlier export")
+        self.assertTrue(zipfile.is_zipfile(self.directory / "leavy.incomplete.zip"))
 
     def test_export_to_a_bad_place_names_it(self):
         for path in (self.directory, self.directory / "missing" / "a.zip"):
@@ -80,6 +92,14 @@ class LeavingCommandTests(SynchronousTestCase):
         self.assertTrue(self.exists("leavy"))
         self.command(0, "user", "delete", "leavy")
         self.assertFalse(self.exists("leavy"))
+
+    def test_what_the_heir_gets_is_told_before_and_afterwards(self):
+        self.patch(cloud, "FEATURES", (*cloud.FEATURES, lambda common: Notes(common.table)))
+        self.patch(sys, "stdin", Terminal("leavy\n"))
+        output = self.command(0, "user", "delete", "leavy", "--transfer-to=heir")
+        for text in output.split("Type leavy"):
+            self.assertRegex(text, r"to heir: files.*; mail; [^\n]*addresses\.\n")
+            self.assertRegex(text, r"[Dd]eleted: .*trash of files.*; notes\.\n")
 
     def test_empty_heir_does_not_mean_no_heir(self):
         self.command(2, "user", "delete", "leavy", "--yes", "--transfer-to", " ")

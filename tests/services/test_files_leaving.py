@@ -90,7 +90,6 @@ class LeavingCase(FilesCase):
 
     async def leave(self, heir=""):
         if heir:
-            await self.feature.transfer("ann", heir)
             await self.feature.hand_over("ann", heir)
         await self.feature.delete("ann")
 
@@ -243,14 +242,9 @@ class HandOverTests(LeavingCase):
         self.assertEqual(self.run_now(self.snapshot("ann")), before)
         self.fails(self.feature.check_transfer("ann", "cy"), CannotTransfer)
 
-    def test_quota_of_the_heir(self):
-        """Files and versions have to fit, but not the trash."""
-        self.use(self.table, quota_bytes=22)
+    def test_files_and_versions_need_space_but_not_the_trash(self):
         version = self.table.version
-        error = self.fails(self.feature.transfer("ann", "bob"), CannotTransfer)
-        self.assertIn("raise the quota of bob", str(error))
-        self.use(self.table, quota_bytes=23)
-        self.run_now(self.feature.transfer("ann", "bob"))
+        self.assertEqual(self.run_now(self.feature.check_transfer("ann", "bob")), 23)
         self.assertEqual(self.table.version, version)
 
     def test_depth(self):

@@ -12,29 +12,36 @@ from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.base.declarations import ExportedFile, Feature, RowKind
+from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.throttle import TooManyAttempts
+from penncloud.services.files.entries import ROOT
+from penncloud.services.files.file_tree import Item
 from penncloud.services.identity.accounts import AccountLeaving, NameTaken, NoSuchAccount
 from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.services.leaving.deletions import LATE_ROUND_S, DeletionRefused, NotConfirmed
 from penncloud.services.mail.aliases import BadAlias
-from penncloud.store.table import StorageFailed, Unavailable
+from penncloud.services.mail.mailbox_storage import UPKEEP
+from penncloud.store.table import StorageFailed, Unavailable, delete_all
+from tests.harness.memory_table import MemoryTable
 from tests.services.leaving_world import LARGE, PASSWORD, LeavingWorld
 
 
 class Notes(Feature):
-    """A feature with only a row. Its transfer waits for `gate`, and fails while there is a `problem`."""
+    """A feature with only a row. Its check waits for `gate`, and fails while there is a `problem`."""
 
     name = "notes"
     rows = (RowKind("notes/{owner}", "Notes."),)
     problem = ""
     gate = None
 
-    async def transfer(self, owner, heir):
+    async def check_transfer(self, owner, heir):
         if self.gate is not None:
             await self.gate
         if self.problem:
             raise PennCloudError(self.problem)
+        return 0
 
 
 class LeavingCase(SynchronousTestCase):
@@ -116,15 +123,72 @@ class ExportTests(LeavingCase):
         return Deferred.fromCoroutine(collect()), pieces
 
     def test_failure_leaves_no_complete_archive(self):
-        async def damaged():
+        async def failing():
             yield bytes(100_000)
-            raise StorageFailed("DAMAGED", "no copy is left")
+            raise StorageFailed("DISK", "a disk has failed")
 
-        exporting, pieces = self.export_with(damaged())
+        exporting, pieces = self.export_with(failing())
         self.failureResultOf(exporting, StorageFailed)
         self.assertTrue(pieces)
         self.assertFalse(zipfile.is_zipfile(io.BytesIO(b"".join(pieces))))
         self.assertIn(("admin", "export account", "leavy", "failed"), self.do(self.world.audited()))
+
+    def test_lost_contents_are_named_and_the_rest_is_exported(self):
+        table, whole = self.world.table, self.exported("leavy")
+        self.assertNotIn("MISSING.txt", whole)
+        inbox = self.cloud.mail.mailbox("leavy")
+        message = self.do(inbox.get("inbox", 1)).entry.id
+        self.do(table.delete(b"message/" + message.encode(), b"raw"))
+        large = self.do(self.cloud.files.home("leavy").lookup(["Größe", "large.bin"]))
+        self.do(table.delete(*self.world.rows(b"blob/" + large.blob.id.encode()), b"data"))
+        found = self.exported("leavy")
+        self.assertRegex(
+            found.pop("MISSING.txt").decode(),
+            "^files/home/Größe/large.bin: missing\nmail/INBOX.mbox: .*“For both of us”.* missing\n$",
+        )
+        mbox = found.pop("mail/INBOX.mbox")
+        self.assertEqual((b"For both of us" in mbox, b"Only mine" in mbox), (False, True))
+        del whole["files/home/Größe/large.bin"], whole["mail/INBOX.mbox"]
+        self.assertEqual(found, whole)
+        entry = ("admin", "export account", "leavy", "incomplete")
+        self.assertIn(entry, self.do(self.world.audited()))
+
+    def test_file_whose_end_is_lost_keeps_its_beginning(self):
+        video = self.do(self.world.upload("leavy", "video", b"v" * (CHUNK_BYTES + 10)))
+        last_chunk = self.world.rows(b"blob/" + video.blob.id.encode())[-1]
+        self.do(self.world.table.delete(last_chunk, b"data"))
+        found = self.exported("leavy")
+        self.assertEqual(found["files/home/video"], b"v" * CHUNK_BYTES + bytes(10))
+        self.assertIn(b"video: only the first 1,048,576 bytes", found["MISSING.txt"])
+
+    def test_content_that_the_store_has_lost(self):
+        async def damaged():
+            yield b"a beginning"
+            raise StorageFailed("DAMAGED", "no copy is left")
+
+        exporting, pieces = self.export_with(damaged())
+        self.successResultOf(exporting)
+        archive = zipfile.ZipFile(io.BytesIO(b"".join(pieces)))
+        self.assertEqual(archive.read("notes/more"), b"a beginning")
+        self.assertIn(b"notes/more: only the first 11 bytes", archive.read("MISSING.txt"))
+
+    def test_exports_of_an_account_at_a_time_are_bounded(self):
+        async def download():
+            async with contextlib.AsyncExitStack() as running:
+
+                async def begin():
+                    pieces = self.cloud.exports.zip("leavy", actor="leavy")
+                    await anext(await running.enter_async_context(contextlib.aclosing(pieces)))
+                    return pieces
+
+                first, _ = await begin(), await begin()
+                with self.assertRaisesRegex(PennCloudError, "in progress"):
+                    await begin()
+                await self.world.export("leavy")  # by an administrator
+                await first.aclose()
+                await begin()
+
+        self.do(download())
 
     def test_export_that_a_deletion_overtakes_fails(self):
         async def slow():
@@ -186,7 +250,7 @@ class DeletionTests(LeavingCase):
         self.assertEqual([do(world.receivers(n)) for n in ("leavy", "solo")], [["heir"]] * 2)
         self.assertEqual(do(cloud.groups.get("team")).members, ("other",))
 
-    def interrupt_everywhere(self, act, check):
+    def interrupt_everywhere(self, act, check, serve_s=1000):
         """Kill `act(world)` after each of its writes, let a frontend run the jobs, and call `check`.
 
         The first write is left out. It requests the job, and the administrator has no answer yet.
@@ -197,7 +261,8 @@ class DeletionTests(LeavingCase):
             with contextlib.suppress(Unavailable):
                 dying.run(act(dying))
             world = dying.restarted()
-            world.serve(1000)
+            if serve_s:
+                world.serve(serve_s)
             try:
                 check(world)
             except Exception as error:
@@ -221,6 +286,76 @@ class DeletionTests(LeavingCase):
 
         self.do(self.deletions.start("leavy", "heir", actor="admin"))
         self.interrupt_everywhere(lambda w: w.cloud.deletions.cancel("leavy", actor="admin"), check)
+
+    def test_heir_has_nothing_as_long_as_a_deletion_can_be_cancelled(self):
+        """Otherwise the heir could keep entries without bodies, or delete what counts as transferred."""
+        cancelled = []
+
+        def check(world):
+            if world.run(world.cloud.deletions.get("leavy")).can_cancel:
+                world.run(world.cloud.deletions.cancel("leavy", actor="admin"))
+                self.assertEqual(world.rows(b"mail/heir") + world.rows(b"files/heir"), [])
+                self.assertEqual([x for x in world.mentions("heir") if "message/" in x[0]], [])
+                cancelled.append(world)
+
+        self.interrupt_everywhere(lambda w: w.delete("leavy", "heir"), check, serve_s=0)
+        self.size = self.do(self.cloud.quotas.usage("leavy")).total
+        cancelled[-1].run(cancelled[-1].delete("leavy", "heir"))
+        self.check_transferred(cancelled[-1])
+
+    def test_upkeep_that_the_lock_has_stopped_continues_after_cancelling(self):
+        def check(world):
+            self.assertEqual(world.run(world.cloud.jobs.find(UPKEEP, "leavy")).failures, 0)
+
+        self.do(self.cloud.mail.mailbox("leavy").move("inbox", [1], "junk"))
+        self.do(self.deletions.start("leavy", "heir", actor="admin"))
+        self.world.clock.advance(UPKEEP.delay_s)
+        self.do(self.cloud.job_runner.run_now(UPKEEP, "leavy"))
+        self.assertIsNone(self.do(self.cloud.jobs.find(UPKEEP, "leavy")))
+        self.interrupt_everywhere(lambda w: w.cloud.deletions.cancel("leavy", actor="admin"), check)
+
+    def test_trash_of_files_needs_no_space_at_the_heir(self):
+        self.do(self.cloud.files.home("leavy").delete([Item(ROOT, "Größe")]))
+        size = self.do(self.cloud.quotas.usage("leavy")).total - len(LARGE)
+        self.do(self.cloud.accounts.set_quota("heir", size - 1))
+        self.fails(DeletionRefused, self.world.delete("leavy", "heir"))
+        self.do(self.cloud.accounts.set_quota("heir", size))
+        self.do(self.world.delete("leavy", "heir"))
+        self.assertEqual(self.do(self.cloud.quotas.usage("heir")).total, size)
+
+    def test_late_writes_reach_an_heir_who_is_full(self):
+        self.do(self.world.delete("leavy", "heir"))
+        self.do(self.cloud.accounts.set_quota("heir", 1))
+        self.do(self.world.upload("leavy", "late.txt", b"late"))
+        self.do(self.deletions.release("leavy", actor="admin"))
+        self.assertEqual(self.do(self.world.read("heir", "leavy (2)", "late.txt")), b"late")
+
+    def refuse_reads_of(self, row):
+        table = self.world.table
+
+        async def scan(_, read_row, *arguments, **options):
+            self.assertNotEqual(read_row, row)
+            return await MemoryTable.scan(table, read_row, *arguments, **options)
+
+        self.patch(type(table), "scan", scan)
+
+    def test_deleting_a_group_reads_no_unrelated_account(self):
+        self.refuse_reads_of(b"files/heir")
+        self.do(self.deletions.delete_group("team", actor="admin"))
+        self.fails(NoSuchGroup, self.cloud.groups.get("team"))
+
+    def test_grants_of_version_0_3_are_found_without_a_search_after_the_migrations(self):
+        for row in self.world.rows(b"grants/"):
+            self.do(delete_all(self.world.table, row, b"", b""))
+        migrations = self.cloud.migrations
+        for owner, convert in itertools.product(
+            ("leavy", "other"), migrations.conversions.values()
+        ):
+            self.do(convert(owner))
+        self.do(migrations.advance(DataVersion(*[migrations.latest] * 3)))
+        self.refuse_reads_of(b"files/heir")
+        self.do(self.world.delete("leavy"))
+        self.check_deleted(self.world)
 
     def test_release_completes_after_a_crash_at_any_write(self):
         self.do(self.world.delete("leavy"))
@@ -285,7 +420,19 @@ class RefusalTests(LeavingCase):
         self.fails(NoSuchAccount, self.world.delete("team"))
         self.assertEqual(self.world.table.version, version)
 
+    def test_disabled_heir_is_refused_also_after_the_start(self):
+        accounts = self.cloud.accounts
+        self.do(accounts.set_enabled("heir", False))
+        refusal = self.fails(DeletionRefused, self.world.delete("leavy", "heir"))
+        self.assertIn("Enable heir", refusal)
+        self.do(accounts.set_enabled("heir", True))
+        self.do(self.deletions.start("leavy", "heir", actor="admin"))
+        self.do(accounts.set_enabled("heir", False))
+        self.assertEqual(self.fails(DeletionRefused, self.deletions.complete("leavy")), refusal)
+        self.do(self.deletions.cancel("leavy", actor="admin"))
+
     def test_failed_transfer_deletes_nothing_and_can_continue(self):
+        self.do(self.deletions.start("leavy", "heir", actor="admin"))
         notes = self.add_notes("heir has too many notes")
         self.fails(PennCloudError, self.world.delete("leavy", "heir"))
         self.assertEqual(self.do(self.deletions.get("leavy")).problem, "heir has too many notes")
@@ -302,8 +449,10 @@ class RefusalTests(LeavingCase):
         )
 
     def test_cancelling_during_the_transfer_leaves_everything(self):
-        gate = self.add_notes().gate = Deferred()
+        notes = self.add_notes()
         before = self.exported("leavy")
+        self.do(self.deletions.start("leavy", "heir", actor="admin"))
+        gate = notes.gate = Deferred()
         deleting = Deferred.fromCoroutine(self.world.delete("leavy", "heir"))
         self.world.clock.advance(0)
         self.do(self.deletions.cancel("leavy", actor="admin"))
@@ -331,8 +480,7 @@ class RefusalTests(LeavingCase):
 
     def test_two_administrators_cannot_be_deleted_at_the_same_time(self):
         self.do(self.cloud.accounts.set_administrator("other", True))
-        gate = Deferred()
-        self.add_notes().check_transfer = lambda owner, heir: gate
+        gate = self.add_notes().gate = Deferred()
         first = Deferred.fromCoroutine(self.deletions.start("admin", "heir", actor="other"))
         self.do(self.deletions.start("other", actor="admin"))
         gate.callback(None)

@@ -13,12 +13,12 @@ from hypothesis import strategies as st
 from twisted.internet.defer import Deferred
 
 from penncloud.services.base.addresses import NamedAddress
-from penncloud.services.mail.bodies import NoSuchMessage
+from penncloud.services.base.blobs import CHUNK_BYTES
 from penncloud.services.mail.imports.files import MailFiles
 from penncloud.services.mail.settings import Filter, MailSettings
 from tests.services.mail_world import START_S
 from tests.services.test_mail_imports import Imported, ImportTestCase
-from tests.services.test_mail_leaving import add, letter
+from tests.services.test_mail_leaving import add, letter, subjects
 
 SEPARATOR = b"From ben@other.test Thu Dec 24 09:00:00 2020\r\nFrom: a@x\r\nSubject: no\r\n\r\n"
 HARD = [
@@ -37,12 +37,15 @@ class ExportTests(ImportTestCase):
 
     async def export(self, owner="alice"):
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.largest_piece = 0
+        self.largest_piece, self.lost = 0, []
         async for each in self.world.mail.export(owner):
             path = directory / each.path
             path.parent.mkdir(parents=True, exist_ok=True)
             with path.open("xb") as file:
                 async for piece in each.content:
+                    if not isinstance(piece, bytes):
+                        self.lost.append(piece)
+                        continue
                     self.largest_piece = max(self.largest_piece, len(piece))
                     file.write(piece)
         return directory
@@ -131,8 +134,10 @@ class ExportTests(ImportTestCase):
         await self.export()
         self.assertEqual(self.world.rows(b"mail/"), [])
 
-    async def test_missing_body_is_an_error(self):
-        await add(self.world, "alice", "inbox", letter("a"))
-        await self.world.table.delete(self.world.rows(b"message/")[0], b"raw")
-        with self.assertRaises(NoSuchMessage):
-            await self.export()
+    async def test_message_whose_end_is_lost_does_not_harm_the_next(self):
+        await add(self.world, "alice", "inbox", letter("large", text=b"x" * CHUNK_BYTES))
+        await add(self.world, "alice", "inbox", letter("next"))
+        await self.world.table.delete(self.world.rows(b"blob/")[-1], b"data")
+        await self.export_and_import()
+        self.assertEqual(await subjects(self.world, "bob"), {"INBOX": ["large", "next"]})
+        self.assertRegex(self.lost[0].text, "“large”.* is cut off")

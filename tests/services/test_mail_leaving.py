@@ -13,8 +13,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.services.base.addresses import parse_address
 from penncloud.services.identity.names import DELETIONS, RESERVED_PREFIX
-from penncloud.services.identity.quotas import QuotaExceeded
-from penncloud.services.mail import transfer
+from penncloud.services.mail import folders, transfer
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.aliases import BadAlias
 from penncloud.services.mail.folders import BadFolder, Folder
@@ -59,7 +58,6 @@ async def lock(world, owner, heir=""):
 
 async def leave(mail, owner, heir=""):
     if heir:
-        await mail.transfer(owner, heir)
         await mail.hand_over(owner, heir)
     await mail.delete(owner)
 
@@ -121,14 +119,14 @@ class TransferTests(LeavingCase):
         await self.fill()
         bodies = self.world.rows(b"message/") + self.world.rows(b"blob/")
         before, used = await subjects(self.world, "bob"), await self.mail.usage("carol")
-        await self.mail.transfer("bob", "carol")
+        size = await self.mail.check_transfer("bob", "carol")
+        await self.mail.hand_over("bob", "carol")
         self.assertEqual(
             await subjects(self.world, "carol"),
             {"INBOX": ["hi"], "bob": [], **{f"bob/{name}": each for name, each in before.items()}},
         )
         self.assertEqual(await subjects(self.world, "bob"), before)
-        self.assertEqual(await self.aliases(), {"solo": ("bob",), "both": ("bob", "alice")})
-        self.assertEqual(await self.mail.usage("carol"), used + await self.mail.usage("bob"))
+        self.assertEqual(await self.mail.usage("carol"), used + size)
         await leave(self.mail, "bob", "carol")
         self.assertEqual(self.world.rows(b"message/") + self.world.rows(b"blob/"), bodies)
         self.assertEqual(mentions(self.world, "bob"), [(b"mail-aliases", b"bob\0")])
@@ -175,11 +173,23 @@ class TransferTests(LeavingCase):
 
     async def test_folder_that_the_heir_deletes_meanwhile_is_copied_again(self):
         await add(self.world, "bob", "inbox", letter("a"))
-        await self.mail.transfer("bob", "carol")
-        await self.carol.delete_folder((await self.carol.folders())[-1].folder.id)
-        await add(self.world, "bob", "inbox", letter("late"))
         await self.mail.hand_over("bob", "carol")
-        self.assertEqual((await subjects(self.world, "carol"))["bob/INBOX"], ["a", "late"])
+        await self.carol.delete_folder((await self.carol.folders())[-1].folder.id)
+        await self.mail.hand_over("bob", "carol")
+        self.assertEqual((await subjects(self.world, "carol"))["bob/INBOX"], ["a"])
+
+    async def test_mail_goes_to_the_archive_if_the_heir_has_no_room_for_its_folder(self):
+        for room, expected in (
+            (0, {"Archive": ["a", "b"]}),
+            (2, {"Archive": ["b"], "bob": [], "bob/INBOX": ["a"]}),
+        ):
+            world = MailWorld()
+            await add(world, "bob", "inbox", letter("a"))
+            await add(world, "bob", "sent", letter("b"))
+            self.patch(folders, "MAX_FOLDERS", len(folders.DEFAULT_FOLDERS) + room)
+            await leave(world.mail, "bob", "carol")
+            self.assertEqual(await subjects(world, "carol"), expected)
+            self.assertEqual(len(world.rows(b"message/")), 2)
 
     async def test_body_stays_if_the_heir_deletes_their_own_copy(self):
         """The release of the heir's copy is slow, and ends at any step of the transfer."""
@@ -191,7 +201,7 @@ class TransferTests(LeavingCase):
             table.hold = lambda row: row.startswith(b"message/")
             deleting = Deferred.fromCoroutine(carol.delete("inbox", [1]))
             table.hold = lambda row: row == b"mail/carol"
-            transferring = Deferred.fromCoroutine(world.mail.transfer("bob", "carol"))
+            transferring = Deferred.fromCoroutine(world.mail.hand_over("bob", "carol"))
             for _ in range(steps):
                 if len(table.held) > 1:
                     table.release_one(1)
@@ -228,10 +238,7 @@ class TransferTests(LeavingCase):
 
     async def test_limits_are_checked_without_changes(self):
         await self.fill()
-        await self.world.accounts.set_quota("carol", 100_000)
         version = self.world.table.version
-        with self.assertRaisesRegex(QuotaExceeded, "but carol has only"):
-            await self.mail.check_transfer("bob", "carol")
         self.patch(transfer, "MAX_FOLDERS", 13)
         await self.mail.check_transfer("bob", "admin")
         self.patch(transfer, "MAX_FOLDERS", 12)
@@ -333,8 +340,8 @@ class InterruptionTests(LeavingCase):
                 if not row.startswith(b"jobs/")
             ]
         )
-        folders = msgspec.json.decode(rows[b"mail/carol"][b"folders"][1], type=list[Folder])
-        for folder in sorted(folders, key=lambda each: -len(each.id)):
+        listed = msgspec.json.decode(rows[b"mail/carol"][b"folders"][1], type=list[Folder])
+        for folder in sorted(listed, key=lambda each: -len(each.id)):
             text = text if folder.role else text.replace(folder.id, folder.name)
         return sorted(text[2:-2].split("), ("))
 

@@ -10,6 +10,7 @@ from twisted.web.client import ResponseFailed
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.files.entries import ROOT
+from penncloud.store.table import Unavailable
 from tests.services.test_leaving import Notes
 from tests.web.test_application import FrontendTests
 
@@ -40,11 +41,34 @@ class LeavingPagesTests(FrontendTests):
 
     async def test_failed_download_does_not_end_like_a_complete_one(self):
         await self.upload("ann", "large", bytes(3_000_000))
-        last_chunk = max(row for row in self.frontend.table.rows() if row.startswith(b"blob/"))
-        await self.frontend.table.delete(last_chunk, b"data")
+
+        async def export(_owner):
+            raise Unavailable("the store is down")
+            yield
+
+        self.patch(self.cloud.mail, "export", export)
+        self.cloud.features.sort(key=lambda each: each is self.cloud.mail)
         with self.assertRaises(ResponseFailed):
             await self.ann.get("/account/export")
         self.flushLoggedErrors(PennCloudError)
+
+    async def test_too_many_downloads(self):
+        running = [self.cloud.exports.zip("ann", actor="ann") for _ in range(2)]
+        for pieces in running:
+            await anext(pieces)
+        answer = await self.ann.get("/account/export")
+        for pieces in running:
+            await pieces.aclose()
+        self.assertEqual(answer.status, 429)
+        self.assertIn("in progress", answer.text)
+
+    async def test_pages_tell_what_an_heir_does_not_get(self):
+        self.cloud.features.append(Notes(self.frontend.table))
+        before = await self.admin.get("/admin/deletions/ann")
+        await self.admin.post("/admin/deletions/ann", {"confirm": "ann", "heir": "bob"})
+        await self.cloud.deletions.complete("ann")
+        for page in (before, await self.admin.get("/admin/deletions")):
+            self.assertRegex(page.text, r"gets files.*addresses\. Deleted in any case: .*; notes\.")
 
     async def test_delete_and_release(self):
         self.assertIn(
@@ -78,9 +102,9 @@ class LeavingPagesTests(FrontendTests):
 
     async def test_failing_transfer_is_shown_and_can_be_cancelled(self):
         notes = Notes(self.frontend.table)
-        notes.problem = "bob has too many notes"
         self.cloud.features.append(notes)
         await self.admin.post("/admin/deletions/ann", {"confirm": "ann", "heir": "bob@penncloud"})
+        notes.problem = "bob has too many notes"
         with self.assertRaises(PennCloudError):
             await self.cloud.deletions.complete("ann")
         for path in ("/admin/users/ann", "/admin/deletions"):

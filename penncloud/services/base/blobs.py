@@ -53,6 +53,7 @@ from penncloud.store.table import (
     DeleteCell,
     IfVersion,
     PutCell,
+    StorageFailed,
     SubOperation,
     Table,
     delete_all,
@@ -88,6 +89,13 @@ _CONTENT: Final = b"content/"
 
 class BlobDamaged(PennCloudError):
     """A chunk is missing or has the wrong size."""
+
+
+def is_lost(error: Exception) -> bool:
+    """Return whether an error of reading means that the data is gone, so that trying again cannot help."""
+    return isinstance(error, BlobDamaged) or (
+        isinstance(error, StorageFailed) and error.code == "DAMAGED"
+    )
 
 
 class UploadExpired(PennCloudError):

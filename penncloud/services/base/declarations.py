@@ -8,11 +8,11 @@ Deleting an owner
 
     1. `check_transfer`, if there is an heir. Nothing has changed so far.
     2. The name is reserved and the account is locked: it is disabled, and its mail goes to `Account.heir`.
-    3. `transfer`. Until it is complete, an administrator can cancel the deletion.
-    4. `hand_over`.
+    3. `check_transfer` again. Until it succeeds, an administrator can cancel the deletion.
+    4. `hand_over`. Nothing is copied earlier, so cancelling has nothing to undo.
     5. `delete`, in the reverse order of the features, so that the account goes last.
 
-    Requests that were in flight can write to the rows of the owner afterwards. So steps 3 to 5 are done again
+    Requests that were in flight can write to the rows of the owner afterwards. So steps 4 and 5 are repeated
     an hour later, and before the name is released. They then find no account, and no data or a part of a row.
 """
 
@@ -72,6 +72,13 @@ class RowKind:
 
 
 @frozen
+class Lost:
+    """Stands in the content of an exported file for a part that is lost. `text` names it for its owner."""
+
+    text: str
+
+
+@frozen
 class ExportedFile:
     """A file in the export of an owner. A folder has no `content`.
 
@@ -80,7 +87,7 @@ class ExportedFile:
     """
 
     path: str
-    content: AsyncIterator[bytes] | None
+    content: AsyncIterator[bytes | Lost] | None
     modified: float | None = None
     size: int | None = None
 
@@ -93,6 +100,14 @@ def json_file(path: str, value: object) -> ExportedFile:
         yield text
 
     return ExportedFile(path, content(), None, len(text))
+
+
+@frozen
+class Inheritance:
+    """What an heir gets, and what is deleted even if there is one, in words for administrators."""
+
+    given: tuple[str, ...] = ()
+    deleted: tuple[str, ...] = ()
 
 
 class Feature:
@@ -134,28 +149,38 @@ class Feature:
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         """Yield all data of an owner. By default, each row becomes a JSON object of its cells.
 
-        Each content is read to its end before the next file is asked for. Damaged data raises an error.
+        Each content is read to its end before the next file is asked for. One that raises an error for
+        which `blobs.is_lost` holds is named in the archive; any other error ends the export.
         """
         for kind in self.rows:
             if kind.is_owned:
                 name = kind.pattern.replace(_OWNER, "").strip("/").replace("/", "-")
                 yield ExportedFile(f"{name}.json", _cells_as_json(self._table, kind.row(owner)))
 
-    async def check_transfer(self, owner: str, heir: str) -> None:
-        """Raise a PennCloudError that tells an administrator why `transfer` cannot be completed.
+    def inheritance(self) -> Inheritance:
+        """Tell what `hand_over` and `delete` do. By default, all data of the feature goes by its name."""
+        if self._hands_over:
+            return Inheritance(given=(self.name,))
+        has_data = type(self).delete is not Feature.delete or any(x.is_owned for x in self.rows)
+        return Inheritance(deleted=(self.name,) if has_data else ())
 
-        The caller has checked that the heir has space for the `usage` of all features.
+    async def check_transfer(self, owner: str, heir: str) -> int:
+        """Return the bytes that `hand_over` would add to the heir's usage. This changes no data.
+
+        Raises a PennCloudError that tells an administrator why the heir cannot take the data.
         """
-
-    async def transfer(self, owner: str, heir: str) -> None:
-        """Copy the data of an owner who leaves to a new folder of the heir. By default, nothing is copied.
-
-        The owner's data has to stay whole. It can refuse like `check_transfer`, and is then tried again.
-        Without data, it creates nothing.
-        """
+        return await self.usage(owner) if self._hands_over else 0
 
     async def hand_over(self, owner: str, heir: str) -> None:
-        """Give the heir what cannot be copied or taken back, such as shares and addresses. Never refuses."""
+        """Give the heir the data of an owner who leaves, with its shares. By default, nothing.
+
+        It never refuses, also not if the heir has reached a limit since the check. Without data, it creates
+        nothing.
+        """
+
+    @property
+    def _hands_over(self) -> bool:
+        return type(self).hand_over is not Feature.hand_over
 
     async def delete(self, owner: str) -> None:
         """Delete everything that only this owner holds, also in other rows. By default, the owner's rows."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.declarations import Feature, Inheritance, RowKind
 from penncloud.services.base.jobs import Jobs
 from penncloud.store.table import Table
 
@@ -49,6 +49,9 @@ class BaseFeature(Feature):
     def __init__(self, table: Table, jobs: Jobs) -> None:
         super().__init__(table)
         self._jobs = jobs
+
+    def inheritance(self) -> Inheritance:
+        return Inheritance()
 
     async def delete(self, owner: str) -> None:
         for kind in self._jobs.owner_kinds:

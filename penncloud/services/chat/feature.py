@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 import msgspec
 
-from penncloud.services.base.declarations import ExportedFile, Feature, RowKind
+from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, RowKind
 from penncloud.services.base.times import utc_time
 from penncloud.services.chat.rooms import Chat
 from penncloud.services.common import Common
@@ -34,6 +34,9 @@ class ChatFeature(Feature):
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         yield ExportedFile("messages.json", self._messages_as_json(owner))
+
+    def inheritance(self) -> Inheritance:
+        return Inheritance()  # The messages stay.
 
     async def delete(self, owner: str) -> None:
         await self.room.mark_former_member(owner)

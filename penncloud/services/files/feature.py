@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping
 from typing import Final
 
-from penncloud.services.base.declarations import ExportedFile, Feature, RowKind
+from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, RowKind
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.common import Common
@@ -120,12 +120,14 @@ class FilesFeature(Feature):
     def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         return export_files(self.files, owner)
 
-    async def check_transfer(self, owner: str, heir: str) -> None:
-        await inheritance.check_transfer(self.files, owner, heir)
+    def inheritance(self) -> Inheritance:
+        return Inheritance(
+            given=("files with their versions, shares and links",),
+            deleted=("the trash of files, unfinished uploads and favourites",),
+        )
 
-    async def transfer(self, owner: str, heir: str) -> None:
-        # Two owners cannot hold the same contents, so nothing is copied while the deletion can be cancelled.
-        await self.check_transfer(owner, heir)
+    async def check_transfer(self, owner: str, heir: str) -> int:
+        return await inheritance.check_transfer(self.files, owner, heir)
 
     async def hand_over(self, owner: str, heir: str) -> None:
         await inheritance.hand_over(self.files, owner, heir)

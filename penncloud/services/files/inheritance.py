@@ -20,7 +20,6 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.sizes import size_text
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.files.entries import ROOT, Entry, FilesError, Folder
 from penncloud.services.files.file_tree import FileTree
@@ -73,11 +72,11 @@ async def find_heir(tree: Tree) -> Heir | None:
     return None if cell is None else msgspec.json.decode(cell.value, type=Heir)
 
 
-async def check_transfer(trees: Trees, owner: str, heir: str) -> None:
-    """Raise CannotTransfer if the files of an owner are too large or too deep for the heir."""
+async def check_transfer(trees: Trees, owner: str, heir: str) -> int:
+    """Return the size of what the heir would get. Raises CannotTransfer if it is nested too deeply."""
     tree = trees.tree(owner)
     if await _chosen_heir(tree, heir) is not None:
-        return
+        return 0
     size_bytes = 0
     async for names, entry in tree.descendants(ROOT):
         if not entry.is_folder:
@@ -87,12 +86,7 @@ async def check_transfer(trees: Trees, owner: str, heir: str) -> None:
                 f"in a folder of {heir}, “{'/'.join(names)}” would be nested more than "
                 f"{MAX_DEPTH} deep"
             )
-    usage = await trees.tree(heir).space.usage(size_bytes)
-    if size_bytes > usage.free:
-        raise CannotTransfer(
-            f"the files of {owner} need {size_text(size_bytes)}, but {heir} has only "
-            f"{size_text(usage.free)} free; raise the quota of {heir}"
-        )
+    return size_bytes
 
 
 @retry_on_conflict

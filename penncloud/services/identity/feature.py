@@ -6,7 +6,13 @@ from collections.abc import AsyncIterator, Mapping
 
 from attrs import define
 
-from penncloud.services.base.declarations import ExportedFile, Feature, RowKind, json_file
+from penncloud.services.base.declarations import (
+    ExportedFile,
+    Feature,
+    Inheritance,
+    RowKind,
+    json_file,
+)
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.times import utc_time
@@ -73,23 +79,31 @@ class IdentityFeature(Feature):
         return {FOLLOW_MEMBERS: self._groups.follow}
 
     def migrations(self) -> Mapping[Migration, Conversion]:
-        return {INDEX_MEMBERSHIPS: self._groups.follow}
+        return {INDEX_MEMBERSHIPS: self._index}
+
+    async def _index(self, owner: str) -> None:
+        await self._groups.follow(owner)
+        await self._grants.index_given(owner)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         account = await self._accounts.get(owner)
         if account is not None:
             yield json_file("account.json", await self._exported_fields(account))
 
+    def inheritance(self) -> Inheritance:
+        return Inheritance(deleted=("memberships",))
+
     async def delete(self, owner: str) -> None:
         await self._groups.set_groups(owner, ())
         await self._invitations.delete_of(owner)
         await delete_app_logins(self._table, owner)
         await self._authenticator.forget_failures(owner)
-        if await find_group(self._table, owner) is not None:
+        is_group = await find_group(self._table, owner) is not None
+        if is_group:
             await self._groups.delete(owner)
         # Members' mounts are found through the grants to their group.
         await self._groups.follow(owner)
-        await self._grants.delete(owner)
+        await self._grants.delete(owner, is_group=is_group)
         await self._accounts.delete(owner)
 
     async def _exported_fields(self, account: Account) -> Mapping[str, object]:

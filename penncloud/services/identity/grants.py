@@ -5,7 +5,7 @@ An owner is a user or a group. A feature names what can be shared, its *items*, 
 
 A grant is one cell of its owner, so one mutation revokes it. A group is written as `@NAME` there, which lets
 one scan find the groups of an item. The grantee has an index cell, which gives no right and only helps to
-find the grant. It is written first, and is missing for the grants of version 0.3.
+find the grant. It is written first. Version 0.3, which grants only to users, writes none.
 """
 
 from __future__ import annotations
@@ -21,8 +21,9 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.migrations import Migrations
 from penncloud.services.identity.accounts import Accounts, is_valid_name
-from penncloud.services.identity.groups import Groups, find_group, group_members
+from penncloud.services.identity.groups import INDEX_MEMBERSHIPS, Groups, find_group, group_members
 from penncloud.services.identity.names import GROUPS
 from penncloud.store.table import Table, delete_all, scan_all
 
@@ -79,11 +80,14 @@ class Grants:
         accounts: Accounts,
         groups: Groups,
         features: Sequence[Feature],
+        *,
+        migrations: Migrations,
     ) -> None:
         self._table = table
         self._environment = environment
         self._accounts = accounts
         self._groups = groups
+        self._migrations = migrations
         self._features = features
 
     async def right(self, feature: str, owner: str, item: str, user: str) -> Right:
@@ -167,14 +171,23 @@ class Grants:
                 *self._cell(feature, owner, f"{grant.item}/{_stored_name(grant)}")
             )
 
-    async def delete(self, name: str) -> None:
+    async def index_given(self, owner: str) -> None:
+        """Write the index cells for the grants that an owner may have given in version 0.3."""
+        for feature in self._features:
+            if feature.grant_rows is not None:
+                for grant in await self.given(feature.name, owner):
+                    cell = _index_cell(feature.name, owner, grant.item, grant.grantee)
+                    await self._table.put(*cell, b"")
+
+    async def delete(self, name: str, *, is_group: bool = False) -> None:
         """Delete all grants from and to a user or group, in all features."""
+        is_indexed = is_group or await self._migrations.is_done(INDEX_MEMBERSHIPS)
         for feature in self._features:
             await self.delete_given(feature.name, name)
             for owner, item in await self._indexed(feature.name, name):
                 await self.revoke(feature.name, owner, item, name)
-            if feature.grant_rows is not None:
-                async for owner in self._accounts.names():  # for grants without an index cell
+            if feature.grant_rows is not None and not is_indexed:
+                async for owner in self._accounts.names():
                     for grant in await self.given(feature.name, owner):
                         if grant.grantee == name:
                             await self.revoke(feature.name, owner, grant.item, name)

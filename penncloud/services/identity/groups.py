@@ -47,7 +47,7 @@ MEMBERSHIP_ROWS: Final = RowKind(
 FOLLOW_MEMBERS: Final = JobKind(
     "group-members", "Shows the members of a group what is shared with it.", is_per_owner=True
 )
-INDEX_MEMBERSHIPS: Final = Migration(4, "Indexes the groups of each user.")
+INDEX_MEMBERSHIPS: Final = Migration(4, "Indexes the groups and shares of each user.")
 _ROW: Final = GROUPS
 _INDEX: Final = MEMBERSHIP_ROWS.pattern.encode()
 _MEMBERS_AT_ONCE: Final = 8

@@ -26,6 +26,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
 from penncloud.services.base.audit import AuditEntry
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.declarations import Inheritance
 from penncloud.services.base.jobs import MARGIN_S, JobKind, NoSuchJob
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import (
@@ -86,7 +87,7 @@ class Deletion(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def can_cancel(self) -> bool:
-        return self.finished is None and self.stage in ("locking", "transferring")
+        return self.stage in ("locking", "transferring")
 
     @property
     def state(self) -> str:
@@ -150,10 +151,7 @@ class Deletions:
 
     @retry_on_conflict
     async def cancel(self, name: str, *, actor: str) -> None:
-        """Give up a deletion that has not deleted anything, and unlock the account. Raises DeletionRefused.
-
-        The heir keeps what was already copied.
-        """
+        """Give up a deletion that has moved no data yet, and unlock the account. Raises DeletionRefused."""
         deletion = await find_deletion(self._table, name)
         if deletion is None:
             account = await self._accounts.get(name)
@@ -164,9 +162,9 @@ class Deletions:
             await self._common.audit.finish(deletion.entry, "cancelled")
         else:
             raise DeletionRefused(f"It is too late to cancel the deletion of {name}.")
-        await self._accounts.unlock(name)
+        await self._resume(name)
         await self._common.audit.record(actor, "cancel deletion", name)
-        # This stops a transfer in progress. Its run may have locked the account again, which the next undoes.
+        # This stops a check in progress. Its run may have locked the account again, which the next undoes.
         await self._jobs.cancel(DELETION, name)
         await self._jobs.schedule(DELETION, name, MARGIN_S)
 
@@ -179,7 +177,7 @@ class Deletions:
         if deletion.finished is None:
             raise DeletionRefused(f"The name {name} can be released only after its data is gone.")
         await self._jobs.schedule(DELETION, name, MARGIN_S)
-        stage = "transferring" if deletion.stage == "deleted" else deletion.stage
+        stage = "handing-over" if deletion.stage == "deleted" else deletion.stage
         await self._store(replace(deletion, stage=stage, releases_name=True))
         await self._common.audit.record(actor, "release name", name)
         await self.complete(name)
@@ -192,6 +190,14 @@ class Deletions:
     async def all(self) -> list[Deletion]:
         """Return all deletions that reserve a name, in the order of the names."""
         return [await self._with_problem(each) for each in await self._read_all()]
+
+    def inheritance(self) -> Inheritance:
+        """Return what an heir gets, and what is deleted in any case, of all features."""
+        parts = [feature.inheritance() for feature in self._common.features]
+        return Inheritance(
+            given=tuple(text for part in parts for text in part.given),
+            deleted=tuple(text for part in parts for text in part.deleted),
+        )
 
     def watch(self, check_logins: Callable[[Collection[str]], None]) -> Subscription:
         """Call a function with the reserved names after each change, so that it can end open connections."""
@@ -286,23 +292,31 @@ class Deletions:
             raise DeletionRefused(f"{name} cannot receive its own data.")
         if await find_group(self._table, heir) is not None:
             raise DeletionRefused(f"{heir} is a group, and only a user can receive the data.")
-        if not await self._accounts.exists(heir):
-            raise DeletionRefused(f"There is no account {heir} that could receive the data.")
-        if heir in leaving:
+        if heir in leaving and await self._accounts.exists(heir):
             raise DeletionRefused(f"{heir} is being deleted, and cannot receive the data.")
-        size, space = await self._size(name), await self._common.quotas.usage(heir)
-        if size > space.free:
+        await self._check_transfer(name, heir)
+
+    async def _check_transfer(self, name: str, heir: str) -> None:
+        account = await self._accounts.get(heir)
+        if account is None:
+            raise DeletionRefused(f"There is no account {heir} that could receive the data.")
+        if account.disabled:
+            raise DeletionRefused(
+                f"{heir} is disabled, so the inherited shares and links would not work."
+                f" Enable {heir}, or choose another user."
+            )
+        try:
+            size = sum([await each.check_transfer(name, heir) for each in self._common.features])
+        except PennCloudError as error:
+            if error.retryable:
+                raise
+            raise DeletionRefused(str(error)) from error
+        free = (await self._common.quotas.usage(heir)).free
+        if size > free:
             raise DeletionRefused(
                 f"The data of {name} needs {size_text(size)}, but {heir} has only"
-                f" {size_text(space.free)} of free space. Raise the quota of {heir}."
+                f" {size_text(free)} of free space. Raise the quota of {heir}."
             )
-        for feature in self._common.features:
-            try:
-                await feature.check_transfer(name, heir)
-            except PennCloudError as error:
-                if error.retryable:
-                    raise
-                raise DeletionRefused(str(error)) from error
 
     async def _size(self, name: str) -> int:
         return (await self._common.quotas.usage(name)).total
@@ -323,9 +337,16 @@ class Deletions:
                 elif self._common.environment.now() < deletion.finished + LATE_ROUND_S:
                     return deletion.finished + LATE_ROUND_S
                 else:
-                    await self._store(replace(deletion, stage="transferring"))
-        await self._accounts.unlock(name)
+                    await self._store(replace(deletion, stage="handing-over"))
+        await self._resume(name)
         return None
+
+    async def _resume(self, name: str) -> None:
+        """Unlock an owner who stays, and request the jobs, which may have dropped work during the lock."""
+        await self._accounts.unlock(name)
+        if await self._accounts.exists(name) or await find_group(self._table, name):
+            for kind in self._jobs.owner_kinds:
+                await self._jobs.schedule(kind, name)
 
     async def _pass_stage(self, deletion: Deletion) -> None:
         name, heir, features = deletion.name, deletion.heir, self._common.features
@@ -338,8 +359,8 @@ class Deletions:
                 await self._common.audit.finish(deletion.entry, "started")
                 await self._store(replace(deletion, stage="transferring" if heir else "deleting"))
             case "transferring":
-                for feature in features if heir else ():
-                    await feature.transfer(name, heir)
+                # Both may have changed between the first check and the lock.
+                await self._check_transfer(name, heir)
                 await self._store(replace(deletion, stage="handing-over"))
             case "handing-over":
                 for feature in features if heir else ():

@@ -1,20 +1,36 @@
-"""The export of an account: a zip file with a folder for each feature that has data of it."""
+"""The export of an account: a zip file with a folder for each feature that has data of it.
+
+A content that the store has lost does not keep the owner from the rest. The file `MISSING.txt` names it.
+"""
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections import Counter
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing
-from typing import Final
+from tempfile import SpooledTemporaryFile
+from typing import IO, Final
 
 from twisted.internet.task import deferLater
 
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.blobs import is_lost
+from penncloud.services.base.declarations import Lost
 from penncloud.services.base.zip_format import Member, zip_pieces
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import NoSuchAccount, check_not_foreign
 from penncloud.services.leaving.deletions import find_deletion
 
+MISSING: Final = "MISSING.txt"
+# Exports that one account runs at a time in a process.
+MAX_EXPORTS: Final = 2
 # After working for so long, an export lets the other requests of its process go first.
 _TURN_S: Final = 0.01
+_PIECE_BYTES: Final = 64 * 1024
+
+
+class TooManyExports(PennCloudError):
+    """The account that asks has `MAX_EXPORTS` in progress."""
 
 
 class Exports:
@@ -22,13 +38,30 @@ class Exports:
 
     def __init__(self, common: Common) -> None:
         self._common = common
+        self._running: Counter[str] = Counter()
 
-    async def zip(self, name: str, *, actor: str) -> AsyncGenerator[bytes, None]:
+    async def zip(
+        self, name: str, *, actor: str, on_missing: Callable[[str], None] = lambda _: None
+    ) -> AsyncGenerator[bytes, None]:
         """Yield the zip file in pieces. Data that changes meanwhile is exported as it is found.
 
-        Raises NoSuchAccount before the first piece, and errors of the store at any time. Then the file lacks
-        its directory.
+        `on_missing` gets each line of `MISSING`. Raises NoSuchAccount and TooManyExports before the first
+        piece, and errors of the store at any time. Then the file lacks its directory.
         """
+        if self._running[actor] >= MAX_EXPORTS:
+            raise TooManyExports(
+                f"You have {MAX_EXPORTS} exports in progress. Wait until one has ended, or cancel it."
+            )
+        self._running[actor] += 1
+        try:
+            with SpooledTemporaryFile(_PIECE_BYTES) as missing:
+                async with aclosing(self._zip(name, actor, _Losses(missing, on_missing))) as pieces:
+                    async for piece in pieces:
+                        yield piece
+        finally:
+            self._running -= Counter([actor])
+
+    async def _zip(self, name: str, actor: str, losses: _Losses) -> AsyncGenerator[bytes, None]:
         audit, reactor = self._common.audit, self._common.environment.reactor
         check_not_foreign(name, NoSuchAccount)
         await self._check_exists(name)
@@ -36,7 +69,7 @@ class Exports:
         try:
             turn_ends_s = reactor.seconds() + _TURN_S
             async with (
-                aclosing(self._members(name)) as members,
+                aclosing(self._members(name, losses)) as members,
                 aclosing(zip_pieces(members)) as pieces,
             ):
                 async for piece in pieces:
@@ -44,18 +77,26 @@ class Exports:
                     if reactor.seconds() >= turn_ends_s:
                         await deferLater(reactor, 0)
                         turn_ends_s = reactor.seconds() + _TURN_S
-            outcome = "done"
+            outcome = "incomplete" if losses.count else "done"
         finally:
             await audit.finish(entry, outcome)
 
-    async def _members(self, name: str) -> AsyncGenerator[Member, None]:
+    async def _members(self, name: str, losses: _Losses) -> AsyncGenerator[Member, None]:
         now = self._common.environment.now()
         for feature in self._common.features:
             async for file in feature.export(name):
+                path = f"{feature.name}/{file.path}"
                 modified = now if file.modified is None else file.modified
-                yield Member(f"{feature.name}/{file.path}", file.content, modified, file.size)
+                if file.content is None:
+                    yield Member(path, None, modified)
+                    continue
+                async with aclosing(_remains(path, file.content, file.size, losses)) as pieces:
+                    if (first := await anext(pieces, None)) is not None:
+                        yield Member(path, _prepended(first, pieces), modified, file.size)
         # A deletion that has begun meanwhile may have taken data before it was read.
         await self._check_exists(name)
+        if losses.count:
+            yield Member(MISSING, losses.read(), now)
 
     async def _check_exists(self, name: str) -> None:
         if not await self._common.accounts.exists(name):
@@ -63,3 +104,58 @@ class Exports:
         deletion = await find_deletion(self._common.table, name)
         if deletion is not None and not deletion.can_cancel:
             raise NoSuchAccount(f"The account {name} is being deleted.")
+
+
+class _Losses:
+    """The lines of `MISSING`. They wait in a file, because there can be one for each message."""
+
+    def __init__(self, file: IO[bytes], report: Callable[[str], None]) -> None:
+        self.count = 0
+        self._file = file
+        self._report = report
+
+    def add(self, path: str, text: str) -> None:
+        # Subjects are written by strangers, and a command prints them on a terminal.
+        line = "".join(char if char.isprintable() else " " for char in f"{path}: {text}")
+        self.count += 1
+        self._file.write(line.encode() + b"\n")
+        self._report(line)
+
+    async def read(self) -> AsyncIterator[bytes]:
+        self._file.seek(0)
+        while piece := self._file.read(_PIECE_BYTES):
+            yield piece
+
+
+async def _remains(
+    path: str, content: AsyncIterator[bytes | Lost], size: int | None, losses: _Losses
+) -> AsyncGenerator[bytes, None]:
+    """Yield what is left of a content. That is no piece at all only if even its beginning is lost."""
+    position = 0
+    try:
+        async for piece in content:
+            if isinstance(piece, Lost):
+                losses.add(path, piece.text)
+            else:
+                position += len(piece)
+                yield piece
+    except PennCloudError as error:
+        if not is_lost(error):
+            raise
+        if not position:
+            losses.add(path, "missing")
+            return
+        losses.add(path, f"only the first {position:,} bytes are intact")
+        # The size has already been sent.
+        for start in range(position, size or 0, _PIECE_BYTES):
+            yield bytes(min(_PIECE_BYTES, (size or 0) - start))
+    finally:
+        if isinstance(content, AsyncGenerator):
+            await content.aclose()
+    yield b""
+
+
+async def _prepended(first: bytes, rest: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    yield first
+    async for piece in rest:
+        yield piece

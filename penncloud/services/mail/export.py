@@ -13,8 +13,10 @@ from typing import Final
 
 import msgspec
 
+from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import NamedAddress
-from penncloud.services.base.declarations import ExportedFile, json_file
+from penncloud.services.base.blobs import is_lost
+from penncloud.services.base.declarations import ExportedFile, Lost, json_file
 from penncloud.services.mail.bodies import Bodies, NoSuchMessage
 from penncloud.services.mail.folders import SEPARATOR, Folder, unused_name
 from penncloud.services.mail.imports.status_fields import own_fields
@@ -73,19 +75,24 @@ def _file_name(name: str) -> str:
     return name + "_" if _SPECIAL.fullmatch(name) else name
 
 
-async def _mbox(mailbox: Mailbox, bodies: Bodies, folder_id: str) -> AsyncIterator[bytes]:
+async def _mbox(mailbox: Mailbox, bodies: Bodies, folder_id: str) -> AsyncIterator[bytes | Lost]:
     async for message in mailbox.all(folder_id):
-        async with aclosing(bodies.read(message.entry.id)) as pieces:
-            try:
-                first = await anext(pieces, b"")
-            except NoSuchMessage:
-                if await mailbox.flags_of(folder_id, [message.uid]):
-                    raise
-                continue  # It has just been deleted.
-            quoting = _Quoting()
-            yield _introduction(message) + quoting.feed(added_fields(message.entry) + first)
-            async for piece in pieces:
-                yield quoting.feed(piece)
+        entry, quoting, has_begun = message.entry, _Quoting(), False
+        try:
+            async with aclosing(bodies.read(entry.id)) as pieces:
+                first, has_begun = await anext(pieces, b""), True
+                yield _introduction(message) + quoting.feed(added_fields(entry) + first)
+                async for piece in pieces:
+                    yield quoting.feed(piece)
+        except PennCloudError as error:
+            if not isinstance(error, NoSuchMessage) and not is_lost(error):
+                raise
+            # Otherwise it has just been deleted.
+            if await mailbox.flags_of(folder_id, [message.uid]):
+                state = "cut off" if has_begun else "missing"
+                day = time.strftime("%Y-%m-%d", time.gmtime(entry.date))
+                yield Lost(f"the message “{entry.subject}” of {day} is {state}")
+        if has_begun:
             yield quoting.finish()
 
 

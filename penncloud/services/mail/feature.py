@@ -8,7 +8,7 @@ from typing import Final
 from penncloud.platform.config import Http, Smtp
 from penncloud.platform.dns import DnsClient
 from penncloud.services.base.concurrency import gather
-from penncloud.services.base.declarations import ExportedFile, Feature, RowKind
+from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, RowKind
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.common import Common
@@ -240,11 +240,12 @@ class MailFeature(Feature):
         async for each in export_mailbox(self.mailbox(owner), self.bodies, addresses, recent):
             yield each
 
-    async def check_transfer(self, owner: str, heir: str) -> None:
-        await self._transfer(owner, heir).check(self._common.quotas)
+    def inheritance(self) -> Inheritance:
+        return Inheritance(given=("mail", "mail addresses"), deleted=("mail settings and filters",))
 
-    async def transfer(self, owner: str, heir: str) -> None:
-        await self._transfer(owner, heir).run()
+    async def check_transfer(self, owner: str, heir: str) -> int:
+        await self._transfer(owner, heir).check()
+        return await self.usage(owner)
 
     async def hand_over(self, owner: str, heir: str) -> None:
         # Once the owner is gone, an administrator may have changed the alias.
@@ -254,7 +255,7 @@ class MailFeature(Feature):
         await row.open_existing()
         # Deliveries that were in flight have either arrived by now, or go to the heir.
         await row.close()
-        await self.transfer(owner, heir)
+        await self._transfer(owner, heir).run()
 
     async def delete(self, owner: str) -> None:
         await self.aliases.replace_target(owner, [])

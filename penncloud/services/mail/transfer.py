@@ -1,9 +1,9 @@
 """Copies the messages of an owner who leaves into the mailbox of an heir. The bodies are shared.
 
 The heir's row records how far each folder is copied, in the mutations that add the messages. So a transfer
-can be interrupted and repeated, and a later one adds only what has arrived since.
+can be interrupted and repeated. It cannot be given up: the leaver's mailbox is closed before it begins.
 
-The heir's references are added after the entries, while those of the leaver still keep the bodies. In the
+The heir's references are added after the entries, while those of the closed mailbox keep the bodies. In the
 other order, an heir who deletes their own copy of the same message would release the new reference.
 """
 
@@ -17,10 +17,8 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.sizes import size_text
 from penncloud.services.base.concurrency import gather, retry_on_conflict
-from penncloud.services.base.declarations import USED
-from penncloud.services.identity.quotas import QuotaExceeded, Quotas, add_to_used
+from penncloud.services.identity.quotas import add_to_used
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import (
     MAX_FOLDERS,
@@ -28,6 +26,7 @@ from penncloud.services.mail.folders import (
     SEPARATOR,
     BadFolder,
     Folder,
+    FolderExists,
     NoSuchFolder,
     default_folders,
     normal_name,
@@ -47,7 +46,7 @@ from penncloud.services.mail.mailbox_cells import (
 )
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.threads import Threads, find_threaded
-from penncloud.store.table import Cell, IfVersion, PutCell, SubOperation, prefix_stop
+from penncloud.store.table import Cell, Conflict, IfVersion, PutCell, SubOperation, prefix_stop
 
 HEIR: Final = b"heir/"
 
@@ -73,34 +72,27 @@ class MailTransfer:
     _heir: Mailbox
     _bodies: Bodies
 
-    async def check(self, quotas: Quotas) -> None:
-        """Raise QuotaExceeded or BadFolder if the heir cannot take everything."""
+    async def check(self) -> None:
+        """Raise BadFolder if the heir cannot take all folders."""
         folders, heir = await self._folders(), self._heir
         if not folders:
             return
-        used = await self._leaver.row.get(USED)
-        size, free = int(used.value) if used else 0, (await quotas.usage(heir.name)).free
-        if size > free:
-            raise QuotaExceeded(
-                f"the mail of {self._leaver.name} needs {size_text(size)},"
-                f" but {heir.name} has only {size_text(free)} free"
-            )
         present = default_folders(0)
         if await heir.row.open_existing():
             present = [each.folder for each in await heir.folders()]
         names = {normal_name(each.name) for each in present}
-        root = await self._stored_root() or self._new_root(present)
+        root = self._new_root(present)
         for each in folders:
             levels = _name_below(root, each.name).split(SEPARATOR)
             names.update(accumulate(levels, lambda parent, name: parent + SEPARATOR + name))
         if len(names) > MAX_FOLDERS:
             raise BadFolder(
                 f"with those of {self._leaver.name}, {heir.name} would have {len(names):,} mail folders,"
-                f" but a mailbox can have at most {MAX_FOLDERS:,}"
+                f" but a mailbox can have at most {MAX_FOLDERS:,}; choose another heir"
             )
 
     async def run(self) -> None:
-        """Copy what has not been copied yet. Raises BadFolder, MailboxClosed."""
+        """Copy what has not been copied yet. Raises MailboxClosed."""
         folders = await self._folders()
         if not folders:
             return
@@ -126,21 +118,17 @@ class MailTransfer:
     def _column(self, folder_id: str = "") -> bytes:
         return transfer_prefix(self._leaver.name) + folder_id.encode()
 
-    async def _stored_root(self) -> str:
-        cell = await self._heir.row.get(self._column())
-        return "" if cell is None else cell.value.decode()
-
     def _new_root(self, present: Sequence[Folder]) -> str:
         return unused_name(self._leaver.name, {each.name.casefold() for each in present})
 
     @retry_on_conflict
     async def _root(self) -> str:
         """Return the name of the heir's folder that contains the others. Create it the first time."""
-        if root := await self._stored_root():
-            return root
-        root = self._new_root([each.folder for each in await self._heir.folders()])
-        _, operations = await self._heir.folder_list.creation(root)
         column = self._column()
+        if cell := await self._heir.row.get(column):
+            return cell.value.decode()
+        root = self._new_root([each.folder for each in await self._heir.folders()])
+        _, operations = await self._creation(root)
         await self._heir.row.write(
             [IfVersion(column, 0), PutCell(column, root.encode()), *operations]
         )
@@ -179,7 +167,16 @@ class MailTransfer:
         for each in await self._heir.folders():
             if each.folder.is_selectable and normal_name(each.folder.name) == name:
                 return each.folder.id, []
-        folder, operations = await self._heir.folder_list.creation(name)
+        return await self._creation(name)
+
+    async def _creation(self, name: str) -> tuple[str, list[SubOperation]]:
+        try:
+            folder, operations = await self._heir.folder_list.creation(name)
+        except FolderExists as error:
+            raise Conflict(0, None) from error  # The heir has just created it.
+        except BadFolder:
+            # The heir has reached the limit since the check, and it is too late to refuse.
+            return "archive", []
         return folder.id, operations
 
     async def _next_messages(self, folder_id: str, last_uid: int) -> Sequence[Cell]:

@@ -29,7 +29,10 @@ class DeletionPages(AdminPages):
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
         deletions = await self._cloud.deletions.all()
         deletions.sort(key=lambda each: (each.stage == "deleted", natural_key(each.name)))
-        return self._page(request, "deletions", problem, deletions=deletions)
+        inheritance = self._cloud.deletions.inheritance()
+        return self._page(
+            request, "deletions", problem, deletions=deletions, inheritance=inheritance
+        )
 
     async def confirm(
         self, request: WebRequest, name: str, problem: str = "", heir: str = ""
@@ -41,7 +44,14 @@ class DeletionPages(AdminPages):
             raise WebError(404, f"There is no account {name}.")
         usage = await cloud.quotas.usage(name)
         return self._page(
-            request, "delete_owner", problem, name=name, is_group=is_group, usage=usage, heir=heir
+            request,
+            "delete_owner",
+            problem,
+            name=name,
+            is_group=is_group,
+            usage=usage,
+            heir=heir,
+            inheritance=cloud.deletions.inheritance(),
         )
 
     async def start(self, request: WebRequest, name: str) -> bytes:

@@ -29,6 +29,7 @@ from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.identity.sessions import Session
+from penncloud.services.leaving.exports import TooManyExports
 from penncloud.store.table import InvalidRequest, StorageFull
 from penncloud.web.core.body import MAX_WHOLE_BODIES, MAX_WHOLE_BODIES_PER_ACCOUNT, BodySlots
 from penncloud.web.core.context import WebContext
@@ -388,7 +389,10 @@ async def send_zip_file(
     """Send a download while it is written. If it fails after its first piece, the connection is aborted."""
     async with contextlib.aclosing(pieces):
         # Before the headers, so that an early failure gets an ordinary response.
-        first = await anext(pieces)
+        try:
+            first = await anext(pieces)
+        except TooManyExports as error:
+            raise WebError(429, str(error)) from error
         request.setHeader("content-type", "application/zip")
         request.setHeader("content-disposition", f'attachment; filename="{name}"')
         await request.send(first)
