@@ -16,6 +16,8 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.zip_format import BadMember, Member, zip_pieces
 
+_NAME_PARTS = (":", "%", "3A", "%3A", "25", ".", "%2E", "CON", "%43", "ON")
+
 
 def read_as_stream(data):
     """Return the contents by name, following the rules of Java's ZipInputStream."""
@@ -88,6 +90,33 @@ class ZipFormatTests(SynchronousTestCase):
         data = self.successResultOf(self.pack(Member(str(n), None, 1e9) for n in range(65_540)))
         self.assertEqual(struct.unpack_from("<Q", data, data.rindex(b"PK\6\6") + 32), (65_540,))
         self.assertEqual(zipfile.ZipFile(io.BytesIO(data)).namelist()[-1], "65539/")
+
+    def test_names_that_windows_refuses_or_misreads_are_encoded(self):
+        expected = {
+            "..\\..\\v.txt": "..%5C..%5Cv.txt",
+            'q?*:<>|"': "q%3F%2A%3A%3C%3E%7C%22",
+            "../CON/nul .txt": ".%2E/%43ON/%6Eul .txt",
+            "dot./space ": "dot%2E/space%20",
+            "a:b": "a%3Ab",
+            "a%3Ab": "a%253Ab",
+            "100% of a%20b/console.txt": "100% of a%20b/console.txt",
+        }
+        archive = zipfile.ZipFile(io.BytesIO(self.write(dict.fromkeys(expected, b"x"))))
+        self.assertEqual(archive.namelist(), list(expected.values()))
+
+    def test_long_encoded_names_are_cut_and_recorded(self):
+        names = [":" * 250 + f"{number}.txt" for number in range(2)]
+        members = zipfile.ZipFile(io.BytesIO(self.write(dict.fromkeys(names, b"x")))).infolist()
+        self.assertEqual([each.comment.decode() for each in members], names)
+        self.assertNotEqual(members[0].filename, members[1].filename)
+        self.assertEqual((len(members[0].filename), members[0].filename[-4:]), (255, ".txt"))
+
+    @settings(deadline=None, derandomize=True)
+    @given(st.sets(st.lists(st.sampled_from(_NAME_PARTS), min_size=1, max_size=4).map("".join)))
+    def test_different_names_stay_different(self, names):
+        archive = zipfile.ZipFile(io.BytesIO(self.write(dict.fromkeys(names, b""))))
+        self.assertEqual(len(set(archive.namelist())), len(names))
+        self.assertNotRegex("\n".join(archive.namelist()), r"(?m):|\.$|^CON$")
 
     def test_memory_does_not_grow_with_the_directory(self):
         async def count():

@@ -649,6 +649,16 @@ class MailTests(MailCase):
             self.assertIn("default-src 'none'", answer.header("content-security-policy"))
             await self.bob.post("/mail/inbox/move", {"to": "trash", "uid": path.rpartition("/")[2]})
 
+    async def test_attachments_in_an_archive_have_safe_and_different_names(self) -> None:
+        part = b"--b\r\nContent-Type: text/plain; name=%s\r\n\r\nx\r\n"
+        path = await self.deliver(
+            b"Subject: s\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n"
+            + b"".join(part % name for name in (b"3-a.txt", b"A.txt", b"a.txt", b"con.txt"))
+            + b"--b--"
+        )
+        archive = ZipFile(BytesIO((await self.bob.get(f"{path}/attachments")).body))
+        self.assertEqual(archive.namelist(), ["3-a.txt", "A.txt", "3-3-a.txt", "%63on.txt"])
+
     async def test_all_attachments_at_once(self) -> None:
         """Attachments are downloaded as an archive, or saved to Files with a number if the name exists."""
         part = b"--b\r\nContent-Type: text/plain; name=a.txt\r\n\r\n%s\r\n"

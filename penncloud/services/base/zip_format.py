@@ -10,11 +10,16 @@ These readers also expect ZIP64 sizes in a descriptor exactly if a size needs mo
 `zipfile` writes them from 2 GB on, so it cannot be used.
 
 The directory, without which no program takes the file for complete, is written only if nothing has failed.
+
+Names are chosen by other people, and Windows reads `..\\x` as a path. So each goes through `safe_name`, and
+the comment of a renamed member has its original path.
 """
 
 from __future__ import annotations
 
+import hashlib
 import math
+import re
 import struct
 import time
 import zlib
@@ -22,8 +27,9 @@ from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator
 from contextlib import aclosing
 from tempfile import SpooledTemporaryFile
 from typing import Final
+from urllib.parse import unquote
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.platform.errors import PennCloudError
 
@@ -49,6 +55,12 @@ _FILE_ATTRIBUTES: Final = 0o100644 << 16
 _ZIP64, _TIMESTAMP = 0x0001, 0x5455
 # The ordinary time is between 1980 and 2107. In Unix seconds:
 _FIRST_DOS_TIME, _LAST_DOS_TIME = 315_532_800, 4_354_819_198
+# What Windows refuses in a name or takes for something else: some characters, its end, and names of devices.
+_UNSAFE: Final = re.compile(
+    r'[\x00-\x1f\\/:*?"<>|]|[. ]\Z|\A(?=(con|prn|aux|nul|(com|lpt)[0-9¹²³]|con(in|out)\$) *(\.|\Z)).',
+    re.IGNORECASE,
+)
+_MAX_NAME_BYTES: Final = 255
 
 
 class BadMember(PennCloudError):
@@ -78,6 +90,28 @@ class Member:
         return size + _BLOCK.size * -(-size // _BLOCK_BYTES) > _MAX_32
 
 
+def safe_name(name: str) -> str:
+    """Return a name that every system can extract, with percent-encoding if it needs any.
+
+    A name that looks like the encoding of another is encoded too, so different names stay different.
+    """
+    decoded = name
+    while not _UNSAFE.search(decoded):
+        if unquote(decoded) == decoded:
+            return name
+        decoded = unquote(decoded)
+    encoded = _UNSAFE.sub(lambda found: f"%{ord(found[0]):02X}", name.replace("%", "%25"))
+    if len(encoded.encode()) <= _MAX_NAME_BYTES:
+        return encoded
+    ending = f"~{hashlib.sha256(name.encode()).hexdigest()[:16]}~{encoded[-8:]}"
+    start = encoded.encode()[: _MAX_NAME_BYTES - len(ending.encode())]
+    return start.decode(errors="ignore") + ending
+
+
+def safe_path(path: str) -> str:
+    return "/".join(map(safe_name, path.split("/")))
+
+
 async def zip_pieces(members: AsyncIterable[Member]) -> AsyncGenerator[bytes, None]:
     """Yield a zip file in pieces, with bounded memory. Raises BadMember and the errors of the contents."""
     pending: list[bytes | memoryview] = []
@@ -96,8 +130,10 @@ async def zip_pieces(members: AsyncIterable[Member]) -> AsyncGenerator[bytes, No
 async def _parts(members: AsyncIterable[Member]) -> AsyncGenerator[list[bytes | memoryview], None]:
     offset = count = 0
     with SpooledTemporaryFile(_DIRECTORY_MEMORY_BYTES) as directory:
-        async for member in members:
-            if len(member.path.encode()) > MAX_PATH_BYTES:
+        async for given in members:
+            member = evolve(given, path=safe_path(given.path))
+            comment = b"" if member.path == given.path else given.path.encode()
+            if max(len(member.path.encode()), len(comment)) > MAX_PATH_BYTES:
                 raise BadMember(f"“{member.path[:100]}…” is nested too deeply for a zip file")
             header, descriptor = _local_header(member), b""
             yield [header]
@@ -120,7 +156,9 @@ async def _parts(members: AsyncIterable[Member]) -> AsyncGenerator[list[bytes | 
                 layout = "<4sLQQ" if packed_size > _MAX_32 else "<4sLLL"  # 4.3.9
                 descriptor = struct.pack(layout, b"PK\7\10", crc, packed_size, size)
                 yield [descriptor]
-            directory.write(_central_header(member, crc, packed_size, size, offset))
+            directory.write(
+                _central_header(member, crc, packed_size, size, offset, comment=comment)
+            )
             offset += len(header) + packed_size + len(descriptor)
             count += 1
         end = _end_of_directory(count, directory.tell(), offset)
@@ -157,7 +195,9 @@ def _local_header(member: Member) -> bytes:
     return b"PK\3\4" + fields + name_and_extra
 
 
-def _central_header(member: Member, crc: int, packed_size: int, size: int, offset: int) -> bytes:
+def _central_header(
+    member: Member, crc: int, packed_size: int, size: int, offset: int, *, comment: bytes
+) -> bytes:
     """Return the header in the central directory (4.3.12)."""
     large = []
     if max(packed_size, offset) >= _MAX_32:
@@ -166,7 +206,8 @@ def _central_header(member: Member, crc: int, packed_size: int, size: int, offse
     fields, name_and_extra = _common_fields(member, crc, packed_size, size, large)
     attributes = _FOLDER_ATTRIBUTES if member.content is None else _FILE_ATTRIBUTES
     start = struct.pack("<4sH", b"PK\1\2", _MADE_ON_UNIX)
-    return start + fields + struct.pack("<HHHLL", 0, 0, 0, attributes, offset) + name_and_extra
+    more = struct.pack("<HHHLL", len(comment), 0, 0, attributes, offset)
+    return start + fields + more + name_and_extra + comment
 
 
 def _common_fields(

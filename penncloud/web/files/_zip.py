@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
-from penncloud.services.base.zip_format import MAX_PATH_BYTES, Member, zip_pieces
+from penncloud.services.base.zip_format import MAX_PATH_BYTES, Member, safe_path, zip_pieces
 from penncloud.services.files.entries import Entry
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.home import Home, list_all
@@ -84,7 +84,7 @@ async def _find_members(
                 )
             path = f"{parent_path}/{entry.name}"
             paths_bytes += len(path.encode())
-            if len(path.encode()) > MAX_PATH_BYTES or paths_bytes > MAX_PATHS_BYTES:
+            if paths_bytes > MAX_PATHS_BYTES or len(safe_path(path).encode()) > MAX_PATH_BYTES:
                 raise WebError(
                     413,
                     "The folders are nested too deeply for a zip file. Download them one by one.",

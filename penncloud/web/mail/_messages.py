@@ -17,6 +17,7 @@ from twisted.internet.defer import DeferredSemaphore
 from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.base.charsets import limits_guesses
 from penncloud.services.base.media_types import media_type
+from penncloud.services.base.zip_format import safe_name
 from penncloud.services.cloud import Cloud
 from penncloud.services.mail import contents, html, mime, plain_text
 from penncloud.services.mail.bodies import NoSuchMessage
@@ -312,8 +313,10 @@ def _archive(parsed: ParsedMessage) -> bytes:
         listed = _Viewer(as_text=False).view(parsed.contents).attachments
         items = {item.part.number: item for item in parsed.contents.attachments}
         for each in listed:
-            name = f"{each.number + 1}-{each.name}" if each.name in names else each.name
-            names.add(name)
+            name = safe_name(each.name)
+            while name.casefold() in names:
+                name = f"{each.number + 1}-{name}"
+            names.add(name.casefold())
             archive.writestr(ZipInfo(name, date), items[each.number].content())
     return result.getvalue()
 
