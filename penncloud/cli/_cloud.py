@@ -5,22 +5,35 @@ from __future__ import annotations
 import argparse
 import getpass
 from collections.abc import Awaitable, Callable
+from contextlib import AsyncExitStack
 
 from penncloud.cli._cluster import get_cluster, with_table
 from penncloud.cli._command import DONE
 from penncloud.platform.environment import Environment
 from penncloud.services.cloud import Cloud
+from penncloud.store.client.connect import connect_directory
 from penncloud.store.table import Table
 
 
-def with_cloud(arguments: argparse.Namespace, command: Callable[[Cloud], Awaitable[int]]) -> int:
+def with_cloud(
+    arguments: argparse.Namespace,
+    command: Callable[[Cloud], Awaitable[int]],
+    *,
+    needs_directory: bool = False,
+) -> int:
     """Run a command with the services of the selected cluster. Return its exit code. Raises DataTooNew."""
     cluster = get_cluster(arguments)
 
     async def run(table: Table, environment: Environment) -> int:
-        cloud = Cloud(table, environment, cluster)
-        await cloud.migrations.check()
-        return await command(cloud)
+        async with AsyncExitStack() as stack:
+            directory = None
+            if needs_directory:
+                directory = connect_directory(environment, cluster, deadline_s=arguments.timeout)
+                directory.start()
+                stack.push_async_callback(directory.stop)
+            cloud = Cloud(table, environment, cluster, directory=directory)
+            await cloud.migrations.check()
+            return await command(cloud)
 
     return with_table(arguments, run)
 

@@ -167,6 +167,8 @@ def _delete(arguments: argparse.Namespace, name: str, *, is_group: bool) -> int:
                 print(error, file=sys.stderr)
             else:
                 return DONE
+        if warning := await deletions.warning(name):
+            print(warning, file=sys.stderr)
         if not arguments.yes:
             _confirm(name, heir, inheritance)
         await (deletions.start_group if is_group else deletions.start)(name, heir, actor=actor())
@@ -177,7 +179,7 @@ def _delete(arguments: argparse.Namespace, name: str, *, is_group: bool) -> int:
             print(f"Deleted: {_listed(inheritance.deleted)}")
         return DONE
 
-    return with_cloud(arguments, run)
+    return with_cloud(arguments, run, needs_directory=True)
 
 
 def _listed(parts: tuple[str, ...]) -> str:

@@ -46,7 +46,7 @@ def find_row_kind(row: bytes) -> RowKind | None:
 class Cloud(Common):
     """All services, each built once. Building them neither reads nor starts anything.
 
-    Only a cloud whose jobs are run needs the `directory` of servers.
+    Only a cloud that runs jobs or starts deletions needs the `directory` of servers.
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class Cloud(Common):
         hasher: PasswordHasher | None = None,
         directory: ServerDirectory | None = None,
     ) -> None:
-        super().__init__(table, environment, cluster, role, hasher=hasher)
+        super().__init__(table, environment, cluster, role, hasher=hasher, directory=directory)
         for declaration in FEATURES:
             self.features.append(declaration(self))
         for feature in self.features:

@@ -27,6 +27,7 @@ from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.passkeys import Passkeys
 from penncloud.services.identity.quotas import Quotas
 from penncloud.services.identity.sessions import Sessions
+from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 
 _F = TypeVar("_F", bound=Feature)
@@ -47,10 +48,12 @@ class Common:
         role: Role | None = None,
         *,
         hasher: PasswordHasher | None = None,
+        directory: ServerDirectory | None = None,
     ) -> None:
         self.table = table
         self.environment = environment
         self.cluster = cluster
+        self.directory = directory
         self.role = role or Role()
         self.http = role if isinstance(role, Http) else Http()
         self.incarnation = new_incarnation(environment)

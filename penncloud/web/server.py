@@ -105,7 +105,9 @@ class SiteServer:
         self._reactor = environment.reactor
         self._role = role
         statics = Statics(static_dir())
-        cloud = Cloud(backend.table, environment, cluster, role, hasher=hasher)
+        cloud = Cloud(
+            backend.table, environment, cluster, role, hasher=hasher, directory=backend.directory
+        )
         stopped = StoppedServers(backend.table)
         self.context = WebContext(
             cloud=cloud,

@@ -20,6 +20,7 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.audit import AuditLog
 from penncloud.services.identity.api_tokens import TokenRefused
+from tests.harness.memory_directory import MemoryDirectory
 from tests.services.mail_world import MailWorld
 
 
@@ -30,6 +31,7 @@ class CommandCase(SynchronousTestCase):
         self.world = MailWorld()
         self.patch(_cloud, "with_table", self.with_table)
         self.patch(_cloud, "get_cluster", lambda _: Cluster())
+        self.patch(_cloud, "connect_directory", lambda *_, **__: MemoryDirectory())
 
     def with_table(self, arguments: argparse.Namespace, command: TableCommand) -> int:
         ran = Deferred.fromCoroutine(command(self.world.table, self.world.environment))

@@ -15,8 +15,10 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.cli import _cloud
 from penncloud.cli._main import run
 from penncloud.services import cloud
+from tests.harness.memory_directory import MemoryDirectory
 from tests.services.leaving_world import LeavingWorld
 from tests.services.test_leaving import Notes
+from tests.services.test_migrations import node
 
 
 class Terminal(io.StringIO):
@@ -33,6 +35,8 @@ class LeavingCommandTests(SynchronousTestCase):
             "with_table",
             lambda _, command: world.run(command(world.table, world.environment)),
         )
+        self.servers = MemoryDirectory()
+        self.patch(_cloud, "connect_directory", lambda *_, **__: self.servers)
         self.patch(sys, "stdin", io.StringIO("leavy\n"))
         self.directory = Path(self.mktemp())
         self.directory.mkdir()
@@ -100,6 +104,23 @@ class LeavingCommandTests(SynchronousTestCase):
         for text in output.split("Type leavy"):
             self.assertRegex(text, r"to heir: files.*; mail; [^\n]*addresses\.\n")
             self.assertRegex(text, r"[Dd]eleted: .*trash of files.*; notes\.\n")
+
+    def test_only_servers_of_an_older_release_prevent_a_deletion(self):
+        stopped = node("http-1", self.world.cloud.migrations.latest, "dead")
+        self.servers.set(stopped, node("imap-1", 0))
+        refusal = self.command(1, "user", "delete", "leavy", "--yes")
+        self.assertIn("older release would ignore the deletion: imap-1.", refusal)
+        self.assertFalse(self.world.run(self.world.cloud.accounts.get("leavy")).disabled)
+        self.command(0, "group", "delete", "team")  # as in version 0.3
+        self.servers.set(stopped, node("storage-1", 0))
+        self.command(0, "user", "delete", "leavy", "--yes")
+
+    def test_warning_about_a_group_that_loses_its_only_member(self):
+        self.command(0, "group", "create", "lab")
+        self.command(0, "group", "add", "lab", "leavy")
+        self.patch(sys, "stdin", Terminal("no\n"))
+        output = self.command(1, "user", "delete", "leavy")
+        self.assertRegex(output, r"(?s)only member of lab\. .*Type leavy")
 
     def test_empty_heir_does_not_mean_no_heir(self):
         self.command(2, "user", "delete", "leavy", "--yes", "--transfer-to", " ")

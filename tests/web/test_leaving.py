@@ -12,6 +12,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.files.entries import ROOT
 from penncloud.store.table import Unavailable
 from tests.services.test_leaving import Notes
+from tests.services.test_migrations import node
 from tests.web.test_application import FrontendTests
 
 
@@ -69,6 +70,24 @@ class LeavingPagesTests(FrontendTests):
         await self.cloud.deletions.complete("ann")
         for page in (before, await self.admin.get("/admin/deletions")):
             self.assertRegex(page.text, r"gets files.*addresses\. Deleted in any case: .*; notes\.")
+
+    async def test_server_of_an_older_release_prevents_a_deletion(self):
+        self.frontend.directory.set(node("smtp-1", 0, "dead"))
+        answer = await self.admin.post("/admin/deletions/ann", {"confirm": "ann"})
+        self.assertIn("would ignore the deletion: smtp-1.", answer.text)
+        self.assertEqual(await self.cloud.deletions.all(), [])
+
+    async def test_warning_about_a_group_that_loses_its_only_member(self):
+        await self.cloud.groups.create("lab", members=["ann"])
+        await self.cloud.groups.create("team", members=["ann", "bob"])
+        self.assertIn("only member of lab.", (await self.admin.get("/admin/deletions/ann")).text)
+        self.assertNotIn("only member", (await self.admin.get("/admin/deletions/bob")).text)
+
+    async def test_names_in_zip_files_are_safe_on_windows(self):
+        await self.upload("ann", "..\\..\\v.txt", b"v")
+        for path, folder in (("/account/export", "files/home"), ("/file/zip?folder=root", "Files")):
+            archive = zipfile.ZipFile(io.BytesIO((await self.ann.get(path)).body))
+            self.assertEqual(archive.read(f"{folder}/..%5C..%5Cv.txt"), b"v")
 
     async def test_delete_and_release(self):
         self.assertIn(

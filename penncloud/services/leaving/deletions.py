@@ -50,7 +50,8 @@ from penncloud.store.table import (
 )
 
 DELETION: Final = JobKind(
-    "deletion", "Hands over and deletes the data of a user or group that is being deleted."
+    "deletion",
+    "Hands over and deletes the data of a user or group, and an hour later what has arrived since.",
 )
 LATE_ROUND_S: Final = 3600.0
 _STARTS: Final = b"starts"
@@ -191,6 +192,19 @@ class Deletions:
         """Return all deletions that reserve a name, in the order of the names."""
         return [await self._with_problem(each) for each in await self._read_all()]
 
+    async def warning(self, name: str) -> str:
+        """Return what an administrator should know before deleting this owner, or ""."""
+        groups = [
+            await find_group(self._table, each) for each in await self._common.groups.of(name)
+        ]
+        emptied = [group.name for group in groups if group and group.members == (name,)]
+        if not emptied:
+            return ""
+        return (
+            f"{name} is the only member of {', '.join(emptied)}. Mail to a group without members is"
+            " refused, and an heir does not become a member."
+        )
+
     def inheritance(self) -> Inheritance:
         """Return what an heir gets, and what is deleted in any case, of all features."""
         parts = [feature.inheritance() for feature in self._common.features]
@@ -236,6 +250,10 @@ class Deletions:
                 raise DeletionRefused(f"The deletion of {name} gives its data {given}.{advice}")
             return
         account = await self._check(name, heir, is_group=is_group)
+        # A group without data is only an address, whose name is free at once, like that of an alias.
+        is_address = is_group and not heir and not await self._size(name)
+        if not is_address:
+            await self._check_servers()
         environment = self._common.environment
         action = "delete group" if is_group else "delete account"
         target = f"{name} (data to {heir})" if heir else name
@@ -248,8 +266,7 @@ class Deletions:
             heir,
             is_group=is_group,
             account_created=account.created if account else 0.0,
-            # A group without data is only an address, whose name is free at once, like that of an alias.
-            releases_name=is_group and not heir and not await self._size(name),
+            releases_name=is_address,
         )
         operations: list[SubOperation] = [
             IfVersion(_STARTS, starts.version if starts else 0),
@@ -277,6 +294,18 @@ class Deletions:
         if heir:
             await self._check_heir(name, heir, deletions)
         return account
+
+    async def _check_servers(self) -> None:
+        """Refuse while a server could run that writes to a locked account, or gives its name away."""
+        directory, migrations = self._common.directory, self._common.migrations
+        if directory is None or (await migrations.version()).complete >= migrations.latest:
+            return
+        if older := migrations.older_servers((await directory.view()).nodes):
+            raise DeletionRefused(
+                "Servers of an older release would ignore the deletion:"
+                f" {', '.join(node.id for node in older)}. Upgrade and start them, or remove those that"
+                " are gone with “penncloud node remove ID”. Until then, you can disable an account."
+            )
 
     async def _check_other_administrator(self, leaving: Collection[str]) -> None:
         async for account in self._accounts.all():

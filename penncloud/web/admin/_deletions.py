@@ -51,6 +51,7 @@ class DeletionPages(AdminPages):
             is_group=is_group,
             usage=usage,
             heir=heir,
+            warning=await cloud.deletions.warning(name),
             inheritance=cloud.deletions.inheritance(),
         )
 
