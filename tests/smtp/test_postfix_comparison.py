@@ -11,8 +11,6 @@ from typing import Any
 from attrs import frozen
 from twisted.internet.threads import deferToThread
 
-from penncloud.services.identity.accounts import Accounts
-from penncloud.services.identity.authentication import Authenticator
 from penncloud.smtp.server import SubmissionServer
 from penncloud.smtp.submission import SubmissionService
 from tests.smtp import postfix
@@ -219,9 +217,8 @@ class ComparisonTests(ServerCase):
     async def setUp(self) -> None:  # type: ignore[override]
         await super().setUp()
         world = self.world
-        accounts = Accounts(world.table, world.environment)
-        await accounts.create(postfix.USER, postfix.PASSWORD)
-        authenticator = Authenticator(world.table, world.environment, accounts)
+        await world.accounts.set_password(postfix.USER, postfix.PASSWORD)
+        authenticator = world.cloud.authenticator
         service = SubmissionService(
             world.environment, authenticator, world.local_delivery, world.outbox, "mx.penncloud"
         )

@@ -79,12 +79,12 @@ class ObjectTableTests(TestCase):
     async def test_chunks(self) -> None:
         """Chunks are objects in the bucket. Everything else is in the other table."""
         content = os.urandom(2 * CHUNK_BYTES + 100)
-        writer = await self.blobs.create(b"owner")
+        writer = await self.blobs.create(b"files/ann")
         await writer.write(content)
         ref = await writer.finish()
-        await self.table.mutate(b"owner", writer.publish_operations())
+        await self.table.mutate(b"files/ann", writer.publish_operations())
         self.assertEqual(b"".join([part async for part in self.blobs.read(ref)]), content)
-        self.assertEqual(list(self.rows.rows()), [b"owner", BACKUP_ROW])
+        self.assertEqual(list(self.rows.rows()), [b"files/ann", BACKUP_ROW])
         [objects] = [page async for page in self.bucket.list_objects("blob/")]
         self.assertEqual(await self.bucket.list_page("blob/", objects[0].key), (objects[1:], False))
         self.assertEqual([each.size for each in objects], [CHUNK_BYTES, CHUNK_BYTES, 100])
