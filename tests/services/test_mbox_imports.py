@@ -239,6 +239,12 @@ class TakeoutTests(FilesTestCase):
         self.assertEqual(await self.overview(), self.expected)
         self.assertEqual(await self.folder_names() - before, {"Lab", "Lab/2026", "Old trips"})
 
+    async def test_named_folder_is_taken_literally(self) -> None:
+        typed = ("Bulk", "Deleted/2020", "INBOX/Spam", "[Gmail]/Bin", "junk", "inbox", "SENT/2020")
+        for folder in typed:
+            await self.import_file(takeout(b"Inbox"), folder=folder)
+        self.assertEqual(set(await self.overview()), {*typed[:4], "Junk", "INBOX", "Sent/2020"})
+
     async def test_named_folder_contains_the_labels(self) -> None:
         await self.import_file(self.export, folder="Gmail")
         self.assertEqual(

@@ -8,7 +8,7 @@ from pathlib import Path
 from penncloud.services.mail.imports.compression import text_pieces
 from penncloud.services.mail.imports.emlx import DetachedParts, read_emlx
 from penncloud.services.mail.imports.file_tree import Directory, Trees
-from penncloud.services.mail.imports.folder_names import name_within, target_name
+from penncloud.services.mail.imports.folder_names import name_within, target_name, typed_name
 from penncloud.services.mail.imports.layout import Layout, MailFile
 from penncloud.services.mail.imports.mbox import read_mbox
 from penncloud.services.mail.imports.message_files import arrival_order, read_message
@@ -30,7 +30,7 @@ class MailFiles:
     def __init__(self, path: Path, folder: str | None = None) -> None:
         self._path = path
         self._has_parent = folder is not None
-        self._parent = target_name((folder or "INBOX").split("/"))
+        self._parent = typed_name(folder or "INBOX")
         self._trees = Trees()
         self._files: dict[str, list[MailFile]] = {}
 

@@ -77,6 +77,13 @@ def target_name(path: Sequence[str], special_uses: Collection[str] = ()) -> str:
     return valid_name(parts)
 
 
+def typed_name(name: str) -> str:
+    """Return the folder that a user names. Only the default folders are recognized, in any case."""
+    first, *others = name.split(SEPARATOR)
+    defaults = {each.casefold(): each for each in DEFAULT_FOLDERS.values()}
+    return valid_name([defaults.get(first.casefold(), first), *others])
+
+
 def valid_name(path: Sequence[str]) -> str:
     """Join a path to a name of limited length, without empty levels and ASCII's control characters."""
     return SEPARATOR.join(map(_valid_part, path))[:MAX_NAME_CHARS].rstrip(SEPARATOR)
