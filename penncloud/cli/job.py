@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-from datetime import UTC, datetime
 from typing import Any
 
 from penncloud.cli._cloud import actor, with_cloud
@@ -53,8 +52,7 @@ def _list(arguments: argparse.Namespace) -> int:
 
 
 def _row(job: JobInfo) -> tuple[object, ...]:
-    due = datetime.fromtimestamp(job.due, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
-    when = f"now, in {job.server}" if job.server else due
+    when = f"now, in {job.server}" if job.server else f"{job.due:%Y-%m-%d %H:%M:%SZ}"
     return job.kind, job.key or "-", job.state, when, job.failures, " ".join(job.error.split())
 
 

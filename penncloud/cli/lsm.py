@@ -23,9 +23,14 @@ from penncloud.platform.disk import Disk
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.lockfile import DirectoryLock
 from penncloud.platform.real_disk import RealDisk
+from penncloud.services.base.times import utc_time
 from penncloud.store.lsm import tool
 from penncloud.store.lsm.entry import PutEffect
-from penncloud.store.server.quarantine import quarantined_entries, quarantined_files
+from penncloud.store.server.quarantine import (
+    QuarantinedFile,
+    quarantined_entries,
+    quarantined_files,
+)
 from penncloud.store.wire.fields import quote
 
 _Command = Callable[[Disk, argparse.Namespace], int]
@@ -162,10 +167,24 @@ def quarantine(disk: Disk, arguments: argparse.Namespace) -> int:
         versions = f"{header.first}-{header.last}"
         rows.append((file.name, str(header.tablet), versions, time, file.size_bytes, header.why))
     if arguments.json:
-        print(format_json(files=files))
+        print(format_json(files=[_as_document(file) for file in files]))
     else:
         print(format_table(("FILE", "TABLET", "VERSIONS", "TIME", "BYTES", "REASON"), rows))
     return FAILED if any(file.header is None for file in files) else DONE
+
+
+def _as_document(file: QuarantinedFile) -> dict[str, object]:
+    header = file.header
+    return {
+        "name": file.name,
+        "tablet": header and header.tablet,
+        "first_version": header and header.first,
+        "last_version": header and header.last,
+        "time": header and utc_time(header.at),
+        "bytes": file.size_bytes,
+        "reason": header and header.why,
+        "damaged": file.damaged or None,
+    }
 
 
 def _dump_quarantined(disk: Disk, name: str, values: bool) -> int:

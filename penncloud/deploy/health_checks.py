@@ -280,7 +280,8 @@ def check_jobs(jobs: Sequence[JobInfo], now: float) -> list[Finding]:
         text = f"{len(failing)} failing, such as {failing[0].name}: {failing[0].error}"
         advice = "see `penncloud job list --failing`; remove the cause, then `penncloud job retry`"
         findings.append(Finding("warn", "jobs", text, advice))
-    if late := [job for job in jobs if not job.server and now - job.due > _JOB_DELAY_WARN_S]:
+    overdue = now - _JOB_DELAY_WARN_S
+    if late := [job for job in jobs if not job.server and job.due.timestamp() < overdue]:
         text = f"{len(late)} overdue for more than an hour, such as {late[0].name}"
         advice = "check that frontends and mail servers are running; see `penncloud job list`"
         findings.append(Finding("warn", "jobs", text, advice))

@@ -43,7 +43,13 @@ class JobCommandTests(SynchronousTestCase):
 
     def due(self):
         jobs = json.loads(self.command("job", "list", "--json"))["jobs"]
-        return [job["kind"] for job in jobs if job["due"] <= self.cloud.environment.now()]
+        return [job["kind"] for job in jobs if job["due"] <= "2023-11-14T22:13:20Z"]
+
+    def test_json_has_times_like_the_api(self):
+        jobs = json.loads(self.command("job", "list", "--json"))["jobs"]
+        self.assertEqual(
+            [job["due"] for job in jobs], ["2023-11-14T23:13:20Z", "2023-11-14T22:14:20Z"]
+        )
 
     def test_list(self):
         lines = [" ".join(line.split()) for line in self.command("job", "list").splitlines()]

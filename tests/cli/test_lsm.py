@@ -101,7 +101,8 @@ class LsmCommandTests(TestCase):
         for shown in (name, "7-7", "1970-01-01 00:00:00", "diverged"):
             self.assertIn(shown, out)
         (listed,) = json.loads(self._call("quarantine", self.path, "--json")[1])["files"]
-        self.assertEqual((listed["name"], listed["damaged"]), (name, ""))
+        self.assertEqual((listed["name"], listed["damaged"]), (name, None))
+        self.assertEqual((listed["time"], listed["last_version"]), ("1970-01-01T00:00:00Z", 7))
         code, out, _err = self._call("quarantine", self.path, name, "--values")
         line = json.loads(out)
         self.assertEqual((line["version"], line["effects"][0]["value"]), (7, "dmFsdWU="))
@@ -111,6 +112,8 @@ class LsmCommandTests(TestCase):
             file.seek(HEADER_BYTES + 3)
             file.write(b"?")
         self.assertEqual(self._call("quarantine", self.path)[0], 1)
+        (damaged,) = json.loads(self._call("quarantine", self.path, "--json")[1])["files"]
+        self.assertEqual((damaged.keys(), damaged["time"]), (listed.keys(), None))
         # The intact entries of a damaged file are still printed.
         code, out, err = self._call("quarantine", self.path, name, "--values")
         self.assertEqual((code, json.loads(out)), (1, line))

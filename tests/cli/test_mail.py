@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import getpass
 import io
+import json
 
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import SynchronousTestCase
@@ -14,6 +15,7 @@ from penncloud.cli._main import parser
 from penncloud.platform.config import Cluster
 from penncloud.services.base.audit import AuditLog
 from penncloud.services.mail.queue import Item
+from tests.services.dns_zone import Zone
 from tests.services.mail_world import MailWorld
 
 
@@ -46,6 +48,19 @@ class QueueTests(SynchronousTestCase):
         with contextlib.redirect_stdout(io.StringIO()) as output:
             code: int = parsed.run(parsed)
         return code, output.getvalue().splitlines()
+
+    def test_dns_as_json(self) -> None:
+        zone = Zone({"x.org": [{"MX": (10, "mail.x.org")}, {"TXT": "v=spf1 -all"}]})
+        self.patch(mail, "configured_resolver", lambda *_, **__: zone)
+        code, lines = self.mail(
+            "dns", "--json", "--domain=x.org", "--hostname=mail.x.org", "--coordinators=a:1"
+        )
+        document = json.loads("\n".join(lines))
+        self.assertEqual((code, list(document)), (1, ["records", "advice"]))
+        mx = {"type": "MX", "name": "x.org", "value": "10 mail.x.org.", "status": "ok", "found": ""}
+        self.assertEqual(document["records"][0], mx)
+        statuses = {each["name"]: each["status"] for each in document["records"]}
+        self.assertEqual(statuses["_dmarc.x.org"], "missing")
 
     def test_hold_and_release(self) -> None:
         self.assertEqual(self.mail("hold", self.first), (0, ["1 message on hold"]))

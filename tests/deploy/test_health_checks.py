@@ -18,6 +18,7 @@ from penncloud.deploy.health_checks import (
     worst_level,
 )
 from penncloud.services.base.job_administration import DataStatus, JobInfo
+from penncloud.services.base.times import utc_time
 from penncloud.services.cluster.certificates import PublicCertificate, RenewalState
 from penncloud.store.client.directory import (
     ClusterView,
@@ -184,7 +185,9 @@ class JobTests(SynchronousTestCase):
             (5000, 0, "", "warn", "1 overdue"),
             (5000, 0, "http-1", "ok", "1 waiting or running"),
         ):
-            job = JobInfo("tidy", "ann", "", "waiting", due, failures, "no primary", server)
+            job = JobInfo(
+                "tidy", "ann", "", "waiting", utc_time(due), failures, "no primary", server
+            )
             (finding,) = check_jobs([job], 10_000)
             self.assertEqual(finding.level, level)
             self.assertIn(text, finding.text)

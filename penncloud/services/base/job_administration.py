@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Final, Literal
 
 import msgspec
@@ -12,6 +13,7 @@ from attrs import frozen
 from penncloud.services.base.audit import AuditLog
 from penncloud.services.base.jobs import Job, JobKind, Jobs, NoSuchJob
 from penncloud.services.base.migrations import Migrations
+from penncloud.services.base.times import utc_time
 from penncloud.store.client.directory import NodeInfo
 from penncloud.store.table import InvalidRequest
 
@@ -20,13 +22,13 @@ _ORDER: Final[tuple[JobState, ...]] = ("failing", "running", "waiting")
 
 
 class JobInfo(msgspec.Struct, frozen=True):
-    """A job. `due` is in Unix seconds. `server` is running it; `error` is that of the last failure."""
+    """Work in the background. `server` is running it, and `error` is that of its last failure."""
 
     kind: str
     key: str
     purpose: str
     state: JobState
-    due: float
+    due: datetime
     failures: int
     error: str
     server: str
@@ -38,7 +40,7 @@ class JobInfo(msgspec.Struct, frozen=True):
     @property
     def position(self) -> str:
         """A text by which jobs are sorted: failing ones first, and then in the order of their runs."""
-        return f"{_ORDER.index(self.state)}-{int(self.due * 1000):013}-{self.kind}-{self.key}"
+        return f"{_ORDER.index(self.state)}-{self.due:%Y%m%d%H%M%S}-{self.kind}-{self.key}"
 
 
 class DataStatus(msgspec.Struct, frozen=True):
@@ -108,6 +110,5 @@ class JobAdministration:
 def _info(kind: JobKind, key: str, job: Job) -> JobInfo:
     state: JobState = "failing" if job.failures else "running" if job.lease else "waiting"
     server = job.lease.server if job.lease else ""
-    return JobInfo(
-        kind.name, key, kind.purpose, state, job.due or 0.0, job.failures, job.error, server
-    )
+    due = utc_time(job.due or 0.0)
+    return JobInfo(kind.name, key, kind.purpose, state, due, job.failures, job.error, server)

@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from penncloud.services.base.job_administration import JobState
+from penncloud.services.base.job_administration import JobInfo
 from penncloud.services.base.jobs import NoSuchJob
 from penncloud.services.base.times import utc_time
 from penncloud.services.cluster.admin import Action, ActionFailed, NotApplicable, NotConfirmed
@@ -60,19 +60,6 @@ class QueuedMessage(msgspec.Struct):
     next_attempt: datetime | None
 
 
-class Job(msgspec.Struct):
-    """Work in the background. `server` is running it, and `error` is that of its last failure."""
-
-    kind: str
-    key: str
-    purpose: str
-    state: JobState
-    due: datetime
-    failures: int
-    error: str
-    server: str
-
-
 class JobName(Body, frozen=True):
     kind: Name
     key: str = ""
@@ -123,14 +110,9 @@ async def change_queued(call: Call, id: Name, action: QueueAction, notify: bool 
 
 
 @api.route("GET", "/jobs")
-async def list_jobs(call: Call, paging: Paging) -> Page[Job]:
+async def list_jobs(call: Call, paging: Paging) -> Page[JobInfo]:
     """List the jobs: failing ones first, and then in the order of their runs."""
-    page = paging.cut(await call.cloud.job_admin.all(), lambda each: each.position)
-    jobs = [
-        Job(j.kind, j.key, j.purpose, j.state, utc_time(j.due), j.failures, j.error, j.server)
-        for j in page.items
-    ]
-    return Page(jobs, page.after)
+    return paging.cut(await call.cloud.job_admin.all(), lambda each: each.position)
 
 
 @api.route("POST", "/jobs/retry", Refusal(404, "no_such_job", NoSuchJob))
