@@ -154,6 +154,19 @@ class AdminJourney(Journey):
                 answer = visitor.page.goto(self.origin(visitor) + "/admin" + path)
                 self.assertEqual(answer and answer.status, 403)
 
+    def test_long_target_does_not_squeeze_the_action_on_a_phone(self) -> None:
+        label = "Nightly report about the used space of all accounts"
+        self.cluster.penncloud("token", "create", "admin", "--scope=mail", f"--label={label}")
+        admin = self.administrator()
+        admin.page.set_viewport_size({"width": 375, "height": 700})
+        admin.page.goto(self.origin(admin) + "/admin/audit")
+        action = admin.page.locator("#audit tr", has_text=label).get_by_text("create API token")
+        lines = action.evaluate(
+            "cell => { const text = new Range(); text.selectNodeContents(cell);"
+            " return text.getClientRects().length; }"
+        )
+        self.assertEqual(lines, 1)
+
     def test_tablets(self) -> None:
         """The page lists all tablets, in the order of their hash ranges."""
         admin: Visitor = self.administrator()
