@@ -31,7 +31,7 @@ def add_to(commands: Any) -> None:
         example="penncloud token create admin --scope admin --label provisioning --days 90",
     )
     list_ = add_command(actions, "list", "list the tokens of a user", _list)
-    revoke = add_command(actions, "revoke", "revoke a token", _revoke)
+    revoke = add_command(actions, "revoke", "revoke a token and those that it has created", _revoke)
     for parser in (create, list_, revoke):
         parser.add_argument("name", metavar="USER", help="name or mail address of the account")
         add_cluster_options(parser)
@@ -39,7 +39,8 @@ def add_to(commands: Any) -> None:
         "--scope",
         action="append",
         required=True,
-        help=f"what it can use: account, {', '.join(FEATURE_SCOPES)}, tokens or admin; may be repeated",
+        help=f"what it can use: account, {', '.join(FEATURE_SCOPES)}, tokens or admin;"
+        " may be repeated, or list several, as in files,mail",
     )
     create.add_argument("--label", default="Created by the administrator", help="name of the token")
     create.add_argument(

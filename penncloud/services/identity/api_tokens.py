@@ -3,6 +3,10 @@
 A token contains the name of its account and 192 random bits, so a SHA-256 is enough to protect it. It is a
 cell in the row of the account, and ends with it. The rights of the account are checked at each use.
 
+A token is revoked with its descendants: those that it has created, at any depth. It is first marked, and then
+they are all deleted in one mutation. A token is stored only on condition that none of its ancestors is marked
+or deleted. So no descendant appears after the mark, and a leaked token cannot delay its own revocation.
+
 A scope is a part of the API. Besides the three below, each feature with pages has one with its own name, for
 the user's own data.
 """
@@ -32,7 +36,16 @@ from penncloud.services.identity.accounts import (
     is_valid_name,
     user_row,
 )
-from penncloud.store.table import Cell, Conflict, PutCell, StorageFull, Table, scan_all
+from penncloud.store.table import (
+    Cell,
+    Conflict,
+    DeleteCell,
+    IfVersion,
+    PutCell,
+    StorageFull,
+    Table,
+    scan_all,
+)
 
 ACCOUNT_SCOPE: Final = "account"
 TOKENS_SCOPE: Final = "tokens"
@@ -67,6 +80,12 @@ class _Record(msgspec.Struct, frozen=True, omit_defaults=True):
     created: float  # Unix seconds
     expires: float | None = None
     used: float | None = None
+    creator: str = ""  # id of a token
+    is_revoked: bool = False
+
+    @property
+    def id(self) -> str:
+        return self.hash[:_ID_CHARACTERS]
 
 
 class ApiToken(msgspec.Struct, frozen=True):
@@ -86,11 +105,12 @@ class ApiToken(msgspec.Struct, frozen=True):
 
 @frozen
 class Rights:
-    """What a client may do for `account`, until the Unix time `expires`."""
+    """What a client may do for `account`, until the Unix time `expires`. A password has no `token_id`."""
 
     account: Account
     scopes: Collection[str]
     expires: float | None = None
+    token_id: str = ""
 
 
 class ApiTokens:
@@ -134,6 +154,7 @@ class ApiTokens:
             tuple(each for each in self.scopes if each in scopes),
             now,
             min((each for each in ends if each is not None), default=None),
+            creator=creator.token_id if creator else "",
         )
         await self._store(name, record)
         created = _describe(record)
@@ -160,26 +181,45 @@ class ApiTokens:
             raise TokenRefused(f"the account {name} is disabled")
         if ADMIN_SCOPE in record.scopes and not account.is_admin:
             raise TokenTooStrong(f"the scope “{ADMIN_SCOPE}” is only for administrators")
-        if len(await self.all(name)) >= MAX_TOKENS:
+        cells = await self._cells(name)
+        if len(cells) >= MAX_TOKENS:
             raise TokenRefused(f"an account can have {MAX_TOKENS} tokens; revoke one first")
-        put = PutCell(_column(record.hash), msgspec.json.encode(record))
-        await self._table.mutate(user_row(name), [account.if_unchanged, put])
+        conditions, ancestor = [account.if_unchanged], record.creator
+        while ancestor:
+            cell = cells.get(_column(ancestor))
+            if cell is None or _record(cell).is_revoked:
+                raise TokenRefused("this token has been revoked")
+            conditions.append(IfVersion(cell.col, cell.version))
+            ancestor = _record(cell).creator
+        await self._table.mutate(user_row(name), [*conditions, _put(record)])
+
+    async def _cells(self, name: str) -> dict[bytes, Cell]:
+        cells = scan_all(self._table, user_row(name), API_TOKEN_PREFIX)
+        return {cell.col: cell async for cell in cells}
+
+    async def _records(self, name: str) -> list[_Record]:
+        return [_record(cell) for cell in (await self._cells(name)).values()]
 
     async def all(self, name: str) -> list[ApiToken]:
         """Return the tokens of an account, also expired ones, the oldest first. Raises NoSuchAccount."""
         await get_account(self._table, name)
-        cells = scan_all(self._table, user_row(name), API_TOKEN_PREFIX)
-        found = [_describe(_record(cell)) async for cell in cells]
-        return sorted(found, key=ApiToken.position)
+        return sorted(map(_describe, await self._records(name)), key=ApiToken.position)
 
     async def revoke(self, name: str, id_: str, *, actor: str) -> None:
-        """Delete a token. Raises NoSuchAccount, NoSuchToken."""
-        token = next((each for each in await self.all(name) if each.id == id_), None)
-        if token is None:
+        """Delete a token and its descendants. Raises NoSuchAccount, NoSuchToken."""
+        await get_account(self._table, name)
+        record = next((each for each in await self._records(name) if each.id == id_), None)
+        if record is None:
             raise NoSuchToken(f"there is no token with the id “{id_[:100]}”")
-        await self._table.delete(user_row(name), _column(id_))
-        if ADMIN_SCOPE in token.scopes or actor != name:
-            await self._audit.record(actor, "revoke API token", _audit_text(name, token))
+        row = user_row(name)
+        # With full disks, no token can be created either.
+        with contextlib.suppress(StorageFull):
+            await self._table.mutate(row, [_put(msgspec.structs.replace(record, is_revoked=True))])
+        revoked = _with_descendants(record, await self._records(name))
+        await self._table.mutate(row, [DeleteCell(_column(each.id)) for each in revoked])
+        for token in map(_describe, revoked):
+            if ADMIN_SCOPE in token.scopes or actor != name:
+                await self._audit.record(actor, "revoke API token", _audit_text(name, token))
 
     async def verify(self, token: str) -> Rights | None:
         """Return the present rights of a token, or None if it is not valid."""
@@ -194,7 +234,7 @@ class ApiTokens:
             return None
         record, now = _record(cell), self._environment.now()
         has_expired = record.expires is not None and record.expires <= now
-        if has_expired or not hmac.compare_digest(record.hash, digest):
+        if has_expired or record.is_revoked or not hmac.compare_digest(record.hash, digest):
             return None
         if record.used is None or now - record.used >= _USE_INTERVAL_S:
             used = msgspec.json.encode(msgspec.structs.replace(record, used=now))
@@ -203,7 +243,7 @@ class ApiTokens:
             with contextlib.suppress(Conflict, StorageFull):
                 await self._table.put_if_version(row, cell.col, cell.version, used)
         scopes = [each for each in record.scopes if each != ADMIN_SCOPE or account.is_admin]
-        return Rights(account, scopes, record.expires)
+        return Rights(account, scopes, record.expires, record.id)
 
 
 def _hash(token: str) -> str:
@@ -218,9 +258,18 @@ def _record(cell: Cell) -> _Record:
     return msgspec.json.decode(cell.value, type=_Record)
 
 
+def _put(record: _Record) -> PutCell:
+    return PutCell(_column(record.id), msgspec.json.encode(record))
+
+
+def _with_descendants(record: _Record, records: Sequence[_Record]) -> list[_Record]:
+    children = (each for each in records if each.creator == record.id)
+    return [record, *(each for child in children for each in _with_descendants(child, records))]
+
+
 def _describe(record: _Record) -> ApiToken:
     return ApiToken(
-        record.hash[:_ID_CHARACTERS],
+        record.id,
         record.label,
         record.scopes,
         utc_time(record.created),

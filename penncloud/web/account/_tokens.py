@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from typing import Final
 
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE, MAX_DAYS, NoSuchToken, TokenRefused
@@ -11,6 +12,14 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import sentence, wait_text
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
+
+_REACHES: Final = {
+    "account": "See your quota and used space",
+    "files": "Manage your shares and links",
+    "mail": "Send mail",
+    "tokens": "Create and revoke your tokens",
+    "admin": "Everything that an administrator can do",
+}
 
 
 class TokenPage(LoginSteps):
@@ -25,7 +34,7 @@ class TokenPage(LoginSteps):
             problem,
             status,
             tokens=await tokens.all(request.login.name),
-            scopes={each: subjects for each in scopes if (subjects := self._subjects(each))},
+            scopes={each: self._explain(each) for each in scopes},
             entered=request.form() if problem else Form({}),
             now=context.environment.now(),
             new_token=new_token,
@@ -54,7 +63,8 @@ class TokenPage(LoginSteps):
             await self._cloud.api_tokens.revoke(name, request.form().text("id"), actor=name)
         return see_other(request, "/account/tokens?done=revoked")
 
-    def _subjects(self, scope: str) -> str:
-        """Return what the endpoints of a scope are about, such as "Shares, links"."""
+    def _explain(self, scope: str) -> str:
+        """Return what a scope reaches. For other features, that is what their endpoints are about."""
         subjects = (each.subject for each in self._context.endpoints if each.scope == scope)
-        return ", ".join(dict.fromkeys(subjects)).capitalize()
+        text = _REACHES.get(scope) or ", ".join(dict.fromkeys(subjects)).capitalize()
+        return text or "Nothing yet: it has no routes in the API"

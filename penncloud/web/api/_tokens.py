@@ -65,5 +65,5 @@ async def create_token(call: Call, body: NewToken) -> CreatedToken:
 
 @api.route("DELETE", "/tokens/{id}", Refusal(404, "no_such_token", NoSuchToken))
 async def revoke_token(call: Call, id: Name) -> None:
-    """Revoke one of your tokens."""
+    """Revoke one of your tokens, and those that it has created."""
     await call.cloud.api_tokens.revoke(call.user, id, actor=call.user)

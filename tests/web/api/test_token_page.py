@@ -1,6 +1,7 @@
 """The page with a user's API tokens."""
 
 import re
+from pathlib import Path
 
 from tests.web.api.case import PASSWORD, ApiCase
 
@@ -37,3 +38,12 @@ class TokenPageTests(ApiCase):
         self.assertEqual(answer.status, 400)
         self.assertIn("only for administrators", answer.text)
         self.assertNotIn('value="admin"', answer.text)
+
+    async def test_page_and_manual_explain_every_scope(self):
+        browser = self.frontend.browser()
+        await browser.log_in("admin")
+        page = (await browser.get(PAGE)).text
+        manual = (Path(__file__).parents[3] / "docs/reference/api.md").read_text()
+        scopes = list(self.cloud.api_tokens.scopes)
+        self.assertEqual(re.findall(r"<span>(\w+) <small>\w", page), scopes)
+        self.assertEqual(re.findall(r"(?m)^\| `(\w+)` \|.*\| (?:yes|no) \|$", manual), scopes)

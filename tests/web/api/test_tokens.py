@@ -1,6 +1,8 @@
 """Who can use the API: tokens, scopes and passwords."""
 
-from penncloud.services.identity.api_tokens import MAX_TOKENS
+from penncloud.services.identity.api_tokens import MAX_TOKENS, TokenRefused
+from penncloud.store.table import DeleteCell, PutCell, StorageFull, Unavailable
+from tests.harness.memory_table import MemoryTable
 from tests.web.api.case import DAY_S, PASSWORD, ApiCase, basic
 
 UNAUTHORIZED = (401, "unauthorized")
@@ -87,3 +89,98 @@ class TokenTests(ApiCase):
         await client.browser.log_in("admin")
         refusal = await client.refusal("POST", "/tokens", body, x_csrf_token=client.browser.csrf)
         self.assertEqual(refusal, UNAUTHORIZED)
+
+
+class RevocationTests(ApiCase):
+    """The token `leaked` has created `child`, and that one `grandchild`. `root` has created `leaked`."""
+
+    async def create_accounts(self):
+        await super().create_accounts()
+        self.tokens, self.secrets, self.ids = self.cloud.api_tokens, {}, {}
+        creator = None
+        for label in ("root", "leaked", "child", "grandchild"):
+            await self.create(label, creator)
+            creator = await self.rights(label)
+
+    async def create(self, label, creator):
+        self.secrets[label], token = await self.tokens.create(
+            "ada", label, ["tokens"], actor="ada", creator=creator
+        )
+        self.ids[label] = token.id
+
+    async def rights(self, label):
+        return await self.tokens.verify(self.secrets[label])
+
+    async def revoke(self):
+        await self.tokens.revoke("ada", self.ids["leaked"], actor="ada")
+
+    async def assert_left(self, *labels):
+        self.assertEqual({each.label for each in await self.tokens.all("ada")}, set(labels))
+        self.assertEqual({each for each in self.secrets if await self.rights(each)}, set(labels))
+
+    def before_next(self, kind, action):
+        """Run `action` before the next mutation with an operation of this kind."""
+
+        async def mutate(table, row, operations, **options):
+            if any(isinstance(each, kind) for each in operations):
+                patch.restore()
+                await action()
+            return await original(table, row, operations, **options)
+
+        original = MemoryTable.mutate
+        patch = self.patch(MemoryTable, "mutate", mutate)
+
+    async def test_revokes_what_the_token_has_created(self):
+        root = self.client(f"Bearer {self.secrets['root']}")
+        for label, client in (
+            ("sibling", root),
+            ("spare", self.client(f"Bearer {self.secrets['grandchild']}")),
+        ):
+            created = await client.call("POST", "/tokens", {"label": label, "scopes": ["tokens"]})
+            self.secrets[label] = created["token"]
+        await root.call("DELETE", f"/tokens/{self.ids['leaked']}")
+        await self.assert_left("root", "sibling")
+
+    async def test_revocation_during_a_creation(self):
+        creator = await self.rights("grandchild")
+        self.before_next(PutCell, self.revoke)
+        with self.assertRaises(TokenRefused):
+            await self.create("late", creator)
+        await self.assert_left("root")
+
+    async def test_creation_at_the_start_of_a_revocation(self):
+        creator = await self.rights("grandchild")
+        self.before_next(PutCell, lambda: self.create("late", creator))
+        await self.revoke()
+        self.assertIn("late", self.secrets)
+        await self.assert_left("root")
+
+    async def test_creation_at_the_end_of_a_revocation(self):
+        creator = await self.rights("grandchild")
+
+        async def create():
+            with self.assertRaises(TokenRefused):
+                await self.create("late", creator)
+
+        self.before_next(DeleteCell, create)
+        await self.revoke()
+        await self.assert_left("root")
+
+    async def test_interrupted_revocation_can_be_repeated(self):
+        async def fail():
+            raise Unavailable("no answer")
+
+        self.before_next(DeleteCell, fail)
+        with self.assertRaises(Unavailable):
+            await self.revoke()
+        self.assertIsNone(await self.rights("leaked"))
+        await self.revoke()
+        await self.assert_left("root")
+
+    async def test_full_disks_do_not_prevent_it(self):
+        async def fail():
+            raise StorageFull("no space")
+
+        self.before_next(PutCell, fail)
+        await self.revoke()
+        await self.assert_left("root")
