@@ -16,11 +16,15 @@ import msgspec
 from penncloud.platform.addresses import internal_host
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.old_keys import check_secret_file, replace_old_keys
+from penncloud.platform.patterns import explained, in_words
 from penncloud.platform.sizes import GB, BadSize, parse_quota, parse_size
 from penncloud.platform.toml_files import check_text, read_toml, warn
 
 # Address of the servers for mail programs, such as imaps://cloud.example.org:993.
-_MAIL_URL: Final = r"^({}s?://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+)(:[0-9]{{1,5}})?/?)?$"
+_MAIL_URL: Final = explained(
+    r"^({0}s?://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+)(:[0-9]{{1,5}})?/?)?$",
+    "an address such as {0}s://HOST or {0}://HOST:PORT",
+)
 
 
 class Section(msgspec.Struct, forbid_unknown_fields=True, frozen=True, kw_only=True):
@@ -268,7 +272,7 @@ def section(kind: type[_S], values: Any, where: str) -> _S:
     try:
         return msgspec.convert(values, kind)
     except msgspec.ValidationError as error:
-        text = str(error).replace("Object contains unknown field", "unknown key")
+        text = in_words(error).replace("Object contains unknown field", "unknown key")
         for field in msgspec.structs.fields(kind):
             if get_origin(field.type) is Literal and text.endswith(f"`$.{field.name}`"):
                 text = f"{field.name} must be one of: {', '.join(get_args(field.type))}"

@@ -89,7 +89,7 @@ class AdministratorTests(TestCase):
             await self.server.renew(claimed)
             self.world.clock.advance(1)
             error = self.failureResultOf(changing, NotChanged)
-            self.assertIn("smtp-1 is sending", str(error.value))
+            self.assertIn("the server smtp-1 is sending", str(error.value))
         await self.server.finish(claimed)
 
     async def test_change_waits_for_the_end_of_an_attempt(self) -> None:

@@ -171,8 +171,9 @@ class LinkTests(SharingCase):
         self.assertEqual((await self.unlock(self.visitor, link, "new")).status, 303)
         await self.share("change-link", token=token, remove_password="yes")
         self.assertIn("sea.png", (await self.bob.get(link)).text)
-        await self.share("change-link", token=token, expires="2020-01-31")
-        self.assertEqual((await self.visitor.get(link)).status, 404)
+        refused = await self.share("change-link", token=token, expires="2020-01-31")
+        self.assertIn("2020-01-31 is in the past", refused.text)
+        self.assertEqual((await self.visitor.get(link)).status, 200)
         self.assertEqual((await self.share("change-link", token="x" * 22)).status, 409)
 
     async def test_upload(self) -> None:

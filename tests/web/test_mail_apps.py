@@ -95,5 +95,5 @@ class MailAppsTests(FrontendTests):
     def test_invalid_address(self) -> None:
         """The configuration is refused when it is read."""
         for url in "mail.example.org", "https://mail.example.org", "imap://mail.example.org/x":
-            with self.assertRaisesRegex(ConfigurationError, "imap_url"):
+            with self.assertRaisesRegex(ConfigurationError, "an address such as .*imap_url"):
                 section(Http, {"imap_url": url}, "[http]")

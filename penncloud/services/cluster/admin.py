@@ -334,7 +334,9 @@ class Administration:
         except NotApplicable:
             raise
         except PennCloudError as error:
-            raise ActionFailed(f"{node_id} could not be reached to {action} it: {error}") from error
+            raise ActionFailed(
+                f"The server {node_id} could not be reached to {action} it: {error}"
+            ) from error
         return True
 
     def _leave(self, actor: str, action: Action) -> None:

@@ -63,6 +63,10 @@ class CannotShare(FilesError):
     """The file or folder cannot be shared in this way. The message gives the reason to the user."""
 
 
+class NoSuchShare(FilesError):
+    """The owner does not share this file or folder with this recipient."""
+
+
 class NoSuchLink(FilesError):
     """The link does not exist, has expired, leads to something deleted, or its owner is disabled."""
 

@@ -50,7 +50,7 @@ class Sharing:
         """Create a link that works until the end of `last_day` in UTC. An empty password is none."""
         return await self._files.shares(owner).create_link(
             entry,
-            expires=_end_of(last_day),
+            expires=self._end_of(last_day),
             password_hash=await self._hash(owner, password),
             can_upload=can_upload,
         )
@@ -67,14 +67,23 @@ class Sharing:
         """Change the given settings of a link, see `create_link`."""
         shares = self._files.shares(owner)
         link = await shares.find_link(token)
-        if last_day is not UNSET:
-            link = msgspec.structs.replace(link, expires=_end_of(last_day))
+        # Clients also send the unchanged day of an expired link.
+        if last_day is not UNSET and last_day != last_day_of(link):
+            link = msgspec.structs.replace(link, expires=self._end_of(last_day))
         if password is not UNSET:
             link = msgspec.structs.replace(link, password_hash=await self._hash(owner, password))
         if can_upload is not UNSET:
             link = msgspec.structs.replace(link, can_upload=can_upload)
         await shares.change_link(link)
         return link
+
+    def _end_of(self, day: date | None) -> float | None:
+        if day is None:
+            return None
+        end = ((day - _FIRST_DAY).days + 1.0) * _DAY_S
+        if end <= self._common.environment.now():
+            raise CannotShare(f"the last day {day} is in the past (in UTC)")
+        return end
 
     async def _hash(self, owner: str, password: str) -> str:
         passwords = self._common.accounts.passwords
@@ -100,7 +109,3 @@ def last_day_of(link: Link) -> date | None:
     if link.expires is None:
         return None
     return _FIRST_DAY + timedelta(days=(link.expires - 1) // _DAY_S)
-
-
-def _end_of(day: date | None) -> float | None:
-    return None if day is None else ((day - _FIRST_DAY).days + 1.0) * _DAY_S

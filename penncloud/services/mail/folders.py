@@ -176,6 +176,6 @@ def remove_folder(folders: Sequence[Folder], folder_id: str) -> list[Folder]:
     if not any(each.name.startswith(removed.name + SEPARATOR) for each in others):
         return others
     if not removed.is_selectable:
-        raise HasChildren(f"{removed.name} contains other folders")
+        raise HasChildren(f"the folder {removed.name} contains other folders")
     # With a new id, because the messages of the old one are deleted later.
     return [*others, _without_messages(msgspec.structs.replace(removed, id=f"{removed.id}-0"))]

@@ -328,7 +328,7 @@ class Queue:
                     leased_version, leased_since = found.version, self._monotonic()
                 if found.version != leased_version:
                     raise NotChanged(
-                        f"{item.lease.node} is sending the message now; try again in a few minutes"
+                        f"the server {item.lease.node} is sending the message now; try again in a few minutes"
                     )
                 if self._monotonic() < leased_since + LEASE_S:
                     await deferLater(self._environment.reactor, 1.0)

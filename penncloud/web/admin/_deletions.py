@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.groups import NoSuchGroup, find_group
@@ -66,7 +65,7 @@ class DeletionPages(AdminPages):
                 raise DeletionRefused(f"“{typed_heir}” is not the name of a user.")
             await self._start(request, name, heir)
         except (DeletionRefused, NoSuchAccount, NoSuchGroup) as error:
-            return await self.confirm(request, name, _text(error), typed_heir)
+            return await self.confirm(request, name, sentence(error), typed_heir)
         return see_other(request, "/admin/deletions?done=start")
 
     async def change(self, request: WebRequest, name: str, action: str) -> bytes:
@@ -82,7 +81,7 @@ class DeletionPages(AdminPages):
                 case _:
                     raise WebError(404, "There is no page at this address.")
         except DeletionRefused as error:
-            return await self.show(request, _text(error))
+            return await self.show(request, sentence(error))
         return see_other(request, f"/admin/deletions?done={action}")
 
     async def _start(self, request: WebRequest, name: str, heir: str) -> None:
@@ -94,8 +93,3 @@ class DeletionPages(AdminPages):
         if name == request.login.name:
             raise WebError(409, "You cannot do this with your own account.")
         return await find_group(self._context.table, name) is not None
-
-
-def _text(error: PennCloudError) -> str:
-    """Return the error as a sentence. One that is a sentence already can begin with a username."""
-    return str(error) if str(error).endswith(".") else sentence(error)

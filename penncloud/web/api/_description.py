@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
+from penncloud.platform.patterns import portable
 from penncloud.platform.resources import version
 from penncloud.web.core.api import CODES, ROOT, Error
 from penncloud.web.core.endpoints import Download, Endpoint
@@ -44,15 +45,23 @@ def describe(endpoints: Sequence[Endpoint], password_scopes: Sequence[str]) -> d
     return {
         "openapi": "3.1.0",
         "info": {"title": "PennCloud", "version": version(), "description": _INTRODUCTION},
-        "paths": paths,
+        "paths": _with_portable_patterns(paths),
         "components": {
-            "schemas": components,
+            "schemas": _with_portable_patterns(components),
             "securitySchemes": {
                 "token": {"type": "http", "scheme": "bearer"},
                 "password": {"type": "http", "scheme": "basic"},
             },
         },
     }
+
+
+def _with_portable_patterns(value: Any, key: str = "") -> Any:
+    if isinstance(value, dict):
+        return {name: _with_portable_patterns(each, name) for name, each in value.items()}
+    if isinstance(value, list):
+        return [_with_portable_patterns(each) for each in value]
+    return portable(value) if key == "pattern" else value
 
 
 def _json_types(endpoint: Endpoint) -> list[Any]:

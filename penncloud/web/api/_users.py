@@ -15,7 +15,6 @@ from penncloud.services.leaving.deletions import DeletionRefused
 from penncloud.services.leaving.status import DeletionStatus
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Download, Name, Page, Paging, Refusal, matching
-from penncloud.web.core.errors import WebError
 
 own_api = Endpoints(ACCOUNT_SCOPE)
 api = Endpoints(ADMIN_SCOPE)
@@ -28,7 +27,14 @@ _BAD_PASSWORD: Final = Refusal(409, "bad_password", BadPassword)
 _OWN_ACCOUNT: Final = Refusal(409, "own_account", OwnAccount)
 _LEAVING: Final = Refusal(409, "being_deleted", AccountLeaving)
 
-NewName = Annotated[str, matching("[A-Za-z][A-Za-z0-9._-]{0,31}", examples=["ada"])]
+NewName = Annotated[
+    str,
+    matching(
+        "[A-Za-z][A-Za-z0-9._-]{0,31}",
+        "a letter from a to z, and up to 31 more, or digits, dots, underscores or hyphens",
+        examples=["ada"],
+    ),
+]
 _Password = Annotated[str, Meta(min_length=MIN_CHARACTERS, max_length=MAX_BYTES)]
 _Quota = Annotated[int, Meta(ge=0, le=10**18)]
 
@@ -134,7 +140,7 @@ async def list_user_tokens(call: Call, name: Name, paging: Paging) -> Page[ApiTo
     "DELETE", "/users/{name}/tokens/{id}", NO_SUCH_USER, Refusal(404, "no_such_token", NoSuchToken)
 )
 async def revoke_user_token(call: Call, name: Name, id: Name) -> None:
-    """Revoke a token of a user."""
+    """Revoke a token of a user, and those that it has created."""
     await call.cloud.api_tokens.revoke(call.name(name), id, actor=call.user)
 
 
@@ -171,12 +177,12 @@ async def list_deletions(call: Call, paging: Paging) -> Page[DeletionStatus]:
     )
 
 
-@api.route("GET", "/deletions/{name}")
+@api.route("GET", "/deletions/{name}", Refusal(404, "no_such_deletion", NoSuchAccount))
 async def get_deletion(call: Call, name: Name) -> DeletionStatus:
     """Return the state of a deletion."""
     deletion = await call.cloud.deletions.get(call.name(name))
     if deletion is None:
-        raise WebError(404, f"There is no deletion of {name}.")
+        raise NoSuchAccount(f"There is no deletion of {name}.")
     return DeletionStatus.of(deletion)
 
 

@@ -22,6 +22,7 @@ from attrs import frozen
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.patterns import in_words
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE, Rights
 from penncloud.services.identity.sessions import Session
@@ -209,7 +210,7 @@ def _arguments(
     try:
         arguments = endpoint.query_arguments({name: values[0] for name, values in query.items()})
     except msgspec.ValidationError as error:
-        raise WebError(400, f"Invalid query: {error}") from error
+        raise WebError(400, f"Invalid query: {in_words(error)}") from error
     for name, value in variables.items():
         arguments[name] = _convert(f"“{name}” in the path", value, types[name])
     key = request.getHeader("idempotency-key")
@@ -238,4 +239,4 @@ def _convert(subject: str, text: str, kind: Any) -> Any:
     try:
         return msgspec.convert(text, kind, strict=False)
     except msgspec.ValidationError as error:
-        raise WebError(400, f"Invalid {subject}: {error}") from error
+        raise WebError(400, f"Invalid {subject}: {in_words(error)}") from error

@@ -31,18 +31,17 @@ from attrs import frozen
 from msgspec import Meta
 
 from penncloud.platform.config import Cluster
+from penncloud.platform.patterns import explained
 
 MAX_PAGE_ITEMS: Final = 500
 _DEFAULT_PAGE_ITEMS: Final = 100
 _T = TypeVar("_T")
 
 
-def matching(pattern: str, **constraints: Any) -> Meta:
-    """Return the constraint that a whole string matches `pattern`."""
+def matching(pattern: str, words: str, **constraints: Any) -> Meta:
+    """Return the constraint that a whole string matches `pattern`. Errors describe it with `words`."""
     # In Python, but not in JSON Schema, `$` also matches before a final line break.
-    return Meta(
-        pattern=rf"^{pattern}\Z", extra_json_schema={"pattern": f"^{pattern}$"}, **constraints
-    )
+    return Meta(pattern=explained(rf"^{pattern}\Z", words), **constraints)
 
 
 # A name, an address or an id. Services decide whether it exists.
@@ -52,7 +51,12 @@ _BASE64: Final = "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$"
 Base64 = Annotated[bytes, Meta(extra_json_schema={"pattern": _BASE64})]
 _Cursor = Annotated[
     str,
-    matching("([0-9a-f]{2})*", max_length=1000, description="`next_cursor` of the previous page"),
+    matching(
+        "([0-9a-f]{2})*",
+        "the `next_cursor` of the previous page",
+        max_length=1000,
+        description="`next_cursor` of the previous page",
+    ),
 ]
 _Limit = Annotated[int, Meta(ge=1, le=MAX_PAGE_ITEMS, description="most items on the page")]
 

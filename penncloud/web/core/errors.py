@@ -39,9 +39,9 @@ class TooManyBodies(PennCloudError):
 
 
 def sentence(error: Exception) -> str:
-    """Return the text of an error as a sentence."""
+    """Return the text of an error as a sentence. One that is a sentence already can begin with a name."""
     text = str(error)
-    return text[:1].upper() + text[1:].rstrip(".") + "."
+    return text if text.endswith(".") else f"{text[:1].upper()}{text[1:]}."
 
 
 def wait_text(error: TooManyAttempts) -> str:

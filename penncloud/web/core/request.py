@@ -29,6 +29,7 @@ from twisted.web.server import Request
 from penncloud.platform import tracing
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.http_server import ClientChannel
+from penncloud.platform.patterns import in_words
 from penncloud.services.identity.sessions import Session, csrf_token
 from penncloud.web.core.body import Body
 from penncloud.web.core.errors import ClientGone, WebError
@@ -280,7 +281,7 @@ class WebRequest(Request):
         except RecursionError as error:
             raise WebError(400, "Invalid request: too many nested values.") from error
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise WebError(400, f"Invalid request: {error}") from error
+            raise WebError(400, f"Invalid request: {in_words(error)}") from error
 
     @property
     def query(self) -> Form:

@@ -11,14 +11,13 @@ from msgspec import UNSET, Meta, UnsetType
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.times import utc_time
 from penncloud.services.files.entries import BadName, Entry, FilesError, NoSuchEntry
-from penncloud.services.files.shares import CannotShare, NoSuchLink
+from penncloud.services.files.shares import CannotShare, NoSuchLink, NoSuchShare
 from penncloud.services.files.shares import Link as StoredLink
 from penncloud.services.files.shares import Share as StoredShare
 from penncloud.services.files.sharing import last_day_of
 from penncloud.services.identity.passwords import MAX_BYTES
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
-from penncloud.web.core.errors import WebError
 
 api = Endpoints("files")
 
@@ -90,7 +89,7 @@ async def create_share(call: Call, body: NewShare) -> Share:
     return await _share(call, await _grant(call, f"{entry.id}:{recipient}"))
 
 
-@api.route("DELETE", "/shares/{id}")
+@api.route("DELETE", "/shares/{id}", Refusal(404, "no_such_share", NoSuchShare))
 async def delete_share(call: Call, id: Name) -> None:
     """End a share."""
     grant = await _grant(call, id)
@@ -156,7 +155,7 @@ async def _grant(call: Call, share_id: str) -> StoredShare:
     for grant in await call.cloud.files.shares(call.user).grants():
         if _share_id(grant) == share_id:
             return grant
-    raise WebError(404, "This share does not exist.")
+    raise NoSuchShare("this share does not exist")
 
 
 async def _share(call: Call, grant: StoredShare) -> Share:

@@ -28,7 +28,14 @@ _PIECE_BYTES: Final = 256 * 1024
 _Address = Annotated[str, Meta(max_length=1000, examples=["Ada Lovelace <ada@example.org>"])]
 _Addresses = Annotated[list[_Address], Meta(max_length=outbox.MAX_RECIPIENTS)]
 _Text = Annotated[str, Meta(max_length=MAX_FIELDS_BYTES)]
-_Key = Annotated[str, matching("[!-~]{1,255}", description="a unique text for this message")]
+_Key = Annotated[
+    str,
+    matching(
+        "[!-~]{1,255}",
+        "1 to 255 ASCII characters without spaces",
+        description="a unique text for this message",
+    ),
+]
 
 
 class Attachment(Body, frozen=True):

@@ -12,5 +12,10 @@ class DescriptionTests(ConformanceCase):
         self.assertEqual(paths["/api/v1/users"]["get"]["security"], [{"token": ["admin"]}])
         self.assertIn({"password": []}, paths["/api/v1/account"]["get"]["security"])
 
+    async def test_patterns_have_no_syntax_of_python(self):
+        text = (await self.client().send("GET", "/openapi.json")).text
+        self.assertIn('"^[A-Za-z][A-Za-z0-9._-]{0,31}$"', text)
+        self.assertNotRegex(text, r"\\Z|\(\?#")
+
     async def test_schemathesis(self):
         await self.check("--seed=1", "--phases=examples,coverage")

@@ -39,6 +39,30 @@ class ErrorTests(ApiCase):
             self.assertEqual(await self.admin.refusal(method, path, body), (400, "invalid_request"))
             self.assertIn(cause, self.admin.message)
 
+    async def test_pattern_is_explained_in_words(self):
+        for method, path, body, words in (
+            ("POST", "/users", {"name": "Zoë", "password": "x" * 20}, "a letter"),
+            ("POST", "/groups", {"name": "1st"}, "a letter"),
+            ("GET", "/tokens?cursor=xyz", None, "previous page"),
+            ("POST", "/mail/send", {}, "without spaces"),
+        ):
+            refusal = await self.admin.refusal(method, path, body, idempotency_key="a b")
+            self.assertEqual(refusal, (400, "invalid_request"))
+            self.assertIn(words, self.admin.message)
+            self.assertNotRegex(self.admin.message, r"regex|\^")
+
+    async def test_missing_object_has_a_code_of_its_own(self):
+        """`not_found` means that there is no such route."""
+        for endpoint in self.frontend.context.endpoints:
+            if endpoint.variables and endpoint.method in ("GET", "DELETE"):
+                path = endpoint.path.format_map(dict.fromkeys(endpoint.variables, "nonsense"))
+                declared = [(each.status, each.code) for each in endpoint.refusals]
+                self.assertIn(await self.admin.refusal(endpoint.method, path), declared, path)
+
+    async def test_message_does_not_capitalize_a_name(self):
+        await self.admin.refusal("DELETE", "/users/ada?transfer_to=ada")
+        self.assertIn("ada ", self.admin.message)
+
     async def test_whole_number_is_an_integer(self):
         user = await self.admin.call("PATCH", "/users/ada", b'{"quota_bytes": 2.5e9}')
         self.assertEqual(user["quota_bytes"], 2_500_000_000)

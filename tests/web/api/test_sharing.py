@@ -28,7 +28,7 @@ class SharingTests(ApiCase):
         listed = (await self.ada.call("GET", "/shares"))["shares"]
         self.assertEqual(listed, [share | {"can_edit": True}])
         path = f"/shares/{share['id']}"
-        self.assertEqual(await self.grace.refusal("DELETE", path), (404, "not_found"))
+        self.assertEqual(await self.grace.refusal("DELETE", path), (404, "no_such_share"))
         await self.ada.call("DELETE", path)
         self.assertEqual((await dav.get("/dav/Fotos/a%20b.txt")).status, 404)
 
@@ -64,6 +64,18 @@ class SharingTests(ApiCase):
         self.assertEqual((await visitor.get(download)).body, b"abc")
         await self.ada.call("DELETE", path)
         self.assertEqual((await visitor.get(download)).status, 404)
+
+    async def test_last_day_is_not_in_the_past(self):
+        body = {"path": "/Fotos", "last_day": "2023-11-13"}
+        self.assertEqual(await self.ada.refusal("POST", "/links", body), (409, "cannot_share"))
+        self.assertIn("2023-11-13 is in the past", self.ada.message)
+        link = await self.ada.call("POST", "/links", body | {"last_day": "2023-11-14"})
+        path = f"/links/{link['id']}"
+        self.now += 2 * DAY_S
+        refusal = await self.ada.refusal("PATCH", path, {"last_day": "2023-11-15"})
+        self.assertEqual(refusal, (409, "cannot_share"))
+        # Clients send the unchanged day along with other changes.
+        await self.ada.call("PATCH", path, {"last_day": "2023-11-14", "upload_only": True})
 
     async def test_link_to_a_deleted_folder_has_no_path(self):
         await self.ada.call("POST", "/links", {"path": "/Fotos", "upload_only": True})

@@ -142,7 +142,9 @@ class UserTests(ApiCase):
         self.assertEqual(deletions, [started | {"stage": "deleted"}])
         self.assertEqual(await self.admin.refusal("GET", "/users/ada"), (404, "no_such_user"))
         await self.admin.call("POST", "/deletions/ada/release")
-        self.assertEqual(await self.admin.refusal("GET", "/deletions/ada"), (404, "not_found"))
+        self.assertEqual(
+            await self.admin.refusal("GET", "/deletions/ada"), (404, "no_such_deletion")
+        )
 
 
 class AddressTests(ApiCase):
