@@ -79,31 +79,31 @@ class SharingJourney(Journey):
 
     def test_open_shared_folder_shows_the_changes_of_its_owner(self):
         """The recipient's page follows without a reload, and leaves the folder when the share ends."""
-        nora, otto = self.new_user("nora"), self.new_user("otto")
+        nadia, oskar = self.new_user("nadia"), self.new_user("oskar")
 
         def create_folder(name):
-            nora.page.get_by_role("button", name="New folder").click()
-            nora.page.get_by_label("Name", exact=True).fill(name)
-            nora.page.keyboard.press("Enter")
-            expect(nora.page.locator(f'tr[data-name="{name}"]')).to_be_visible()
+            nadia.page.get_by_role("button", name="New folder").click()
+            nadia.page.get_by_label("Name", exact=True).fill(name)
+            nadia.page.keyboard.press("Enter")
+            expect(nadia.page.locator(f'tr[data-name="{name}"]')).to_be_visible()
 
-        dialog_url = self.origin(nora) + "/file/share?folder=root&name=Plans"
-        nora.page.goto(self.origin(nora) + "/files/")
+        dialog_url = self.origin(nadia) + "/file/share?folder=root&name=Plans"
+        nadia.page.goto(self.origin(nadia) + "/files/")
         create_folder("Plans")
-        nora.page.goto(dialog_url)
-        nora.page.get_by_label("Add people").fill("otto")
-        nora.page.get_by_role("button", name="Share", exact=True).click()
-        expect(nora.page.get_by_label("Access of otto")).to_be_visible()
-        nora.page.goto(self.origin(nora) + "/files/Plans/")
-        otto.page.goto(self.origin(otto) + "/files/")
-        otto.page.locator('tr[data-name="Plans"] .name a').click()
-        expect(otto.page.get_by_role("heading", name="Plans")).to_be_visible()
+        nadia.page.goto(dialog_url)
+        nadia.page.get_by_label("Add people").fill("oskar")
+        nadia.page.get_by_role("button", name="Share", exact=True).click()
+        expect(nadia.page.get_by_label("Access of oskar")).to_be_visible()
+        nadia.page.goto(self.origin(nadia) + "/files/Plans/")
+        oskar.page.goto(self.origin(oskar) + "/files/")
+        oskar.page.locator('tr[data-name="Plans"] .name a').click()
+        expect(oskar.page.get_by_role("heading", name="Plans")).to_be_visible()
         for name in ("May", "June"):
             create_folder(name)
-            expect(otto.page.locator(f'tr[data-name="{name}"]')).to_be_visible()
+            expect(oskar.page.locator(f'tr[data-name="{name}"]')).to_be_visible()
 
-        with otto.ignoring("404"):
-            nora.page.goto(dialog_url)
-            nora.page.get_by_role("button", name="Remove otto").click()
-            expect(otto.page.get_by_text("no longer shared with you")).to_be_visible()
-        expect(otto.page.locator("tr[data-name]")).to_have_count(0)
+        with oskar.ignoring("404"):
+            nadia.page.goto(dialog_url)
+            nadia.page.get_by_role("button", name="Remove oskar").click()
+            expect(oskar.page.get_by_text("no longer shared with you")).to_be_visible()
+        expect(oskar.page.locator("tr[data-name]")).to_have_count(0)

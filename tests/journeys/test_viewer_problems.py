@@ -48,7 +48,7 @@ class ViewerProblemsJourney(Journey):
 
     def test_the_server_converts_an_image_that_the_browser_cannot_decode_or_tells_why_not(self):
         files = {"1.png": image_file((600, 400), "TIFF"), "2.jpg": b"not an image"}
-        page = self.open_folder("vera", files).page
+        page = self.open_folder("verena", files).page
         page.get_by_role("link", name="1.png", exact=True).click()
         expect(page.get_by_role("img", name="1.png")).to_have_js_property("naturalWidth", 600)
         page.keyboard.press("ArrowRight")
