@@ -6,22 +6,23 @@ import hashlib
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 import msgspec
-from attrs import define, evolve
+from attrs import define, evolve, frozen
 
 from penncloud.services.base.blobs import INLINE_BYTES, BlobRef
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.locks import Locks
-from penncloud.services.files.aside import find_aside
+from penncloud.services.files.aside import SAVING_S, find_aside
 from penncloud.services.files.entries import (
     ROOT,
     AlreadyStored,
-    BadName,
     Destination,
     Entry,
     Folder,
+    Kind,
     NameTaken,
     NoSuchEntry,
     NotOwner,
@@ -33,11 +34,21 @@ from penncloud.services.files.restored_folders import reunite
 from penncloud.services.files.transfers import Transfers
 from penncloud.services.files.trash import Trash, TrashPage
 from penncloud.services.files.tree import Listing, Tree
-from penncloud.services.files.uploads import RecentUpload, Upload
+from penncloud.services.files.uploads import Reading, RecentUpload, Upload
 from penncloud.services.files.versions import FileVersion
 from penncloud.services.identity.quotas import Usage
 
 _LISTED_AT_ONCE: Final = 1000
+
+
+@frozen
+class Slot:
+    """A name in a folder, and the entry that has it. `is_own`: its path leads to nothing of another owner."""
+
+    folder: Folder
+    existing: Entry | None
+    is_own: bool
+    reading: Reading | None = None  # for `Home.create_file`
 
 
 @define(eq=False, kw_only=True)
@@ -143,13 +154,41 @@ class Home(Transfers):
         place, folder, entry = await self._walk(names)
         return folder if entry.is_folder else self._renamed(place, entry, names)
 
-    async def lookup(self, names: Sequence[str]) -> Entry:
-        """Return the file or folder at a path from the root, folders with size and ETag."""
+    async def lookup(self, names: Sequence[str], likely: Kind | None = None) -> Entry:
+        """Return the file or folder at a path from the root, folders with size and ETag. See `Tree.find`."""
         if not names:
             root, modified = await both(self.root(), self._own.root_time())
             return msgspec.structs.replace(root, modified=modified)
-        place, _, entry = await self._walk(names)
+        place, _, entry = await self._walk(names, likely)
         return self._renamed(place, await place.tree.with_size(entry), names)
+
+    async def slot(self, names: Sequence[str]) -> Slot:
+        """Return where a path other than the root leads. Raises NoSuchEntry if its folder does not exist."""
+        place, folder, folder_id = Place(self._own, ROOT), Folder(ROOT, ()), ROOT
+        if len(names) > 1:
+            place, folder, parent = await self._walk(names[:-1], "folder")
+            if not parent.is_folder:
+                raise NoSuchEntry("there is no such folder")
+            folder_id = parent.id
+        entry = await place.tree.find(folder_id, names[-1])
+        is_own = not (place.shared or (entry and entry.owner))
+        return Slot(folder, entry and await self._as_seen(place, entry), is_own)
+
+    async def slot_for_content(self, names: Sequence[str]) -> Slot:
+        """Like `slot`, for a caller who has a content at hand. `create_file` need not read anything again."""
+
+        async def version_then_slot() -> tuple[tuple[int, int], Slot]:
+            return await self._own.last_reorganized(), await self.slot(names)
+
+        ((version, reorganized), slot), usage = await both(
+            version_then_slot(), self._own.space.room()
+        )
+        # The name can be that of a shared file which was just set aside.
+        may_be_shared = len(names) == 1 and self._own.now() - reorganized <= SAVING_S
+        if may_be_shared or not slot.is_own:
+            return slot
+        reading = Reading(version, reorganized, slot.folder, slot.existing, usage)
+        return evolve(slot, reading=reading)
 
     async def find(self, folder_id: str, name: str) -> Entry | None:
         """Return the file or folder with this name, or None. Raises BadName."""
@@ -188,7 +227,8 @@ class Home(Transfers):
 
         is_new: a file will be created at the path. It may take the place of a shared one that was set aside.
         """
-        entry = await self._own.find(ROOT, names[0]) if names else None
+        likely: Kind | None = "folder" if len(names) > 1 else None
+        entry = await self._own.find(ROOT, names[0], likely) if names else None
         if is_new and entry is None and len(names) == 1:
             aside = await find_aside(self._own, ROOT, names[0], self._user, self._own.now())
             if aside is not None and await self._places.find_shared(aside.entry.id):
@@ -333,20 +373,32 @@ class Home(Transfers):
             root_name=name if folder_id == ROOT else "",
         )
 
-    async def create_file(self, folder_id: str, name: str, content: bytes, **options: Any) -> Entry:
+    async def create_file(
+        self,
+        folder_id: str,
+        name: str,
+        content: bytes,
+        *,
+        reading: Reading | None = None,
+        **options: Any,
+    ) -> Entry:
         """Create a file with this content. `options` are those of `upload`, except `size_bytes`.
 
         Contents of up to `INLINE_BYTES` need only one write, unless the folder belongs to another user. Doing
-        it again with the same `upload_id` returns the first file.
+        it again with the same `upload_id` returns the first file. `reading` is from the `Slot` of this name.
         """
         if len(content) <= INLINE_BYTES and SEPARATOR not in folder_id:
             try:
-                return await self._own.create_file(folder_id, name, content, **options)
+                return await self._own.create_file(
+                    folder_id, name, content, reading=reading, **options
+                )
             except NameTaken as error:
                 if not error.entry.owner:
                     raise
+                reading = None
+        start = self.upload if reading is None else partial(self._own.upload, reading=reading)
         try:
-            upload = await self.upload(folder_id, name, size_bytes=len(content), **options)
+            upload = await start(folder_id, name, size_bytes=len(content), **options)
         except AlreadyStored as error:
             return error.entry
         try:
@@ -415,24 +467,24 @@ class Home(Transfers):
 
     # -- finding the owner's tree ----------------------------------------------------------------------
 
-    async def _walk(self, names: Sequence[str]) -> tuple[Place, Folder, Entry]:
+    async def _walk(
+        self, names: Sequence[str], likely: Kind | None = None
+    ) -> tuple[Place, Folder, Entry]:
         """Follow a path from the root.
 
         Return the place and entry in the tree of its owner, and its last folder as the user sees it.
         """
-        try:
-            entry = await self._own.find(ROOT, names[0])
-        except BadName:
-            entry = None
+        _, entry = await self._own.walk(names[:1], ROOT, likely if len(names) == 1 else "folder")
         if entry is None or not (entry.is_folder or len(names) == 1):
             raise NoSuchEntry("there is no such file or folder")
+        top_name = entry.name
         place = Place(self._own, ROOT)
         if entry.owner:
             place = await self._places.shared(entry.id)
             _, entry = await place.tree.find_id(entry.id)
-        path = [(place.seen_id(entry.id), names[0])] if entry.is_folder else []
+        path = [(place.seen_id(entry.id), top_name)] if entry.is_folder else []
         if len(names) > 1:
-            below, found = await place.tree.walk(names[1:], entry.id)
+            below, found = await place.tree.walk(names[1:], entry.id, likely)
             path += [(place.seen_id(each), name) for each, name in below.path]
             entry = found or entry
         return place, Folder(path[-1][0] if path else ROOT, tuple(path)), entry

@@ -70,6 +70,10 @@ class Space:
             usage = await self._quotas.usage(self._tree.user)
         return usage
 
+    async def room(self) -> Usage:
+        """Return enough of the usage to decide what fits, see `Quotas.room`."""
+        return await self._quotas.room(self._tree.user)
+
     async def use(self) -> SpaceUse:
         """Return what takes the space. This reads all versions and the whole trash."""
         await self._trash.delete_detached()

@@ -176,8 +176,10 @@ class Tree:
         )
         return with_size(entry, *cells)
 
-    async def walk(self, names: Sequence[str], start_id: str = ROOT) -> tuple[Folder, Entry | None]:
-        """Follow a path that begins in the folder `start_id`.
+    async def walk(
+        self, names: Sequence[str], start_id: str = ROOT, likely: Kind | None = None
+    ) -> tuple[Folder, Entry | None]:
+        """Follow a path that begins in the folder `start_id`. `likely` is for its last name, see `find`.
 
         Return its last folder, with the path to it, and its last entry, which may be the same folder. Raises
         NoSuchEntry, TooDeep.
@@ -187,11 +189,12 @@ class Tree:
         for position, name in enumerate(names, 1):
             if position > _MAX_READ_DEPTH:
                 raise TooDeep("the folders are nested too deeply")
+            is_last = position == len(names)
             try:
-                entry = await self.find(folder_id, name)
+                entry = await self.find(folder_id, name, likely if is_last else "folder")
             except BadName:
                 entry = None
-            if entry is None or not (entry.is_folder or position == len(names)):
+            if entry is None or not (entry.is_folder or is_last):
                 raise NoSuchEntry("there is no such file or folder")
             if entry.is_folder:
                 folder_id = entry.id
@@ -218,7 +221,7 @@ class Tree:
             node = msgspec.json.decode(cell.value, type=_Node)
             if node.parent != TRASH:
                 folder = await self.folder(node.parent)
-                entry = await self.find(node.parent, node.name)
+                entry = await self.find(node.parent, node.name, node.kind)
                 if entry is not None and entry.id == entry_id:
                     return folder, entry
         raise NoSuchEntry("this file or folder has been deleted")
@@ -239,10 +242,18 @@ class Tree:
             raise NoSuchEntry("there is no such file or folder")
         return page.cells[0].col.removeprefix(_node_column("")).decode()
 
-    async def find(self, folder_id: str, name: str) -> Entry | None:
-        """Return the file or folder with this name, or None. Raises BadName."""
+    async def find(self, folder_id: str, name: str, likely: Kind | None = None) -> Entry | None:
+        """Return the file or folder with this name, or None. Raises BadName.
+
+        If it is of the kind `likely`, this takes one read instead of two.
+        """
         name = clean_name(name)
         kinds: tuple[Kind, ...] = ("folder", "file")
+        if likely is not None:
+            cell = await self.table.get(self.row, entry_column(folder_id, likely, name))
+            if cell is not None:
+                return _entry(folder_id, cell)
+            kinds = ("file",) if likely == "folder" else ("folder",)
         cells = await gather(
             self.table.get(self.row, entry_column(folder_id, kind, name)) for kind in kinds
         )

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
 from attrs import define, frozen
 
 from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter, InlineBlob, UploadExpired
-from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.common import Common
 from penncloud.services.files.aside import SAVING_S, Aside, find_aside
@@ -42,7 +43,7 @@ from penncloud.services.files.versions import (
     read_versions,
     superfluous_versions,
 )
-from penncloud.services.identity.quotas import QuotaExceeded, add_to_used
+from penncloud.services.identity.quotas import QuotaExceeded, Usage, add_to_used
 from penncloud.store.table import (
     AppendCell,
     Cell,
@@ -61,6 +62,22 @@ VISITOR: Final = "*"
 _RECENT_UPLOADS: Final = 200
 # Versions that are deleted when a file is replaced. The next replacement deletes the others.
 _MAX_DELETED_VERSIONS: Final = 10
+# The errors of storing a file that can come from an earlier upload with its id, or from an outdated reading.
+_REFUSALS: Final = (Conflict, FilesError, UploadExpired, QuotaExceeded)
+
+
+@frozen
+class Reading:
+    """What has to be read to store a file under a name.
+
+    The cell `tree` was read before `folder`. So the mutation fails if `folder` or `existing` is outdated.
+    """
+
+    tree_version: int
+    reorganized: int  # see `Tree.last_reorganized`
+    folder: Folder
+    existing: Entry | None
+    usage: Usage
 
 
 @frozen
@@ -86,6 +103,12 @@ class NewFile:
     started: float | None = None  # when the upload began; None: now
     counted_bytes: int = 0  # of the content, which count towards the quota already
     operations: Sequence[SubOperation] = ()  # further ones for the mutation that creates the file
+    # Saves the reads of the first attempt. Not for a content that is still arriving: the quota can change.
+    reading: Reading | None = None
+
+    def reading_for(self, size_bytes: int) -> Reading | None:
+        """Return `reading` if the content fits, so that nothing has to be deleted on the basis of it."""
+        return self.reading if self.reading and self.reading.usage.can_store(size_bytes) else None
 
 
 class _UploadedFile(msgspec.Struct, frozen=True):
@@ -132,8 +155,13 @@ class UploadTree(WritableTree):
         Raises AlreadyStored, BadName, NameTaken, Changed, NoSuchEntry, QuotaExceeded.
         """
         file = NewFile(folder_id, clean_name(name), started=self.now(), **options)
-        replaced_bytes = await self._check_upload(file, upload_id)
-        free_bytes = await self.space.check(size_bytes, replaced_bytes)
+        reading = file.reading_for(size_bytes)
+        if reading is None:
+            replaced_bytes = await self._check_upload(file, upload_id)
+            free_bytes = await self.space.check(size_bytes, replaced_bytes)
+        else:
+            # The whole content fits, and `store_file` checks the rest.
+            replaced_bytes, free_bytes = 0, reading.usage.free
         writer = await self.create_blob()
         return Upload(
             upload_id or new_id(self.environment), writer, file, free_bytes, replaced_bytes, self
@@ -143,8 +171,10 @@ class UploadTree(WritableTree):
         """Return the size of the content that a new file replaces. Raises the errors of `upload`."""
         await self._check_not_stored(upload_id)
         try:
-            await self.folder(file.folder_id)
-            _, replaced = await self._choose_name(file)
+            _, existing = await both(
+                self.folder(file.folder_id), self.find(file.folder_id, file.name)
+            )
+            _, replaced = await self._choose_name(file, existing)
         except FilesError:
             # The name may be taken by the same upload, finished by another request since the first check.
             await self._check_not_stored(upload_id)
@@ -212,7 +242,6 @@ class UploadTree(WritableTree):
         await self._uploads.delete_expired()
         return await self._uploads.next_expiry()
 
-    @retry_on_conflict
     async def store_file(
         self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
     ) -> Entry:
@@ -220,9 +249,28 @@ class UploadTree(WritableTree):
 
         Raises NameTaken, Changed, NoSuchEntry, UploadExpired, QuotaExceeded.
         """
+        reading = file.reading_for(content.size)
+        if reading is not None:
+            with suppress(*_REFUSALS):
+                return await self._store_file(file, upload_id, content, uploaded, reading)
+        return await self._read_and_store(file, upload_id, content, uploaded)
+
+    @retry_on_conflict
+    async def _read_and_store(
+        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
+    ) -> Entry:
         try:
-            return await self._store_file(file, upload_id, content, uploaded)
-        except (Conflict, FilesError, UploadExpired, QuotaExceeded):
+            tree_version, reorganized = await self.last_reorganized()
+            found: Any = await gather(
+                (
+                    self.folder(file.folder_id),
+                    self.find(file.folder_id, file.name),
+                    self.space.usage(content.size - file.counted_bytes),
+                )
+            )
+            reading = Reading(tree_version, reorganized, *found)
+            return await self._store_file(file, upload_id, content, uploaded, reading)
+        except _REFUSALS:
             # Only now, because it is rare that the same upload has created the file.
             stored = await self.uploaded(upload_id)
             if stored is None:
@@ -230,21 +278,19 @@ class UploadTree(WritableTree):
             return stored
 
     async def _store_file(
-        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
+        self,
+        file: NewFile,
+        upload_id: str,
+        content: BlobRef,
+        uploaded: BlobWriter | InlineBlob,
+        reading: Reading,
     ) -> Entry:
         """Create a file. Raises also Conflict, for example if the same upload has created it before."""
         added_bytes = content.size - file.counted_bytes
-        tree_version, reorganized = await self.last_reorganized()
-        found: Any = await gather(
-            (
-                self.folder(file.folder_id),
-                self._choose_name(file),
-                self.space.usage(added_bytes),
-                self._find_aside(file, reorganized),
-            )
-        )
-        folder, (name, replaced), usage, aside = found
-        if replaced is None and aside is not None and aside.entry.owner:
+        folder, usage = reading.folder, reading.usage
+        name, replaced = await self._choose_name(file, reading.existing)
+        aside = None if replaced else await self._find_aside(file, reading.reorganized)
+        if aside is not None and aside.entry.owner:
             raise NameTaken(aside.entry)  # `Home` stores it in the tree of the owner.
         now = self.now()
         entry = Entry(
@@ -284,7 +330,7 @@ class UploadTree(WritableTree):
             sizes.append((aside.folder, 0))
         recent = add_to_recent(entry, now)
         operations += [
-            IfVersion(TREE, tree_version),
+            IfVersion(TREE, reading.tree_version),
             *uploaded.publish_operations(),
             *file.operations,
             *self._uploads.put(upload_id, recent.value),
@@ -322,9 +368,8 @@ class UploadTree(WritableTree):
             *add_to_used(-replaced.size),
         ]
 
-    async def _choose_name(self, file: NewFile) -> tuple[str, Entry | None]:
+    async def _choose_name(self, file: NewFile, existing: Entry | None) -> tuple[str, Entry | None]:
         """Return the name for a new file, and the file that it replaces. Raises NameTaken, Changed."""
-        existing = await self.find(file.folder_id, file.name)
         if existing is None:
             return file.name, None
         if file.keep_both:

@@ -106,6 +106,12 @@ class Quotas:
         parts, quota = await both(self._parts(owner), self._quota(owner))
         return self._usage(parts, quota)
 
+    async def room(self, owner: str) -> Usage:
+        """Return the usage, to decide what fits. Without a quota its parts are not read, and are 0."""
+        quota = await self._quota(owner)
+        parts = await self._parts(owner) if quota else {each.name: 0 for each in self._counted}
+        return self._usage(parts, quota)
+
     async def check(self, owner: str, size_bytes: int = 0) -> None:
         """Raise QuotaExceeded if the owner cannot add so much, see `Usage.can_store`."""
         (await self.usage(owner)).check(size_bytes)

@@ -6,13 +6,14 @@ their ids.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from attrs import evolve
 
 from penncloud.services.backups.restore import get_restore_id
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.locks import Path
 from penncloud.services.files.entries import ROOT, Entry, NameTaken, NoSuchEntry
 from penncloud.services.files.favourites import is_shared
@@ -128,24 +129,45 @@ class SyncedFiles(DavFiles):
     async def prepare(self, resources: Sequence[File], names: frozenset[str]) -> Sequence[File]:
         if not self._is_prepared:
             self._is_prepared = True
-            if _SHARE_TYPES in names:
-                shares = self.cloud.files.shares(self.user)
-                self.shared_ids = {
-                    WITH_USER: {grant.entry_id for grant in await shares.grants()},
-                    BY_LINK: {link.entry_id for link in await shares.links()},
-                }
-            if _FINGERPRINT in names:
-                self.restore_id = await get_restore_id(self.cloud.table)
+            reads = {_SHARE_TYPES: self._read_shared_ids, _FINGERPRINT: self._read_restore_id}
+            wanted = [read() for name, read in reads.items() if name in names]
+            if wanted:
+                return (await both(super().prepare(resources, names), gather(wanted)))[0]
         return await super().prepare(resources, names)
 
+    async def _read_shared_ids(self) -> None:
+        shares = self.cloud.files.shares(self.user)
+        grants, links = await both(shares.grants(), shares.links())
+        self.shared_ids = {
+            WITH_USER: {grant.entry_id for grant in grants},
+            BY_LINK: {link.entry_id for link in links},
+        }
+
+    async def _read_restore_id(self) -> None:
+        self.restore_id = await get_restore_id(self.cloud.table)
+
     async def target(self, path: Path) -> Target[File] | None:
-        if self.request.method == b"PUT":
+        return await self._with_parents(super().target, path)
+
+    async def target_for_content(self, path: Path) -> Target[File] | None:
+        return await self._with_parents(super().target_for_content, path)
+
+    async def _with_parents(
+        self, find: Callable[[Path], Awaitable[Target[File] | None]], path: Path
+    ) -> Target[File] | None:
+        target = await find(path)
+        if target is None and self.request.method == b"PUT" and self._wants_parents:
             await self.create_parents(path)
-        return await super().target(path)
+            return await find(path)
+        return target
+
+    @property
+    def _wants_parents(self) -> bool:
+        return self.request.getHeader("x-nc-webdav-auto-mkcol") == "1"
 
     async def create_parents(self, path: Path) -> None:
         """Create the missing folders above an uploaded file, if the client asks for that."""
-        if self.request.getHeader("x-nc-webdav-auto-mkcol") != "1":
+        if not self._wants_parents:
             return
         folder_id = ROOT
         for depth, name in enumerate(path[:-1], 1):

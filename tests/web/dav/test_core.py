@@ -2,8 +2,8 @@
 
 from types import SimpleNamespace
 
-from penncloud.services.base.blobs import INLINE_BYTES
 from penncloud.web import server
+from penncloud.web.dav.core.changes import SMALL_BYTES
 from penncloud.web.dav.core.server import WebDav, reports
 from tests.web.dav.client import DAV, LOCK, DavCase, properties, proppatch, statuses
 from tests.web.dav.memory_tree import find_word, notes_tree
@@ -28,7 +28,7 @@ class NotesCase(DavCase):
 
 class CoreTests(NotesCase):
     async def test_content_is_stored_in_the_tree_and_not_in_the_files(self):
-        large = b"x" * (INLINE_BYTES + 1)
+        large = b"x" * (SMALL_BYTES + 1)
         await self.check(204, "PUT", f"{NOTES}/work/a", large)
         self.assertEqual(self.stored["ann"]["work", "a"].text, large)
         self.assertEqual((await self.check(200, "GET", f"{NOTES}/work/a")).body, large)

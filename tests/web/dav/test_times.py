@@ -82,7 +82,7 @@ class TimeTests(ClientCase):
         self.assertEqual(answer.header("x-oc-mtime"), "")
 
     async def test_headers_of_each_method(self):
-        for name, content in (("small", b"x"), ("large", bytes(10_000))):
+        for name, content in (("small", b"x"), ("large", bytes(100_000))):
             await self.check_kept("PUT", f"{FILES}/{name}", content, result=f"{FILES}/{name}")
         await self.check_kept("MKCOL", f"{FILES}/made", result=f"{FILES}/made")
         await self.put("file", b"x")

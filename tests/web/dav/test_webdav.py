@@ -148,7 +148,7 @@ class FileTests(DavCase):
         for name in ("get", "scan", "mutate"):
             self._count(name, calls)
         await self.check(201, "PUT", "/dav/a/x", b"x")
-        self.assertEqual(calls, {"get": 16, "mutate": 1})
+        self.assertEqual(calls, {"get": 8, "mutate": 1})
         self.assertEqual((await self.check(200, "GET", "/dav/a/x")).body, b"x")
 
     def _count(self, name: str, calls: Counter[str]) -> None:

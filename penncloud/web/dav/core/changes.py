@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Any
+from typing import Any, Final
 
-from penncloud.services.base.blobs import INLINE_BYTES
-from penncloud.services.base.concurrency import both
 from penncloud.services.base.locks import is_below
 from penncloud.web.core.conditions import check_conditions
 from penncloud.web.core.errors import WebError
@@ -14,13 +12,15 @@ from penncloud.web.dav.core.call import Call, respond
 from penncloud.web.dav.core.errors import not_allowed
 from penncloud.web.dav.core.resources import Resource, Target
 
+# A content up to this size is received first, so that everything has to be checked only once.
+SMALL_BYTES: Final = 64 * 1024
+
 
 async def put(call: Call) -> bytes:
     request = call.request
     if request.getHeader("content-range") is not None:
         raise WebError(400, "Only whole files can be uploaded.")
-    # A small content is received first, so that everything has to be checked only once.
-    small = await request.load_small(INLINE_BYTES)
+    small = await request.load_small(SMALL_BYTES)
     if small is not None:
         # The resource or its locks can have changed while the content arrived.
         await call.check_if_header()
@@ -36,14 +36,19 @@ async def put(call: Call) -> bytes:
         content = pieces(target) if small is None else small
         return call.tree.write(target, content, overwrite=overwrite)
 
-    return await store(call, write)
+    return await store(call, write, has_content=small is not None)
 
 
-async def store(call: Call, write: Callable[[Target[Any], bool], Awaitable[Resource]]) -> bytes:
+async def store(
+    call: Call,
+    write: Callable[[Target[Any], bool], Awaitable[Resource]],
+    *,
+    has_content: bool = False,
+) -> bytes:
     """Check what PUT checks, and respond. `write` gets `target` and `overwrite` of `ResourceTree.write`."""
     if not call.path:
         raise not_allowed("A folder cannot be replaced by a file.")
-    target, _ = await both(call.target(call.path), call.locks_for(call.path))
+    target = await call.target(call.path, has_content=has_content)
     if target.existing is not None and target.existing.is_collection:
         raise not_allowed("A folder cannot be replaced by a file.")
     check_conditions(call.request, target.existing)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from typing import Any, Final
 
-from penncloud.services.base.concurrency import gather
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.locks import Lock, Path
 from penncloud.web.core.errors import ClientGone
 from penncloud.web.dav.core.call import Call
@@ -50,9 +50,17 @@ async def propfind(call: Call) -> None:
     # Without the header, the RFC recommends infinity. Clients that omit it expect one level, as in Nextcloud.
     depth = call.depth("1")
     top = await call.resource()
-    await listing.add([top])
-    if top.is_collection and depth != "0":
+    if not top.is_collection or depth == "0":
+        await listing.add([top])
+    else:
         pages = below(call.tree, top, is_deep=False) if depth == "1" else _counted(call.tree, top)
+
+        async def first_page() -> Sequence[Resource]:
+            return await anext(pages)
+
+        # Not before `top` is read: a sync client would keep an ETag that is newer than the members.
+        _, page = await both(listing.add([top]), first_page())
+        await listing.add(page)
         async for page in pages:
             await listing.add(page)
     await listing.stream.finish()

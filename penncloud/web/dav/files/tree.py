@@ -7,6 +7,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import cached_property
 from typing import Any, Final
 
+from attrs import frozen
+
 from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.base.locks import Locks, Path
 from penncloud.services.cloud import Cloud
@@ -15,16 +17,19 @@ from penncloud.services.files.entries import (
     Changed,
     Entry,
     FilesError,
-    Folder,
     IntoItself,
+    Kind,
     NameTaken,
     NoSuchEntry,
     ReadOnly,
     SharedEntry,
     TooManyProperties,
+    if_exists,
 )
 from penncloud.services.files.favourites import FAVOURITE, Favourites
 from penncloud.services.files.file_tree import Item
+from penncloud.services.files.home import Slot
+from penncloud.services.files.uploads import Reading
 from penncloud.services.identity.quotas import Usage
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
@@ -48,6 +53,18 @@ from penncloud.web.files import aborted_on_error, send_content
 # Entries of a folder that are read at a time.
 _PAGE_ENTRIES: Final = 500
 _BOOLEANS: Final = {"1": True, "true": True, "0": False, "false": False, "": False}
+
+
+@frozen
+class _FileTarget(Target[File]):
+    reading: Reading | None = None
+
+
+def _target(path: Path, slot: Slot | None) -> _FileTarget | None:
+    if slot is None:
+        return None
+    existing = None if slot.existing is None else File.at(path, slot.existing)
+    return _FileTarget(path, slot.folder.id, existing, slot.is_own, slot.reading)
 
 
 class DavFiles(ResourceTree[File]):
@@ -75,17 +92,18 @@ class DavFiles(ResourceTree[File]):
     # Reading
 
     async def lookup(self, path: Path) -> File:
-        return File.at(path, await self.home.lookup(path))
+        likely: Kind | None = None
+        if self.request.method in (b"GET", b"HEAD"):
+            likely = "file"
+        elif self.request.getHeader("depth") == "1":
+            likely = "folder"
+        return File.at(path, await self.home.lookup(path, likely))
 
     async def target(self, path: Path) -> Target[File] | None:
-        try:
-            folder = await self.home.resolve(path[:-1])
-        except NoSuchEntry:
-            return None
-        if not isinstance(folder, Folder):
-            return None
-        existing = await self.home.find(folder.id, path[-1])
-        return Target(path, folder.id, None if existing is None else File.at(path, existing))
+        return _target(path, await if_exists(self.home.slot(path)))
+
+    async def target_for_content(self, path: Path) -> Target[File] | None:
+        return _target(path, await if_exists(self.home.slot_for_content(path)))
 
     async def members(self, collection: File, cursor: str | None) -> tuple[list[File], str | None]:
         page = await self.home.list(collection.entry.id, cursor, _PAGE_ENTRIES)
@@ -136,7 +154,10 @@ class DavFiles(ResourceTree[File]):
             if isinstance(content, bytes):
                 checksum.update(content)
                 checksum.check()
-                return await self.home.create_file(folder_id, name, content, **options)
+                reading = target.reading if isinstance(target, _FileTarget) else None
+                return await self.home.create_file(
+                    folder_id, name, content, reading=reading, **options
+                )
             size_bytes = self.request.body.length or 0
             upload = await self.home.upload(folder_id, name, size_bytes=size_bytes, **options)
             with aborted_on_error(upload):
