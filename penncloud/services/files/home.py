@@ -28,7 +28,7 @@ from penncloud.services.files.entries import (
     NotOwner,
     clean_name,
 )
-from penncloud.services.files.file_tree import BatchResult, Item
+from penncloud.services.files.file_tree import BatchResult, FileTree, Item
 from penncloud.services.files.places import SEPARATOR, Place, Places
 from penncloud.services.files.restored_folders import reunite
 from penncloud.services.files.transfers import Transfers
@@ -99,12 +99,11 @@ class Home(Transfers):
     async def root(self) -> Entry:
         """Return the root with its total size, and an ETag that includes everything shared with the user.
 
-        This takes two reads, and more only if something is shared. `lookup` also returns its time.
+        This takes two reads, and a few for each owner who shares something. `lookup` also returns its time.
         """
-        root, shared = await both(self._own.root(), self._shared_entries())
-        if not shared:
+        root, etags = await both(self._own.root(), self._shared_etags())
+        if not etags:
             return root
-        etags = [entry.etag for entry in shared]
         digest = hashlib.sha256(repr((root.tree_version, etags)).encode()).digest()
         return msgspec.structs.replace(root, tree_version=int.from_bytes(digest[:7], "big"))
 
@@ -507,6 +506,28 @@ class Home(Transfers):
         except NoSuchEntry:
             return None
         return self._renamed(place, await place.tree.with_size(entry), [mounted.name])
+
+    async def _shared_etags(self) -> Sequence[str]:
+        """Return the ETags of everything that is shared with the user, as the user sees them."""
+
+        async def find(tree: FileTree, entry_id: str) -> str:
+            try:
+                _, entry = await tree.find_id(entry_id)
+            except NoSuchEntry:
+                return ""
+            return Place(tree, entry_id, entry_id).seen(await tree.with_size(entry)).etag
+
+        async def read(owner: str, entry_ids: Sequence[str]) -> dict[str, str]:
+            readable = await self._trees.shares(owner).readable(entry_ids, self._user)
+            tree = self._trees.tree(owner)
+            return await self._trees.shared_etags.read(tree, list(readable), partial(find, tree))
+
+        by_owner = defaultdict(list)
+        for entry_id, owner in (await self._own.mounts()).items():
+            by_owner[owner].append(entry_id)
+        found = await gather(read(*each) for each in by_owner.items())
+        by_id = sorted(each for etags in found for each in etags.items())
+        return [etag for _, etag in by_id if etag]
 
     async def _shared_entries(self) -> Sequence[Entry]:
         """Return everything that is shared with the user."""

@@ -16,7 +16,7 @@ from itertools import pairwise
 from typing import Final
 
 import msgspec
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.files.entries import (
@@ -95,6 +95,18 @@ class TrashPage:
 
     entries: tuple[TrashedEntry, ...]
     cursor: str | None
+
+
+@frozen
+class _Detached:
+    """A folder whose contents are being deleted: the column and version of its mark, and where to go on.
+
+    A scan from the beginning would step over all entries that have been deleted so far.
+    """
+
+    mark: bytes
+    version: int
+    cursor: str | None = None
 
 
 def move_to_trash(
@@ -252,9 +264,17 @@ class Trash:
         """Delete the contents of folders that were deleted permanently. Return whether all are gone."""
         # Conflict: another server is cleaning up the same folder.
         with contextlib.suppress(Conflict):
+            # The last one is next, so this has at most one batch of folders for each level.
+            begun: list[_Detached] = []
+            position = DETACHED
             for _ in range(_MAX_CLEAN_UP_BATCHES):
-                if not await self._delete_contents():
-                    return True
+                if not begun:
+                    mark = await self._next_mark(position)
+                    if mark is None:
+                        return True
+                    position = after(mark.col)
+                    begun.append(_Detached(mark.col, mark.version))
+                begun += await self._delete_contents(begun.pop())
         return False
 
     async def delete_all(self, *, with_tree: bool) -> None:
@@ -345,15 +365,19 @@ class Trash:
             with contextlib.suppress(Conflict):
                 await self._tree.mutate(delete_version(entry.id, version, self._blobs))
 
-    async def _delete_contents(self) -> bool:
-        """Delete some entries of a detached folder. Return whether there was one. Raises Conflict."""
-        marks = await self._table.scan(self._row, DETACHED, prefix_stop(DETACHED), limit=1)
-        if not marks.cells:
-            return False
-        mark = marks.cells[0]
-        folder_id = mark.col.removeprefix(DETACHED).decode()
-        contents = await self._tree.list(folder_id, limit=_DELETED_AT_ONCE)
-        operations: list[SubOperation] = [IfVersion(mark.col, mark.version)]
+    async def _next_mark(self, position: bytes) -> Cell | None:
+        """Return the mark of a detached folder, if possible from this column on."""
+        for start in dict.fromkeys((position, DETACHED)):
+            marks = await self._table.scan(self._row, start, prefix_stop(DETACHED), limit=1)
+            if marks.cells:
+                return marks.cells[0]
+        return None
+
+    async def _delete_contents(self, folder: _Detached) -> list[_Detached]:
+        """Delete some entries of a folder. Return its rest and the detached subfolders. Raises Conflict."""
+        folder_id = folder.mark.removeprefix(DETACHED).decode()
+        contents = await self._tree.list(folder_id, folder.cursor, _DELETED_AT_ONCE)
+        operations: list[SubOperation] = [IfVersion(folder.mark, folder.version)]
         for entry in contents.entries:
             await self._delete_versions(entry)
             operations += [
@@ -365,9 +389,14 @@ class Trash:
                 counter = size_column(folder_id, entry.name)
                 operations += [DeleteCell(counter), DeleteCell(time_column(counter))]
         if contents.cursor is None:
-            operations.append(DeleteCell(mark.col))
-        await self._tree.mutate(operations)
-        return True
+            operations.append(DeleteCell(folder.mark))
+        version = (await self._tree.mutate(operations)).version
+        rest = [] if contents.cursor is None else [evolve(folder, cursor=contents.cursor)]
+        return rest + [
+            _Detached(DETACHED + entry.id.encode(), version)
+            for entry in contents.entries
+            if entry.is_folder and not entry.owner
+        ]
 
 
 def _column(trash_id: str) -> bytes:

@@ -7,6 +7,7 @@ from penncloud.services.base.locks import Locks, Path
 from penncloud.services.common import Common
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.name_search import NameSearch
+from penncloud.services.files.shared_etags import SharedEtags
 from penncloud.services.files.shares import OpenLink, Shares, open_link
 from penncloud.services.files.tree import files_row
 
@@ -20,6 +21,7 @@ class Trees:
         self.environment = common.environment
         self.blobs = Blobs(self.table, self.environment)
         self.names = NameSearch(self.environment.run_in_thread)
+        self.shared_etags = SharedEtags()
 
     def tree(self, owner: str, actor: str = "") -> FileTree:
         """Return the files that belong to an owner. `actor` is who changes them, if that is somebody else."""

@@ -37,6 +37,8 @@ GRANT_ROWS: Final = RowKind(
     },
 )
 _GROUP: Final = "@"
+# For so few items, that is cheaper than reading all grants of their owner.
+_CHECKED_SINGLY: Final = 2
 
 
 class CannotGrant(PennCloudError):
@@ -103,6 +105,26 @@ class Grants:
         if account is not None:
             return Right.NONE if account.disabled else granted
         return Right.EDIT if user in await group_members(self._table, owner) else granted
+
+    async def readable(self, feature: str, owner: str, items: Sequence[str], user: str) -> set[str]:
+        """Return the items for which `right` gives at least `READ`. More items take no more reads."""
+        if user == owner or len(items) <= _CHECKED_SINGLY:
+            rights = await gather(self.right(feature, owner, item, user) for item in items)
+            return {item for item, right in zip(items, rights, strict=True) if right}
+        wanted = set(items)
+        given, account = await both(self.given(feature, owner), self._accounts.get(owner))
+        if account is None and user in await group_members(self._table, owner):
+            return wanted
+        if account is not None and account.disabled:
+            return set()
+        grants = [each for each in given if each.item in wanted]
+        groups = sorted({each.grantee for each in grants if each.is_group})
+        members = await gather(group_members(self._table, group) for group in groups)
+        names = {
+            _GROUP + group for group, users in zip(groups, members, strict=True) if user in users
+        }
+        names.add(user)
+        return {each.item for each in grants if _stored_name(each) in names}
 
     async def granted(self, feature: str, owner: str, item: str, user: str) -> Right:
         """Return the best right in the grants to a user and to the user's groups. Access needs `right`."""

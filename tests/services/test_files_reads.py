@@ -1,0 +1,138 @@
+"""What polling the root and purging a folder cost at two sizes."""
+
+from penncloud.services.files.entries import ROOT
+from penncloud.services.files.file_tree import Item
+from penncloud.store.table import DeleteCell
+from tests.harness.clouds import cloud_on
+from tests.services.files_case import ROW, FilesCase
+from tests.services.unreliable_table import UnreliableTable
+
+
+class RootEtagTests(FilesCase):
+    """`ann` shares folders with `bob`."""
+
+    def setUp(self):
+        super().setUp()
+        self.cloud = self.world.cloud
+        for name in ("ann", "bob", "carl"):
+            self.run_now(self.cloud.accounts.create(name, "a good password"))
+        self.run_now(self.cloud.groups.create("team"))
+        self.run_now(self.cloud.groups.add("team", "bob"))
+        self.shares = self.world.files.shares("ann")
+        self.bob = self.world.files.home("bob")
+        self.top = self.run_now(self.home.create_folder(ROOT, "top"))
+        self.shared = []
+        self.share(4)
+
+    def share(self, count):
+        """Share more folders, every second one through the group."""
+        for number in range(len(self.shared), len(self.shared) + count):
+            folder = self.run_now(self.home.create_folder(self.top.id, str(number)))
+            name = "team" if number % 2 else "bob"
+            self.run_now(self.shares.share(folder, name, can_edit=False, is_group=name == "team"))
+            self.shared.append(folder)
+
+    def etag(self):
+        """Return the ETag of bob's root. A server that has not read it before must give the same."""
+        etag = self.run_now(self.bob.root()).etag
+        other = cloud_on(self.world.table, self.world.environment).files.home("bob")
+        self.assertEqual(etag, self.run_now(other.root()).etag)
+        return etag
+
+    def test_more_shares_take_no_more_reads(self):
+        reads = []
+        for name in ("get", "scan"):
+            method = getattr(UnreliableTable, name)
+            self.patch(
+                UnreliableTable, name, lambda *a, f=method, **k: reads.append(a) or f(*a, **k)
+            )
+        for added in (0, 36):
+            self.share(added)
+            self.etag()
+            reads.clear()
+            self.run_now(self.bob.root())
+            self.assertEqual(len(reads), 6)
+
+    def test_changes_of_contents_and_rights_change_it(self):
+        first, second, third, _ = self.shared
+        # Revoking a grant leaves the mount, as a server does that fails in between.
+        changes = [
+            lambda: self.home.create_file(first.id, "f", b"1"),
+            lambda: self.home.create_file(second.id, "f", b"1"),
+            lambda: self.cloud.accounts.set_enabled("ann", False),
+            lambda: self.cloud.accounts.set_enabled("ann", True),
+            lambda: self.cloud.grants.revoke("files", "ann", third.id, "bob"),
+            lambda: self.cloud.grants.revoke("files", "ann", second.id, "team"),
+            lambda: self.cloud.groups.remove("team", "bob"),
+            lambda: self.home.delete([Item(ROOT, "top")]),
+        ]
+        for number, change in enumerate(changes):
+            before = self.etag()
+            self.run_now(change())
+            self.assertNotEqual(self.etag(), before, number)
+
+    def test_changes_that_bob_cannot_see_leave_it(self):
+        first = self.shared[0]
+        self.run_now(self.shares.share(first, "carl", can_edit=True))
+        self.run_now(self.cloud.grants.revoke("files", "ann", first.id, "bob"))
+        before = self.etag()
+        self.run_now(self.home.create_file(self.top.id, "f", b"1"))
+        self.run_now(self.home.create_file(first.id, "f", b"1"))
+        self.assertEqual(self.etag(), before)
+
+    def test_many_items_have_the_rights_of_single_ones(self):
+        grants, items = self.cloud.grants, ["a", "b", "c", "d"]
+        for owner in ("ann", "team"):
+            self.run_now(grants.give("files", owner, "a", "carl", can_edit=True))
+        self.run_now(grants.give("files", "ann", "b", "team", can_edit=False))
+        for owner in ("ann", "team", "nobody"):
+            for user in ("ann", "bob", "carl"):
+                singly = {i for i in items if self.run_now(grants.right("files", owner, i, user))}
+                self.assertEqual(self.run_now(grants.readable("files", owner, items, user)), singly)
+
+
+class PurgeTests(FilesCase):
+    def purge(self, files, folders):
+        """Purge a folder with so many entries. Return over how many deleted cells the scans have stepped."""
+        top = self.run_now(self.home.create_folder(ROOT, "top"))
+        for number in range(files):
+            self.run_now(self.home.create_file(top.id, f"file {number}", b"1"))
+        for number in range(folders):
+            folder = self.run_now(self.home.create_folder(top.id, f"folder {number}"))
+            self.run_now(self.home.create_file(folder.id, "file", b"1"))
+        self.run_now(self.home.delete([Item(ROOT, "top")]))
+        self.run_now(self.home.trash.empty())
+        deleted, stepped = set(), []
+        mutate, scan = UnreliableTable.mutate, UnreliableTable.scan
+
+        def recording_mutate(table, row, operations, **options):
+            deleted.update(each.col for each in operations if isinstance(each, DeleteCell))
+            return mutate(table, row, operations, **options)
+
+        async def counting_scan(table, row, start, stop, **options):
+            page = await scan(table, row, start, stop, **options)
+            end = page.cells[-1].col if page.more else stop
+            stepped.extend(column for column in deleted if start <= column < end)
+            return page
+
+        patches = [
+            self.patch(UnreliableTable, "mutate", recording_mutate),
+            self.patch(UnreliableTable, "scan", counting_scan),
+        ]
+        self.assertTrue(self.run_now(self.home.trash.delete_detached()))
+        for patch in patches:
+            patch.restore()
+        columns = self.world.table.columns(ROW)
+        self.assertFalse(
+            [c for c in columns if c.startswith((b"e/", b"n/", b"size/", b"detached"))]
+        )
+        self.assertEqual(self.run_now(self.home.usage(ROOT)).total, 0)
+        return len(stepped)
+
+    def test_files(self):
+        for count in (100, 400):
+            self.assertLessEqual(self.purge(count, 0), 2)
+
+    def test_folders(self):
+        for count in (50, 200):
+            self.assertLessEqual(self.purge(0, count), 2 * (count + 1))
