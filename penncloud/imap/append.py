@@ -37,7 +37,7 @@ class AppendCommand:
             raise BadCommand("missing message")
         check_keywords(frozenset(), flags)
         status = await find_folder_by_name(self._mailbox, name, "TRYCREATE")
-        await check_added_messages(self._mailbox, status.folder.id, flags)
+        await check_added_messages(self._context.listings, self._mailbox, status, flags)
         if literal.remaining > self._context.max_message_bytes:
             limit = self._context.max_message_bytes
             raise Refused(f"[TOOBIG] The message is larger than {limit} bytes")

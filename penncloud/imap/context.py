@@ -9,6 +9,7 @@ from penncloud.imap.syntax import Refused
 from penncloud.platform.config import Imap
 from penncloud.services.cloud import Cloud
 from penncloud.services.mail.folders import same_name
+from penncloud.services.mail.listings import Listings
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_reader import FolderStatus
 
@@ -22,6 +23,7 @@ class ImapContext:
         self.quotas = cloud.quotas
         self.mail = cloud.mail
         self.reader = MessageReader(cloud.environment, cloud.mail.bodies)
+        self.listings = Listings()
         self.max_message_bytes = cloud.cluster.max_message_bytes
         self.config = config
         self.certificate = certificate

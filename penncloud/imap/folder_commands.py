@@ -186,18 +186,25 @@ class FolderCommands:
                 [message_size(entry) async for _, entry in self.mailbox.entries(folder_id)]
             )
         if "DELETED" in items or "DELETED-STORAGE" in items:
-            flags = self.mailbox.flags(folder_id)
-            deleted = [each.uid async for each in flags if "\\Deleted" in each.flags]
+            listing = await self._context.listings.read(self.mailbox, status)
+            deleted = listing.by_flag.get("\\Deleted", ())
             sizes = [entry.size async for _, entry in self.mailbox.messages(folder_id, deleted)]
             values["DELETED"] = len(deleted)
             values["DELETED-STORAGE"] = _kibibytes(sum(sizes))  # RFC 9208, 4.1.4
         if "HIGHESTMODSEQ" in items:
             self._connection.enabled.add("CONDSTORE")  # RFC 7162, 3.1
         if "RECENT" in items:
-            recent = self.mailbox.flags(folder_id, status.listed_uid + 1)
-            values["RECENT"] = len([each async for each in recent])
+            values["RECENT"] = await self._count_recent(status)
         text = " ".join(f"{item} {values[item]}" for item in items)
         await self._connection.say(b"* STATUS %b (%b)" % (self._format_name(name), text.encode()))
+
+    async def _count_recent(self, status: FolderStatus) -> int:
+        if not status.listed_uid:
+            return status.messages
+        if status.listed_uid >= status.last_uid:
+            return 0
+        recent = self.mailbox.flags(status.folder.id, status.listed_uid + 1)
+        return len([each async for each in recent])
 
     # -- quotas -------------------------------------------------------------------------------------
 

@@ -10,7 +10,8 @@ from collections.abc import Set
 from typing import Final
 
 from penncloud.imap.syntax import SYSTEM_FLAGS, Refused
-from penncloud.services.mail.mailbox_reader import MailboxReader
+from penncloud.services.mail.listings import Listings
+from penncloud.services.mail.mailbox_reader import FIRST_FLAGS_PAGE, FolderStatus, MailboxReader
 
 MAX_KEYWORD_CHARS: Final = 255
 MAX_PER_MESSAGE: Final = 128
@@ -39,21 +40,23 @@ def check_folder_keywords(in_use: Set[str], flags: Set[str]) -> None:
         raise Refused(f"[LIMIT] A mailbox can have at most {MAX_PER_FOLDER} different keywords")
 
 
-async def check_added_messages(mailbox: MailboxReader, folder_id: str, flags: Set[str]) -> None:
-    """Raise Refused unless a folder can take messages that have these flags together.
-
-    The folder is read only until it has shown all their keywords, the newest messages first.
-    """
-    in_use, missing = set(SYSTEM_FLAGS), _added(SYSTEM_FLAGS, flags)
+async def check_added_messages(
+    listings: Listings, mailbox: MailboxReader, status: FolderStatus, flags: Set[str]
+) -> None:
+    """Raise Refused unless a folder can take messages that have these flags together."""
+    missing, count = _added(SYSTEM_FLAGS, flags), 0
     if not missing:
         return
-    async for each in mailbox.newest_flags(folder_id):
-        if not each <= in_use:
-            in_use |= each
-            missing.difference_update(map(str.lower, each))
-            if not missing:
-                return
-    check_folder_keywords(in_use, flags)
+    # The newest messages often have all these keywords, and the server may have no listing of the folder.
+    async for each in mailbox.newest_flags(status.folder.id):
+        missing.difference_update(map(str.lower, each.flags))
+        if not missing:
+            return
+        count += 1
+        if count == FIRST_FLAGS_PAGE:
+            break
+    listing = await listings.read(mailbox, status)
+    check_folder_keywords(SYSTEM_FLAGS.union(listing.by_flag), flags)
 
 
 def room_in_folder(in_use: Set[str]) -> int:

@@ -25,7 +25,6 @@ from penncloud.imap.syntax import (
     Refused,
     SequenceSet,
     format_sequence_set,
-    is_in_ranges,
     resolve_sequence_set,
 )
 from penncloud.platform.errors import PennCloudError
@@ -126,14 +125,7 @@ class MessageCommands:
         """Report what has changed since the client last opened the folder (RFC 7162, 3.2.5)."""
         await self.report_deleted(state.modseq, state.uids)
         known = resolve_sequence_set(state.uids, self.selected.last_uid)
-        flags = self.selected.mailbox.flags(self.selected.id)
-        await self.report_flags(
-            [
-                each
-                async for each in flags
-                if each.modseq > state.modseq and is_in_ranges(each.uid, known)
-            ]
-        )
+        await self.report_flags(await self.selected.changed_since(state.modseq, known))
 
     async def report_flags(
         self, changed: Sequence[MessageFlags], *, with_uid: bool = False
@@ -158,7 +150,7 @@ class MessageCommands:
 
     async def _expunge(self, command: Command) -> str | None:
         self._check_writable()
-        uids = self._parse_uids(command) if command.by_uid else list(self.selected.uids)
+        uids = self._parse_uids(command) if command.by_uid else self.selected.uids
         command.arguments.end()
         await self.delete_marked(uids)
         return await self._report_removal()
@@ -173,13 +165,10 @@ class MessageCommands:
         await self.report_changes()
         return text
 
-    async def delete_marked(self, uids: Iterable[int]) -> None:
+    async def delete_marked(self, uids: Sequence[int]) -> None:
         """Delete those of the messages that have the flag \\Deleted."""
         selected = self.selected
-        flags = await selected.mailbox.flags_of(selected.id, uids)
-        await selected.mailbox.delete(
-            selected.id, [each.uid for each in flags if DELETED in each.flags]
-        )
+        await selected.mailbox.delete(selected.id, await selected.with_flag(uids, DELETED))
 
     async def _store(self, command: Command) -> str | None:
         self._check_writable()
@@ -269,7 +258,7 @@ class MessageCommands:
         if status.folder.id != selected.id:
             found = await selected.mailbox.flags_of(selected.id, uids)
             flags = {flag for each in found for flag in each.flags}
-            await check_added_messages(selected.mailbox, status.folder.id, flags)
+            await check_added_messages(self._context.listings, selected.mailbox, status, flags)
         return uids, status.folder
 
     # -- fetch --------------------------------------------------------------------------------------
@@ -290,11 +279,12 @@ class MessageCommands:
                 raise BadCommand("VANISHED needs UID FETCH, CHANGEDSINCE and ENABLE QRESYNC")
             if not isinstance(messages, str):  # `$` does not contain deleted messages.
                 await self.report_deleted(changed_since, messages)
-        uids = self.selected.find(messages, are_uids=command.by_uid)
-        if changed_since is not None:
+        if changed_since is None:
+            uids = self.selected.find(messages, are_uids=command.by_uid)
+        else:
             items.append(Item("MODSEQ"))
-            flags = await self.selected.mailbox.flags_of(self.selected.id, uids)
-            uids = [each.uid for each in flags if each.modseq > changed_since]
+            ranges = self.selected.uid_ranges(messages, are_uids=command.by_uid)
+            uids = [each.uid for each in await self.selected.changed_since(changed_since, ranges)]
         if Item("MODSEQ") in items:
             self._connection.enabled.add("CONDSTORE")
         has_condstore = "CONDSTORE" in self._connection.enabled

@@ -3,12 +3,15 @@
 Reading flags is cheap, reading the list of a mailbox takes longer, and reading messages much longer. So a
 key is evaluated with what is known about a message: it returns None if more has to be read to decide. If
 many messages would have to be read, the search index tells which of them contain a text.
+
+Only the messages in the scope of the keys are evaluated, see `search_scope`.
 """
 
 from __future__ import annotations
 
 import operator
 import re
+from calendar import timegm
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Sequence
 from datetime import UTC, date, datetime
 from typing import Final
@@ -17,16 +20,28 @@ from attrs import define, evolve, field, frozen
 
 from penncloud.imap.connection import ConnectionLost
 from penncloud.imap.fetch import MessageReader, message_size
+from penncloud.imap.search_scope import (
+    EVERYTHING,
+    ChangedAfter,
+    InAll,
+    InAny,
+    InField,
+    InRanges,
+    Narrowing,
+    Received,
+    Scope,
+    WithFlag,
+)
 from penncloud.imap.selected import SelectedFolder
-from penncloud.imap.syntax import MAX_DEPTH, Arguments, BadCommand, Refused, is_in_ranges
+from penncloud.imap.syntax import MAX_DEPTH, Arguments, BadCommand, Ranges, Refused, is_in_ranges
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.folding import fold
 from penncloud.services.mail import mime
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.headers import MAX_HEADER_BYTES, Headers, parse_headers
-from penncloud.services.mail.mailbox_cells import Entry, added_fields
-from penncloud.services.mail.mailbox_reader import MessageFlags
+from penncloud.services.mail.mailbox_cells import MAX_MS, Entry, added_fields
+from penncloud.services.mail.mailbox_reader import MessageFlags, batches
 from penncloud.services.mail.search.conditions import all_true, any_true
 from penncloud.services.mail.search.dates import sent_day
 from penncloud.services.mail.search.index import MailIndex, in_batches
@@ -35,6 +50,7 @@ from penncloud.services.mail.search.texts import (
     MessageTexts,
     field_values,
     header_lines,
+    is_indexed_whole,
     listed_headers,
     read_texts,
 )
@@ -49,6 +65,7 @@ _BATCH: Final = 1000
 # In smaller folders, reading all messages is faster than reading the index.
 _MAX_WITHOUT_INDEX: Final = 50
 
+_DAY_S: Final = 86_400
 _MAX_DATE_CHARS: Final = 200
 _ADDRESS_FIELDS: Final = ("from", "to", "cc", "bcc")
 _SPACES: Final = re.compile(r"\s+")
@@ -94,22 +111,33 @@ class Candidate:
         return self.listed
 
 
-Key = Callable[[Candidate], bool | None]
+@frozen
+class Key:
+    """Tells whether a message matches, or None if more has to be read. All that match are in `scope`."""
+
+    matches: Callable[[Candidate], bool | None]
+    scope: Scope = EVERYTHING
 
 
 @frozen
 class Search:
-    """The keys of a SEARCH command, and the texts that they look for, see `IndexedMessages`."""
+    """The keys of a SEARCH command, and the texts that they look for, see `IndexedMessages`.
+
+    `field_texts` are those in header fields that entries do not have.
+    """
 
     key: Key
     texts: Sequence[Text]
+    field_texts: Sequence[Text]
     has_modseq: bool  # RFC 7162, 3.1.6
 
 
 def parse_search(arguments: Arguments, selected: SelectedFolder) -> Search:
     """Read the keys of a SEARCH command, up to its end. Raises BadCommand, Refused."""
     parser = _Parser(arguments, selected)
-    return Search(parser.all_keys(), parser.texts, parser.has_modseq)
+    return Search(
+        parser.all_keys(), parser.texts, parser.field_texts[:_MAX_TEXTS], parser.has_modseq
+    )
 
 
 @define
@@ -117,6 +145,7 @@ class _Parser:
     _arguments: Arguments
     _selected: SelectedFolder
     texts: list[Text] = field(factory=list, init=False)
+    field_texts: list[Text] = field(factory=list, init=False)
     has_modseq: bool = field(default=False, init=False)
     _count: int = field(default=0, init=False)
     _depth: int = field(default=0, init=False)
@@ -158,20 +187,19 @@ class _Parser:
             case "ALL":
                 return _all([])
             case "RECENT":
-                return self._is_recent
+                return self._is_recent()
             case "NEW":
-                return _all([self._is_recent, _has_flag("\\Seen", False)])
+                return _all([self._is_recent(), _has_flag("\\Seen", False)])
             case "OLD":
-                return _not(self._is_recent)
+                return _not(self._is_recent())
         arguments.space()
         return self._key_with_argument(name)
 
-    def _is_recent(self, candidate: Candidate) -> bool:
-        return self._selected.is_recent(candidate.flags.uid)
+    def _is_recent(self) -> Key:
+        return _is_in(self._selected.recent)
 
     def _is_in_set(self, *, are_uids: bool) -> Key:
-        uids = self._selected.uid_ranges(self._arguments.message_set(), are_uids=are_uids)
-        return lambda each: is_in_ranges(each.flags.uid, uids)
+        return _is_in(self._selected.uid_ranges(self._arguments.message_set(), are_uids=are_uids))
 
     def _key_with_argument(self, name: str) -> Key:
         arguments = self._arguments
@@ -192,7 +220,9 @@ class _Parser:
                         raise BadCommand("expected priv, shared or all")  # RFC 7162, 3.1.5
                     arguments.space()
                 modseq, self.has_modseq = arguments.number(), True
-                return lambda each: each.flags.modseq >= modseq
+                return Key(
+                    lambda each: each.flags.modseq >= modseq, ChangedAfter(max(0, modseq - 1))
+                )
             case "LARGER" | "SMALLER":
                 size = arguments.number()
                 return _with_entry(
@@ -222,15 +252,15 @@ class _Parser:
         arguments = self._arguments
         match name:
             case "BEFORE" | "ON" | "SINCE":
-                return _received(_COMPARISONS[name], arguments.date().date())
+                return _received(name, arguments.date().date())
             case "SENTBEFORE" | "SENTON" | "SENTSINCE":
                 return _sent(_COMPARISONS[name.removeprefix("SENT")], arguments.date().date())
             case "SUBJECT" | "FROM" | "TO" | "CC" | "BCC":
-                return _has_text(name.lower(), arguments.text())
+                return self._field_key(name.lower(), arguments.text())
             case "HEADER":
                 field_name = arguments.text().lower()
                 arguments.space()
-                return _has_text(field_name, arguments.text())
+                return self._field_key(field_name, arguments.text())
             case "BODY" | "TEXT":
                 text = fold(arguments.text().replace("\r\n", "\n"))
                 if not text:
@@ -243,21 +273,43 @@ class _Parser:
                 return _contains(text, in_headers=name == "TEXT")
         raise BadCommand(f"unknown search key {name[:50]!r}")
 
+    def _field_key(self, name: str, text: str) -> Key:
+        wanted = _SPACES.sub(" ", fold(text))
+        # Addresses also match without their comments and quotes, which changes the words.
+        if name in _ADDRESS_FIELDS or not is_indexed_whole(name):
+            return Key(_has_text(name, wanted, None))
+        if name in LISTED_FIELDS:
+            return Key(_has_text(name, wanted, None), InField(wanted))
+        # The index also has the names of fields.
+        words = f"{name}: {wanted}"
+        self.field_texts.append((words, True))
+        return Key(_has_text(name, wanted, words), InField(wanted or f" {name}:"))
+
 
 def _all(keys: Sequence[Key]) -> Key:
-    return keys[0] if len(keys) == 1 else lambda each: all_true(key(each) for key in keys)
+    if len(keys) == 1:
+        return keys[0]
+    scope = InAll([key.scope for key in keys])
+    return Key(lambda each: all_true(key.matches(each) for key in keys), scope)
 
 
 def _any(keys: Sequence[Key]) -> Key:
-    return lambda each: any_true(key(each) for key in keys)
+    scope = InAny([key.scope for key in keys])
+    return Key(lambda each: any_true(key.matches(each) for key in keys), scope)
 
 
 def _not(key: Key) -> Key:
     def matches(candidate: Candidate) -> bool | None:
-        result = key(candidate)
+        result = key.matches(candidate)
         return None if result is None else not result
 
-    return matches
+    if isinstance(key.scope, WithFlag):
+        return Key(matches, WithFlag(key.scope.flag, not key.scope.is_set))
+    return Key(matches)
+
+
+def _is_in(uids: Ranges) -> Key:
+    return Key(lambda each: is_in_ranges(each.flags.uid, uids), InRanges(uids))
 
 
 def _has_flag(flag: str, expected: bool) -> Key:
@@ -267,15 +319,22 @@ def _has_flag(flag: str, expected: bool) -> Key:
         flags = candidate.once("flags", "", lambda: map(str.lower, candidate.flags.flags))
         return (wanted in flags) == expected
 
-    return matches
+    return Key(matches, WithFlag(wanted, expected))
 
 
-def _with_entry(test: Callable[[Entry], bool]) -> Key:
-    return lambda each: None if each.entry is None else test(each.entry)
+def _with_entry(test: Callable[[Entry], bool], scope: Scope = EVERYTHING) -> Key:
+    return Key(lambda each: None if each.entry is None else test(each.entry), scope)
 
 
-def _received(compare: Callable[[date, date], bool], day: date) -> Key:
-    return _with_entry(lambda entry: compare(datetime.fromtimestamp(entry.date, UTC).date(), day))
+def _received(name: str, day: date) -> Key:
+    compare, midnight_s = _COMPARISONS[name], timegm(day.timetuple())
+    # With a second to spare, because dates are rounded.
+    start_s = 0 if name == "BEFORE" else midnight_s - 1
+    stop_s = {"BEFORE": midnight_s, "ON": midnight_s + _DAY_S, "SINCE": MAX_MS}[name]
+    return _with_entry(
+        lambda entry: compare(datetime.fromtimestamp(entry.date, UTC).date(), day),
+        Received(start_s, stop_s),
+    )
 
 
 def _sent(compare: Callable[[date, date], bool], day: date) -> Key:
@@ -288,17 +347,22 @@ def _sent(compare: Callable[[date, date], bool], day: date) -> Key:
         sent = sent_day(text)
         return sent is not None and compare(sent, day)
 
-    return matches
+    return Key(matches)
 
 
-def _has_text(name: str, text: str) -> Key:
-    """Return a key for messages with `text` in a field. An empty text is in each field that exists."""
-    wanted = _SPACES.sub(" ", fold(text))
+def _has_text(name: str, wanted: str, words: str | None) -> Callable[[Candidate], bool | None]:
+    """Return a test for a folded text in a field. An empty text is in each field that exists.
+
+    `words` is one of `Search.field_texts`. The index has all its parts for each message that matches.
+    """
 
     def matches(candidate: Candidate) -> bool | None:
-        headers = candidate.headers_with(name)
+        headers, entry, indexed = candidate.headers_with(name), candidate.entry, candidate.indexed
         if headers is None:
-            return None
+            if words is None or entry is None or indexed is None:
+                return None
+            found = indexed.contains(candidate.flags.uid, entry.id, words, in_headers=True)
+            return False if found is False else None
         values = candidate.once("values", name, lambda: field_values(headers, name))
         if any(wanted in value for value in values):
             return True
@@ -340,7 +404,7 @@ def _contains(text: str, *, in_headers: bool) -> Key:
             candidate.flags.uid, entry.id, text, in_headers=in_headers
         )
 
-    return matches
+    return Key(matches)
 
 
 def _added_headers(entry: Entry) -> Headers:
@@ -361,13 +425,17 @@ class Searcher:
     async def find(self, search: Search) -> AsyncIterator[Candidate]:
         """Yield the messages that match, in their order. Raises ConnectionLost."""
         self._check_client()
+        selected, texts = self._selected, [*search.texts, *search.field_texts]
+        uids: set[int] | None = None
+        if not selected.are_few(selected.uids):
+            uids = await Narrowing(self._index, selected).find(search.key.scope)
         indexed: IndexedMessages | None = None
-        if search.texts and len(self._selected.uids) > _MAX_WITHOUT_INDEX:
-            indexed = await find_texts(
-                self._index, self._environment, self._selected.id, search.texts
-            )
+        if texts and len(selected.uids if uids is None else uids) > _MAX_WITHOUT_INDEX:
+            indexed = await find_texts(self._index, self._environment, selected.id, texts)
         undecided: list[Candidate] = []
-        async for flags in self._selected.mailbox.flags(self._selected.id):
+        async for flags in (
+            selected.mailbox.flags(selected.id) if uids is None else self._flags(uids)
+        ):
             number = self._selected.number_of(flags.uid)
             if number is None:
                 continue
@@ -379,6 +447,11 @@ class Searcher:
                 undecided = []
         for each in await self._decide(search, undecided):
             yield each
+
+    async def _flags(self, uids: Iterable[int]) -> AsyncIterator[MessageFlags]:
+        for batch in batches(uids, _BATCH):
+            for each in await self._selected.mailbox.flags_of(self._selected.id, batch):
+                yield each
 
     async def _decide(self, search: Search, candidates: list[Candidate]) -> list[Candidate]:
         """Return the messages that match, in their order."""
@@ -426,7 +499,7 @@ def _evaluate(
 ) -> list[Candidate]:
     """Put the results into `found`. Return the messages of which more has to be read."""
     for each in candidates:
-        found[each.number] = key(each)
+        found[each.number] = key.matches(each)
         each.decoded.clear()
     return [each for each in candidates if found[each.number] is None]
 
@@ -442,6 +515,6 @@ def _evaluate_contents(
         each.texts = read_texts(content) if search.texts else None
         stored = mime.parse(content).headers if each.texts is None else each.texts.headers
         each.headers = evolve(stored, fields=_added_headers(each.entry).fields + stored.fields)
-        found[each.number] = search.key(each)
+        found[each.number] = search.key.matches(each)
         each.headers = each.texts = None
         each.decoded.clear()

@@ -119,7 +119,8 @@ class SearchCommands:
             self._selected,
             lambda: self._connection.is_lost,
         )
-        async with context.reader.holding(mailbox.name) if search.texts else nullcontext():
+        holds_much = search.texts or search.field_texts
+        async with context.reader.holding(mailbox.name) if holds_much else nullcontext():
             return _Found([each.flags async for each in searcher.find(search)], search.has_modseq)
 
     def _number(self, command: Command, uid: int) -> int:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Set
+from collections.abc import Collection, Iterable, Sequence, Set
+from typing import Final
 
 from attrs import define, field, frozen
 
@@ -18,9 +19,13 @@ from penncloud.imap.syntax import (
     is_in_ranges,
     resolve_sequence_set,
 )
+from penncloud.services.mail.folders import NoSuchFolder
+from penncloud.services.mail.listings import Listing, Listings
 from penncloud.services.mail.mailbox import Mailbox
-from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.mailbox_reader import FolderStatus, MessageFlags
+
+# Reading this many messages is not slower than finding out which of them are needed.
+_FEW: Final = 50
 
 
 @frozen
@@ -73,9 +78,11 @@ class SelectedFolder:
     last_uid: int
     # Changes up to this version of the mailbox have been reported.
     _reported_version: int
+    _listings: Listings = field(factory=Listings)
     # In the order of the message numbers.
     uids: array[int] = field(factory=lambda: array("I"), init=False)
     flags_in_use: set[str] = field(factory=lambda: set(SYSTEM_FLAGS), init=False)
+    # Its number when the folder was selected.
     first_unread: int | None = field(default=None, init=False)
     # UIDs of the saved search result. Some of the messages may have been deleted.
     search_result: Ranges = field(default=(), init=False)
@@ -86,18 +93,22 @@ class SelectedFolder:
 
     @classmethod
     async def load(
-        cls, mailbox: Mailbox, status: FolderStatus, *, is_read_only: bool
+        cls, listings: Listings, mailbox: Mailbox, status: FolderStatus, *, is_read_only: bool
     ) -> SelectedFolder:
+        listing = await listings.read(mailbox, status)
         selected = cls(
             mailbox,
             status.folder.id,
             is_read_only,
-            status.modseq,
-            status.last_uid,
+            max(status.modseq, listing.newest_modseq),
+            listing.last_uid,
             status.mailbox_version,
+            listings,
         )
-        async for each in mailbox.flags(selected.id):
-            selected._append(each)
+        selected.uids = listing.uids[:]
+        selected.note_flags(listing.by_flag.keys())
+        if listing.unread:
+            selected.first_unread = selected.number_of(listing.unread[0])
         if selected.last_uid > status.listed_uid:
             await selected._find_recent(1, selected.last_uid)
         return selected
@@ -116,8 +127,6 @@ class SelectedFolder:
         self.last_uid = max(self.last_uid, each.uid)
         self.note_flags(each.flags)
         self.modseq = max(self.modseq, each.modseq)
-        if self.first_unread is None and SEEN not in each.flags:
-            self.first_unread = len(self.uids)
 
     def note_flags(self, flags: Set[str]) -> None:
         """Add to `flags_in_use`, as far as there is room. Added messages can bring more keywords."""
@@ -132,6 +141,10 @@ class SelectedFolder:
     def numbers_of(self, uids: Iterable[int]) -> list[int]:
         """Return the message numbers of those of the messages that exist."""
         return [number for uid in uids if (number := self.number_of(uid)) is not None]
+
+    @property
+    def recent(self) -> Ranges:
+        return self._recent
 
     def is_recent(self, uid: int) -> bool:
         return is_in_ranges(uid, self._recent)
@@ -158,21 +171,55 @@ class SelectedFolder:
 
     def find(self, messages: MessageSet, *, are_uids: bool) -> list[int]:
         """Return the UIDs of the existing messages of a set, in ascending order."""
-        found: list[int] = []
-        for low, high in self.uid_ranges(messages, are_uids=are_uids):
+        return list(self._within(self.uid_ranges(messages, are_uids=are_uids)))
+
+    def _within(self, ranges: Ranges) -> array[int]:
+        found = array("I")
+        for low, high in ranges:
             found += self.uids[bisect_left(self.uids, low) : bisect_right(self.uids, high)]
         return found
+
+    @staticmethod
+    def are_few(uids: Collection[int]) -> bool:
+        return len(uids) <= _FEW
+
+    async def listing(self) -> Listing:
+        """Return the messages that the folder has now. The client may know others."""
+        try:
+            status = await self.mailbox.folder(self.id)
+        except NoSuchFolder:
+            return Listing()
+        return await self._listings.read(self.mailbox, status)
+
+    async def with_flag(self, uids: Sequence[int], flag: str) -> list[int]:
+        """Return those of the messages that have a flag other than \\Seen. `uids` is sorted."""
+        if not self.are_few(uids):
+            flagged = (await self.listing()).by_flag.get(flag, ())
+            uids = [uid for uid in flagged if _contains(uids, uid)]
+        return [
+            each.uid for each in await self.mailbox.flags_of(self.id, uids) if flag in each.flags
+        ]
+
+    async def changed_since(self, modseq: int, ranges: Ranges) -> list[MessageFlags]:
+        """Return those of the messages that were added or changed after a modification sequence."""
+        uids: Sequence[int] = self._within(ranges)
+        if not self.are_few(uids):
+            # If many have changed, reading all is faster.
+            changed = await self.mailbox.changed_since(self.id, modseq, len(uids) // 4)
+            if changed is not None:
+                uids = [uid for uid in changed if _contains(uids, uid)]
+        return [each for each in await self.mailbox.flags_of(self.id, uids) if each.modseq > modseq]
 
     async def deleted_since(self, modseq: int, uids: SequenceSet) -> list[int]:
         """Return which of the UIDs were deleted after a modification sequence.
 
         If this is no longer known, return all UIDs without a message (RFC 7162, 3.2.5.1).
         """
+        if await self.mailbox.is_unchanged(self.id, modseq):
+            return []
         changes = await self.mailbox.changes(self.id, modseq)
         deleted: Iterable[int] = sorted(changes.deleted)
         if not changes.is_complete:
-            if (await self.mailbox.folder(self.id)).modseq <= modseq:
-                return []  # Only other folders have changed.
             deleted = range(1, self.last_uid + 1)
         # Here `*` is not the last message, which may be older than the deleted ones.
         ranges = resolve_sequence_set(uids, self.last_uid)
@@ -220,3 +267,8 @@ class SelectedFolder:
         self._known_modseqs.clear()
         self._reported_version = changes.modseq
         return Updates(tuple(deleted), len(self.uids) if new else None, news)
+
+
+def _contains(uids: Sequence[int], uid: int) -> bool:
+    index = bisect_left(uids, uid)
+    return index < len(uids) and uids[index] == uid

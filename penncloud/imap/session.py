@@ -432,7 +432,9 @@ class ImapSession(Connection):
         # Watch first, so that no change is missed.
         self._subscription = mailbox.watch(self._on_change)
         try:
-            selected = await SelectedFolder.load(mailbox, status, is_read_only=is_read_only)
+            selected = await SelectedFolder.load(
+                self._context.listings, mailbox, status, is_read_only=is_read_only
+            )
             self._messages = MessageCommands(self._context, self, selected)
             await self._messages.describe_flags()
             await self._describe_folder(status.folder, selected)

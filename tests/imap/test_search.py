@@ -15,6 +15,7 @@ from penncloud.imap.fetch import MessageReader
 from penncloud.imap.search import Searcher, parse_search
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import Arguments, BadCommand, literal
+from penncloud.services.mail.listings import Listings
 from penncloud.services.mail.search import terms
 from tests.imap.conversation import dovecot, penncloud
 from tests.imap.conversation import literal as with_literal
@@ -234,7 +235,7 @@ class ContentTests(SearchCase):
         self.patch(search, "_MAX_WITHOUT_INDEX", 0 if with_index else 1000)
         world = self.world
         status = await self.box.folder("inbox")
-        selected = await SelectedFolder.load(self.box, status, is_read_only=True)
+        selected = await SelectedFolder.load(Listings(), self.box, status, is_read_only=True)
         reader = MessageReader(world.environment, world.bodies)
         parsed = parse_search(Arguments(keys.encode() if isinstance(keys, str) else keys), selected)
         searcher = Searcher(world.environment, reader, self.index, selected)

@@ -439,7 +439,8 @@ class MessageTests(SessionTestCase):
         client = await self.world.client()
         await client.command("SELECT INBOX")
         table = self.world.mail.table
-        # The list of folders can be read, but not the messages.
+        await self.world.deliver(HELLO)
+        # The list of folders can be read, but not the new message.
         self.patch(MailboxReader, "flags", _unavailable)
         self.assertIn("NO [UNAVAILABLE]", (await client.command("SELECT INBOX"))[-1])
         self.assertEqual(table.watched_rows(), [])

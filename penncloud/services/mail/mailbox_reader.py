@@ -49,7 +49,7 @@ _COUNTERS: Final = ("last-uid", "messages", "unread")
 _MESSAGES_PER_READ: Final = 200
 # Part of a message's cell that contains the flags, unless there are very many.
 _FLAGS_BYTES: Final = 100
-_FIRST_FLAGS_PAGE: Final = 20
+FIRST_FLAGS_PAGE: Final = 20
 # Unread messages are searched among the newest ones.
 _PAGES_SEARCHED_FOR_UNREAD: Final = 10
 # If a smaller share of a range of UIDs is needed, cells are read one by one.
@@ -213,8 +213,8 @@ class MailboxReader:
         cells = await self._thread_cells_near(message) if page.more else page.cells
         uids: dict[str, list[int]] = {}
         for cell in cells:
-            if (_thread_folder(cell), uid_of(cell)) != (message.folder, message.uid):
-                uids.setdefault(_thread_folder(cell), []).append(uid_of(cell))
+            if (_folder_of(cell), uid_of(cell)) != (message.folder, message.uid):
+                uids.setdefault(_folder_of(cell), []).append(uid_of(cell))
         found = [message]
         for folder_id, each in uids.items():
             found += [_message(folder_id, cell) for cell in await self._selected(folder_id, each)]
@@ -234,7 +234,7 @@ class MailboxReader:
             page = await self._table.scan(self.row.key, start, prefix_stop(prefix), limit=1)
             if not page.cells:
                 break
-            folder_id = _thread_folder(page.cells[0])
+            folder_id = _folder_of(page.cells[0])
             if folder_id not in middles:
                 middles[folder_id] = await self._uid_near(message.entry, folder_id)
             start = prefix + folder_id.encode() + b"0"  # "0" follows "/"
@@ -310,19 +310,36 @@ class MailboxReader:
         async for cell in self._cells(folder_id, first, last, _FLAGS_BYTES):
             yield await self._flags(cell)
 
-    async def newest_flags(self, folder_id: str) -> AsyncIterator[frozenset[str]]:
+    async def newest_flags(self, folder_id: str) -> AsyncIterator[MessageFlags]:
         """Yield the flags of all messages, the last one first. Stopping early reads little."""
         start = message_prefix(folder_id)
-        stop, limit = prefix_stop(start), _FIRST_FLAGS_PAGE
+        stop, limit = prefix_stop(start), FIRST_FLAGS_PAGE
         while True:
             page = await self._table.scan(
                 self.row.key, start, stop, limit=limit, reverse=True, max_value=_FLAGS_BYTES
             )
             for cell in page.cells:
-                yield (await self._flags(cell)).flags
+                yield await self._flags(cell)
             if not page.more:
                 return
-            stop, limit = page.cells[-1].col, MAX_SCAN_CELLS
+            stop, limit = page.cells[-1].col, min(4 * limit, MAX_SCAN_CELLS)
+
+    async def received(
+        self, folder_id: str, start_s: float, stop_s: float, at_most: int
+    ) -> list[int] | None:
+        """Return the UIDs of the messages with dates in a closed range, or None if there are too many."""
+        start, stop = dated_prefix(folder_id, start_s), prefix_stop(dated_prefix(folder_id, stop_s))
+        found = []
+        async for cell in scan_all(self._table, self.row.key, start=start, stop=stop, max_value=1):
+            found.append(uid_of(cell))
+            if len(found) > at_most:
+                return None
+        return found
+
+    async def copies(self, folder_id: str, message_id: str) -> list[int]:
+        """Return the UIDs in a folder of the message with this id in `bodies`."""
+        cells = self.row.cells(at_prefix(message_id))
+        return [uid_of(cell) async for cell in cells if _folder_of(cell) == folder_id]
 
     async def flags_of(self, folder_id: str, uids: Iterable[int]) -> list[MessageFlags]:
         """Return the flags of those of the messages that exist, in the order of their UIDs."""
@@ -366,14 +383,50 @@ class MailboxReader:
         found = self._cells(folder_id, uids[0], uids[-1], max_value)
         return [cell async for cell in found if uid_of(cell) in wanted]
 
-    async def changes(self, folder_id: str, since: int) -> Changes:
-        """Return the changes of flags and the deletions after a modification sequence."""
+    async def modseq(self, folder_id: str) -> int | None:
+        """Return the modification sequence of a folder, or None if it is deleted or was never changed."""
+        columns = {counter_column(folder_id, name) for name in _COUNTERS}
+        cells = self.row.cells(counter_column(folder_id, ""))
+        return max([cell.version async for cell in cells if cell.col in columns], default=None)
+
+    async def is_unchanged(self, folder_id: str, since: int) -> bool:
+        """Return whether the folder is known to have no change after a modification sequence."""
+        modseq = await self.modseq(folder_id)
+        return modseq is not None and modseq <= since
+
+    async def changed_since(self, folder_id: str, since: int, at_most: int) -> set[int] | None:
+        """Return the UIDs of the messages that were added or changed after a modification sequence.
+
+        Some may have been deleted. Returns None if the log does not reach back far enough, or if more than
+        about `at_most` cells would have to be read.
+        """
+        found: set[int] = set()
+        if not await self.is_unchanged(folder_id, since):
+            changes = await self.changes(folder_id, since, at_most=at_most)
+            if not changes.is_complete:
+                return None
+            found.update(changes.changed)
+        # The log has no additions. But if a message is old, those before it were added even earlier.
+        async for each in self.newest_flags(folder_id):
+            if each.modseq <= since or len(found) > at_most:
+                break
+            found.add(each.uid)
+        return None if len(found) > at_most else found
+
+    async def changes(self, folder_id: str, since: int, *, at_most: int | None = None) -> Changes:
+        """Return the changes of flags and the deletions after a modification sequence.
+
+        The result is incomplete if the log has more than `at_most` cells for them and those of other folders.
+        """
         changed: set[int] = set()
         deleted: set[int] = set()
-        latest = since
+        latest, count = since, 0
         async for cell in scan_all(
             self._table, self.row.key, CHANGE, start=appended_column(CHANGE, since + 1)
         ):
+            count += 1
+            if at_most is not None and count > at_most:
+                return Changes(frozenset(), frozenset(), since, is_complete=False)
             change = msgspec.json.decode(cell.value, type=Change)
             latest = cell.version
             if change.folder == folder_id:
@@ -411,7 +464,7 @@ def decode_folders(cell: Cell) -> list[Folder]:
     return msgspec.json.decode(cell.value, type=list[Folder])
 
 
-def _thread_folder(cell: Cell) -> str:
+def _folder_of(cell: Cell) -> str:
     return cell.col.split(b"/")[-2].decode()
 
 

@@ -8,7 +8,7 @@ A term is a field and a word (see `words`), such as `subject:invoice`. The field
     header                  the rest of the header sections, with the names of the fields
     day                     when the message was received, in days since 1970
     size                    number of binary digits of its size
-    has                     `has:attachment`, and `has:more` if the message has too many words for the index
+    has                     `has:attachment`, and `has:more` if the index lacks words of the message
     id                      id of the message in `bodies`
 """
 
@@ -19,6 +19,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.services.mail.headers import MAX_FIELDS
 from penncloud.services.mail.mailbox_cells import Entry
 from penncloud.services.mail.search.texts import BODY, FILENAME, MessageTexts, read_texts
 from penncloud.services.mail.search.words import indexed_words
@@ -67,6 +68,8 @@ def terms_of(entry: Entry, message: bytes) -> set[str]:
     found = {f"id:{entry.id}", day_term(entry.date), size_term(entry.size)}
     if texts.has_attachments:
         found.add(HAS_ATTACHMENT)
+    if not message or len(texts.headers.fields) >= MAX_FIELDS:
+        found.add(HAS_MORE)  # Its entry may have fields that are missing here.
     for field, word in _words(texts):
         found.add(field + word)
         if len(found) > _MAX_TERMS:

@@ -93,6 +93,12 @@ def header_lines(headers: Headers) -> Iterator[str]:
         yield f"{name}: {_BASE64.sub(' ', value) if _ENCODED_FIELD.fullmatch(name) else value}"
 
 
+def is_indexed_whole(name: str) -> bool:
+    """Return whether the index has all words of the header fields with this name."""
+    # Each copy of a message has its own Return-Path, see `added_fields`.
+    return name != "return-path" and not _ENCODED_FIELD.fullmatch(name)
+
+
 def _decode(value: bytes, charset: str) -> str:
     if not _NOT_PLAIN.search(value):
         return b" ".join(value.lower().split()).decode()  # Most fields, and much faster.

@@ -1,0 +1,106 @@
+"""Finds the messages that may have a text in a header field, such as a Message-ID, with a few reads.
+
+The text can begin and end within words. But the words and addresses in its middle are whole, so the index
+has them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from itertools import accumulate, chain
+from typing import Final
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.environment import Environment
+from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.mail.mailbox_cells import MAX_UID
+from penncloud.services.mail.mailbox_reader import MailboxReader
+from penncloud.services.mail.search.index import MailIndex
+from penncloud.services.mail.search.segments import DOCUMENTS_PER_CELL, Segment, unpack
+from penncloud.services.mail.search.terms import HAS_MORE, only
+from penncloud.services.mail.search.words import MAX_WORD_CHARS, indexed_words
+from penncloud.store.table import Conflict
+
+_INNER_WORD: Final = re.compile(r"(?<=[ -/:-@\[-`{-~])[a-z0-9]+(?=[ -/:-@\[-`{-~])")
+_IN_BRACKETS: Final = re.compile(r"<([!-;=?-~]{1,1000})>")
+# Further words are looked up until a segment has only few messages with all of them.
+_MAX_WORDS: Final = 4
+_FEW_HITS: Final = 4
+# Each message takes a read.
+_MAX_HITS: Final = 100
+
+
+@frozen
+class FieldHits:
+    """UIDs of the messages that may have a text, and ranges of UIDs about which the index tells nothing."""
+
+    uids: Sequence[int]
+    not_indexed: Sequence[tuple[int, int]]
+
+
+@retry_on_conflict
+async def find_in_field(
+    index: MailIndex, mailbox: MailboxReader, folder_id: str, text: str
+) -> FieldHits | None:
+    """Look up a folded text in a field that `is_indexed_whole`. Return None if the index does not help."""
+    words = _whole_words(text)
+    if not words:
+        return None
+    _, state = await index.read_state()
+    progress = await index.progress(state, folder_id)
+    if progress.first > progress.last:
+        return None
+    environment = mailbox.row.environment
+    numbers = await gather(_find(index, environment, each, words) for each in state.segments)
+    if sum(map(len, numbers)) > _MAX_HITS:
+        return None
+    ids = await gather(_ids(index, *each) for each in zip(state.segments, numbers, strict=True))
+    # If a segment was merged meanwhile, some of its terms may have been missing.
+    if not set(state.segments) <= set((await index.read_state())[1].segments):
+        raise Conflict(0, None)
+    uids = await gather(mailbox.copies(folder_id, each) for each in set(chain(*ids)))
+    return FieldHits(list(chain(*uids)), [(0, progress.first - 1), (progress.last + 1, MAX_UID)])
+
+
+def _whole_words(text: str) -> list[str]:
+    """Return words that the index has for each message with this text, the long and rare ones first."""
+    words = {each[:MAX_WORD_CHARS] for each in _INNER_WORD.findall(text)}
+    for inner in _IN_BRACKETS.findall(text)[:_MAX_WORDS]:
+        words.update(*indexed_words(inner))
+    return sorted(words, key=lambda word: (-len(word), word))[:_MAX_WORDS]
+
+
+async def _find(
+    index: MailIndex, environment: Environment, segment: Segment, words: Sequence[str]
+) -> set[int]:
+    """Return the numbers of the messages in a segment that may have all words in their header sections."""
+
+    async def with_any(*terms: str) -> set[int]:
+        blocks = await index.segments.read_ranges(segment, [only(each) for each in terms])
+        return await environment.run_in_thread(_numbers, set(chain(*blocks.values())), terms)
+
+    found = await with_any(f"head:{words[0]}", f"header:{words[0]}")
+    for word in words[1:]:
+        if len(found) > _FEW_HITS:
+            found &= await with_any(f"head:{word}", f"header:{word}")
+    return found | await with_any(HAS_MORE)
+
+
+def _numbers(blocks: set[bytes], terms: Sequence[str]) -> set[int]:
+    found: set[int] = set()
+    for block in blocks:
+        postings = unpack(block, dict[str, msgspec.Raw])
+        for term in postings.keys() & terms:
+            found.update(accumulate(msgspec.msgpack.decode(postings[term], type=list[int])))
+    return found
+
+
+async def _ids(index: MailIndex, segment: Segment, numbers: set[int]) -> list[str]:
+    ids: list[str] = []
+    for start in {number - number % DOCUMENTS_PER_CELL for number in numbers}:
+        documents = await index.segments.documents(segment, start)
+        ids += [id_ for number, (_, id_) in enumerate(documents, start) if number in numbers]
+    return ids
