@@ -110,7 +110,11 @@ class SystemdMachine:
                 stderr=log,
             )
         self._init = self._first_process()
-        self._wait_until_up()
+        try:
+            self._wait_until_up()
+        except AssertionError:
+            self.destroy()  # Otherwise trial waits for the container for ever.
+            raise
 
     def _make_cgroup(self) -> Path:
         """Create a cgroup, because systemd manages all groups below its own."""
