@@ -121,8 +121,8 @@ __all__ = [
     "scan_all",
 ]
 
-# Rows with this prefix are the chunks of large contents (see `services.base.blobs`). Each has one cell, which is
-# written once. So an implementation can store them elsewhere, for example as objects in S3.
+# Rows with this prefix are the chunks of large contents (see `services.base.blobs`). Each has one cell,
+# which is written once. So an implementation can store them elsewhere, for example as objects in S3.
 BLOB_ROWS: Final = b"blob/"
 BLOB_COLUMN: Final = b"data"
 # The cluster's row for backups, which do not contain it: `id` is a random id, `restored` is the time of the
