@@ -34,7 +34,7 @@ def _run(arguments: argparse.Namespace) -> int:
 
 
 def _mark_paths(parser: argparse.ArgumentParser, completers: dict[str, Any]) -> None:
-    """Let arguments such as FILE, FILE.zip and DIR complete to paths."""
+    """Make the shell complete arguments such as FILE, FILE.zip and DIR as paths."""
     # argparse has no public way to the arguments of a parser.
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):

@@ -64,7 +64,7 @@ class ImapConnections:
         self._table.remove(session)
 
     def check_logins(self, names: Collection[str]) -> None:
-        """Let the sessions of these users check their logins now, not at the usual interval."""
+        """Check the logins of these users' sessions now, without waiting for the next interval."""
         for session in list(self._sessions):
             session.check_login(names)
 

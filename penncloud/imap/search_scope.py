@@ -41,7 +41,7 @@ class ChangedAfter:
 
 @frozen
 class Received:
-    """From `start_s` to `stop_s`, in Unix seconds."""
+    """Messages received between the Unix times `start_s` and `stop_s`."""
 
     start_s: float
     stop_s: float

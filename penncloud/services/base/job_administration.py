@@ -1,4 +1,4 @@
-"""What administrators see of jobs and migrations and do with them, in pages, commands and the API."""
+"""Lists and retries jobs, and reports the state of migrations, for pages, commands and the API."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ class JobAdministration:
         return sorted(found, key=lambda job: job.position)
 
     async def retry(self, actor: str, kind_name: str, key: str = "") -> None:
-        """Let a frontend run a job now, and record that in the audit log. Raises NoSuchJob."""
+        """Make a job due now, and record that in the audit log. Raises NoSuchJob."""
         kinds = {kind.name: kind for kind in self._jobs.kinds}
         if kind_name not in kinds:
             raise NoSuchJob(

@@ -46,7 +46,7 @@ class Migration:
 
 
 class DataVersion(msgspec.Struct, frozen=True):
-    """How far the migrations are. Always complete <= scheduled <= begun."""
+    """The progress of the migrations. Always complete <= scheduled <= begun."""
 
     complete: int = 0
     scheduled: int = 0  # all owners have been given a job for it
@@ -125,7 +125,7 @@ class Migrations:
         await self._table.put_if_version(ROW, COLUMN, version, msgspec.json.encode(new))
 
     async def start_over(self) -> None:
-        """Have all owners converted again and their jobs scheduled, when the frontends start."""
+        """Reset the progress, so that the frontends convert all owners and schedule their jobs again."""
         begun = (await self.version()).begun
         if begun:
             self._complete = 0

@@ -53,7 +53,7 @@ class CannotTransfer(FilesError):
 
 
 class Heir(msgspec.Struct, frozen=True):
-    """Who gets the files of a tree, and the id of the new folder for them."""
+    """The owner who gets the files of a tree, and the id of the new folder for them."""
 
     name: str
     folder_id: str
@@ -61,7 +61,7 @@ class Heir(msgspec.Struct, frozen=True):
 
 
 class _Progress(msgspec.Struct, frozen=True, omit_defaults=True):
-    """How far a folder is copied: up to `cursor`, and so many versions of each of the next files."""
+    """Progress in a folder: the entries up to `cursor`, and `versions` versions of each next file."""
 
     cursor: str | None = None
     versions: int = 0
@@ -140,7 +140,7 @@ class _Copy:
         return f"inheriting/{self._folder_id}".encode()
 
     async def complete(self) -> None:
-        """Do what is left to do. Raises Conflict if another server is at the same step."""
+        """Copy the remaining entries. Raises Conflict if another server is at the same step."""
         table, row = self._target.table, self._target.row
         state = await table.get(row, self._column)
         if state is None:

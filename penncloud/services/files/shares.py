@@ -180,7 +180,7 @@ class Shares:
             await self._unmount(entry_id, user)
 
     async def hand_over(self, heir: str) -> None:
-        """Let shares and links lead to the heir's copies, which have the same ids. This can be repeated."""
+        """Point shares and links to the heir's copies, which have the same ids. This can be repeated."""
         copies = Tree(self._table, heir)
         grants, links = await both(self.grants(), self.links())
         copied = {}
@@ -332,7 +332,7 @@ class Shares:
 
     @retry_on_conflict
     async def _redirect(self, entry_id: str, heir: str, user: str) -> None:
-        """Let a user's mount name the heir. It keeps its name, also in the trash."""
+        """Make the heir the owner in a user's mount. It keeps its name, also in the trash."""
         recipient = Tree(self._table, user)
         if user == heir or not await self._is_mounted(entry_id, recipient):
             return

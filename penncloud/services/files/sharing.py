@@ -1,4 +1,4 @@
-"""What users do to share files, in pages, apps and the API: `shares` with notices and passwords."""
+"""Sharing for pages, apps and the API: adds notices and link passwords to `shares`."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Sharing:
     async def share(
         self, owner: str, entry: Entry, users: Sequence[str], *, can_edit: bool
     ) -> None:
-        """Share with all users, or with nobody if one of them does not exist. Tell those who are new."""
+        """Share with all users, or with nobody if one of them does not exist. Notify new recipients."""
         if len(users) > MAX_USERS_AT_ONCE:
             raise CannotShare(f"enter at most {MAX_USERS_AT_ONCE} users at a time")
         shares = self._files.shares(owner)
@@ -47,7 +47,7 @@ class Sharing:
     async def create_link(
         self, owner: str, entry: Entry, *, last_day: date | None, password: str, can_upload: bool
     ) -> Link:
-        """Create a link that works until the end of `last_day` in UTC. An empty password is none."""
+        """Create a link that works until the end of `last_day` in UTC. An empty password sets none."""
         return await self._files.shares(owner).create_link(
             entry,
             expires=self._end_of(last_day),
