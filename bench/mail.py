@@ -6,7 +6,8 @@ of 4 kB to one user of each. Then a client reads the header fields of 1,000 mess
 for their list, and searches.
 
 Postfix has delivered a message when it is in the Maildir. PennCloud has delivered it when it answers the
-sender.
+sender. `--only-delivery` stops there, and also prints the processor time of our servers. With
+`--mailboxes 16`, each connection sends to another user.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
@@ -54,7 +55,7 @@ myhostname = mail.example.org
 mydestination =
 virtual_mailbox_domains = penncloud
 virtual_mailbox_base = {path}/mail
-virtual_mailbox_maps = static:ada/Maildir/
+virtual_mailbox_maps = inline:{{ {mailboxes} }}
 virtual_uid_maps = static:{uid}
 virtual_gid_maps = static:{gid}
 maillog_file = {path}/postfix.log
@@ -116,12 +117,23 @@ def main() -> None:
     )
     parser.add_argument("--messages", type=int, default=3000, help="default: 3000")
     parser.add_argument("--pages", type=int, default=1000, help="inbox pages (default: 1000)")
+    parser.add_argument("--only-delivery", action="store_true", help="do not read the mail")
+    parser.add_argument(
+        "--mailboxes",
+        type=int,
+        choices=(1, 2, 4, 8, 16),
+        default=1,
+        help="recipients, with --only-delivery (default: 1)",
+    )
     arguments = parser.parse_args()
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     with tempfile.TemporaryDirectory(prefix="penncloud-bench-") as name:
         path = Path(name)
         path.chmod(0o755)
+        if arguments.only_delivery:
+            _compare_delivery(path, arguments.messages, arguments.mailboxes)
+            return
         rows = [("", "PennCloud", "Postfix, Dovecot")]
         ours = _measure_penncloud(path / "cluster", arguments.messages, arguments.pages)
         theirs = _measure_references(path, arguments.messages)
@@ -140,18 +152,44 @@ _LABELS = (
 )
 
 
-def _measure_penncloud(directory: Path, messages: int, pages: int) -> list[float]:
+def _compare_delivery(path: Path, messages: int, mailboxes: int) -> None:
+    users = ["ada", *(f"user{number}" for number in range(1, mailboxes))]
+    messages -= messages % mailboxes
+    with _penncloud(path / "cluster", users) as document:
+        before = usage(document).cpu_s
+        ours = messages / _seconds(lambda: _smtp_source(document.smtp[0].port, messages, users))
+        cpu_s = usage(document).cpu_s - before
+    theirs = messages / _deliver_with_postfix(path, messages, users)
+    print("|  | PennCloud | Postfix |")
+    print(f"| {_LABELS[0]} | {ours:,.0f} ({ours / theirs:.2f} times) | {theirs:,.0f} |")
+    for role in ("smtp", "storage", "http"):
+        print(
+            f"| processor time per message, {role}, ms | {1000 * cpu_s[role] / messages:.2f} |  |"
+        )
+
+
+@contextmanager
+def _penncloud(directory: Path, users: Sequence[str] = ("ada",)) -> Iterator[ClusterFile]:
+    """Run a cluster with these users, who have received their first messages."""
     # One tablet is the default of PennCloud, but not of the tests.
     options = ["--domain=penncloud", "--set=coordinator.initial_tablets=1"]
     cluster = RunningCluster(str(directory), options)
     try:
         cluster.start()
-        cluster.penncloud("user", "add", "ada", stdin=f"{PASSWORD}\n".encode())
-        delivery = _send(cluster.document.smtp[0].port, messages)
-        reading = _read(cluster.document.imap[0].port, messages)
-        page_rate = _inbox_pages(cluster.document, pages)
+        document = cluster.document
+        for name in users:
+            User(f"http://localhost:{document.http[0].port}", name).sign_up(PASSWORD)
+        _smtp_source(document.smtp[0].port, SESSIONS, users)
+        yield document
     finally:
         cluster.kill_all()
+
+
+def _measure_penncloud(directory: Path, messages: int, pages: int) -> list[float]:
+    with _penncloud(directory) as document:
+        delivery = _seconds(lambda: _smtp_source(document.smtp[0].port, messages))
+        reading = _read(document.imap[0].port, messages)
+        page_rate = _inbox_pages(document, pages)
     return [messages / delivery, *reading, page_rate]
 
 
@@ -176,32 +214,39 @@ def _measure_references(path: Path, messages: int) -> list[float]:
     for program in ("postfix", "dovecot"):
         if shutil.which(program) is None:
             raise SystemExit(f"{program} is not installed")
-    mailbox = path / "mail" / "ada" / "Maildir" / "new"
-    with _postfix(path) as port:
-
-        def deliver() -> None:
-            _smtp_source(port, messages)
-            deadline = time.monotonic() + TIMEOUT_S
-            while not mailbox.exists() or len(os.listdir(mailbox)) < messages:
-                if time.monotonic() > deadline:
-                    raise SystemExit("Postfix does not deliver all messages")
-                time.sleep(0.01)
-
-        delivery = _seconds(deliver)
+    delivery = _deliver_with_postfix(path, messages)
     with _dovecot(path) as port:
         reading = _read(port, messages)
     return [messages / delivery, *reading]
 
 
-def _send(port: int, messages: int) -> float:
-    _smtp_source(port, SESSIONS)  # the first connections
-    return _seconds(lambda: _smtp_source(port, messages))
+def _deliver_with_postfix(path: Path, messages: int, users: Sequence[str] = ("ada",)) -> float:
+    """Return the seconds until all messages are in their Maildirs."""
+    mailboxes = [path / "mail" / name / "Maildir" / "new" for name in users]
+    with _postfix(path, users) as port:
+
+        def deliver() -> None:
+            _smtp_source(port, messages, users)
+            deadline = time.monotonic() + TIMEOUT_S
+            while sum(len(os.listdir(each)) for each in mailboxes if each.exists()) < messages:
+                if time.monotonic() > deadline:
+                    raise SystemExit("Postfix does not deliver all messages")
+                time.sleep(0.01)
+
+        return _seconds(deliver)
 
 
-def _smtp_source(port: int, messages: int) -> None:
-    command = ["smtp-source", "-s", str(SESSIONS), "-m", str(messages), "-l", str(MESSAGE_BYTES)]
-    command += ["-f", "friend@example.org", "-t", "ada@penncloud", f"127.0.0.1:{port}"]
-    subprocess.run(command, check=True, timeout=TIMEOUT_S)
+def _smtp_source(port: int, messages: int, users: Sequence[str] = ("ada",)) -> None:
+    """Send messages. The users get equal shares of them and of the connections."""
+    command = ["smtp-source", "-s", str(SESSIONS // len(users)), "-m", str(messages // len(users))]
+    command += ["-l", str(MESSAGE_BYTES), "-f", "friend@example.org"]
+
+    def send(user: str) -> None:
+        recipient = ["-t", f"{user}@penncloud", f"127.0.0.1:{port}"]
+        subprocess.run([*command, *recipient], check=True, timeout=TIMEOUT_S)
+
+    with ThreadPoolExecutor(len(users)) as pool:
+        list(pool.map(send, users))
 
 
 def _seconds(work: Callable[[], object]) -> float:
@@ -227,16 +272,17 @@ def _read(port: int, messages: int) -> list[float]:
 
 
 @contextmanager
-def _postfix(path: Path) -> Iterator[int]:
+def _postfix(path: Path, users: Sequence[str]) -> Iterator[int]:
     """Run Postfix, and yield its port."""
     (port,) = free_ports(1)
     user = pwd.getpwnam(MAIL_USER)
     configuration = path / "postfix"
-    for directory in (configuration, path / "queue", path / "data", path / "mail" / "ada"):
+    for directory in (configuration, path / "queue", path / "data", path / "mail"):
         directory.mkdir(parents=True)
     shutil.chown(path / "data", "postfix")
-    shutil.chown(path / "mail" / "ada", user.pw_uid, user.pw_gid)
-    main = _POSTFIX_MAIN.format(path=path, uid=user.pw_uid, gid=user.pw_gid)
+    shutil.chown(path / "mail", user.pw_uid, user.pw_gid)
+    mailboxes = ", ".join(f"{name}@penncloud={name}/Maildir/" for name in users)
+    main = _POSTFIX_MAIN.format(path=path, uid=user.pw_uid, gid=user.pw_gid, mailboxes=mailboxes)
     (configuration / "main.cf").write_text(main)
     (configuration / "master.cf").write_text(_POSTFIX_MASTER.format(port=port))
     command = ["postfix", "-c", str(configuration)]
