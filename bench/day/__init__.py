@@ -1,0 +1,1 @@
+"""A day of an organisation: see `python -m bench.day --help`."""
