@@ -24,6 +24,10 @@ class RunInThread(Protocol):
     def __call__(self, f: Callable[..., _T], *args: Any, **kwargs: Any) -> Awaitable[_T]: ...
 
 
+async def _continue() -> None:
+    """Do not give way, where there is nobody to give way to."""
+
+
 @frozen
 class Environment:
     reactor: Any  # `seconds()` is monotonic: use it for intervals only
@@ -36,3 +40,5 @@ class Environment:
     credentials: Credentials | None = None  # None: internal connections are not encrypted
     # For password hashes. Separate from `run_in_thread`, so that other work cannot delay logins.
     hash_in_thread: RunInThread = Factory(lambda self: self.run_in_thread, takes_self=True)
+    # Lets other requests run first. Loops use it through `long_work`.
+    give_way: Callable[[], Awaitable[None]] = _continue

@@ -19,6 +19,7 @@ from twisted.python.threadpool import ThreadPool
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import IdleQueue
 from penncloud.platform.resources import raise_descriptor_limit
 from penncloud.platform.tls import Credentials
 
@@ -69,6 +70,7 @@ def real_environment(reactor: Any, credentials: Credentials | None = None) -> En
         hash_in_thread=BoundedThreadPool(reactor),
         max_clients=raise_descriptor_limit(),
         credentials=credentials,
+        give_way=IdleQueue(reactor).wait,
     )
 
 

@@ -39,6 +39,8 @@ class PromptReactor(EPollReactor):
         self._current: dict[Any, None] = {}
         # The connection in `doWrite`, until it has no more data.
         self._writing: Any = None
+        # The last poll found no event.
+        self.is_idle = True
         super().__init__()
 
     def addWriter(self, writer: Any) -> None:
@@ -84,6 +86,7 @@ class PromptReactor(EPollReactor):
             if error.errno == errno.EINTR:
                 return
             raise
+        self.is_idle = not events
         selectables = self._selectables
         contexts = context.theContextTracker.currentContext().contexts
         contexts.append({})

@@ -1,0 +1,136 @@
+"""Long work gives way to other requests.
+
+All requests of a server share one thread. Work whose length depends on the data therefore runs in slices:
+
+    async for item in paced(environment, items):    # a loop
+        ...
+
+    pace = Pace(environment)                        # anything else
+    ...
+    await pace.step()
+
+After a slice, the work waits until the reactor has nothing else to do. Waiting for one turn would not be
+enough: a small request needs a turn for each message on its way, and would meet a slice in each of them.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from itertools import islice
+from typing import Any, Final, TypeVar
+
+from twisted.internet.defer import Deferred
+
+from penncloud.platform.environment import Environment
+
+_T = TypeVar("_T")
+
+SLICE_S: Final = 0.001
+# If the reactor is never idle, long work continues after this time, and gets this share of it.
+MAX_WAIT_S: Final = 0.01
+_BUSY_SHARE: Final = 0.25
+# Items that simple code, such as a comprehension or `sorted`, handles in about one slice.
+CHUNK_ITEMS: Final = 500
+
+
+class Pace:
+    """Divides one piece of work into slices. Time that the work spends waiting counts, too."""
+
+    def __init__(self, environment: Environment) -> None:
+        self._seconds = environment.reactor.seconds
+        self._give_way = environment.give_way
+        self.restart()
+
+    def restart(self) -> None:
+        """Begin a new slice."""
+        self._end_s: float = self._seconds() + SLICE_S
+
+    async def step(self) -> None:
+        """Give way if the slice has ended. Shared state can change meanwhile."""
+        if self._seconds() >= self._end_s:
+            await self._give_way()
+            self.restart()
+
+
+async def paced(environment: Environment, items: Iterable[_T]) -> AsyncIterator[_T]:
+    """Yield the items, and give way between them after each slice. A single item never waits."""
+    pace = None
+    for item in items:
+        if pace is None:
+            pace = Pace(environment)
+        else:
+            await pace.step()
+        yield item
+
+
+def chunks(items: Iterable[_T], size: int = CHUNK_ITEMS) -> Iterator[list[_T]]:
+    """Yield the items in lists. Use it with `paced` if an item takes only about a microsecond."""
+    remaining = iter(items)
+    while chunk := list(islice(remaining, size)):
+        yield chunk
+
+
+async def paced_list(environment: Environment, items: Iterable[_T]) -> list[_T]:
+    """Return `list(items)`, for a generator that takes little time for each item that it yields."""
+    found: list[_T] = []
+    async for chunk in paced(environment, chunks(items)):
+        found += chunk
+    return found
+
+
+async def paced_sorted(
+    environment: Environment,
+    items: Iterable[_T],
+    key: Callable[[_T], Any] | None = None,
+    *,
+    reverse: bool = False,
+) -> list[_T]:
+    """Return what `sorted` returns. That would keep the interpreter's lock to its end, even in a thread."""
+    order: dict[str, Any] = {"key": key, "reverse": reverse}
+    runs = [sorted(chunk, **order) async for chunk in paced(environment, chunks(items))]
+    return runs[0] if len(runs) == 1 else await paced_list(environment, heapq.merge(*runs, **order))
+
+
+class IdleQueue:
+    """The work of a process that has given way. It continues in the order of its arrival.
+
+    Only `PromptReactor` tells whether it is idle. With others, one piece of work continues in each turn.
+    """
+
+    def __init__(self, reactor: Any) -> None:
+        self._reactor = reactor
+        self._waiting: deque[Deferred[None]] = deque()
+        # Since when other work has had the reactor. None: no call of `_turn` is due.
+        self._since_s: float | None = None
+
+    def wait(self) -> Deferred[None]:
+        """Fire when the reactor is idle, or has been busy for MAX_WAIT_S."""
+        resumed: Deferred[None] = Deferred()
+        self._waiting.append(resumed)
+        if self._since_s is None:
+            self._schedule(self._reactor.seconds())
+        return resumed
+
+    def _schedule(self, since_s: float) -> None:
+        self._since_s = since_s
+        self._reactor.callLater(0, self._turn, since_s)
+
+    def _turn(self, since_s: float) -> None:
+        seconds = self._reactor.seconds
+        now_s = seconds()
+        if getattr(self._reactor, "is_idle", True):
+            end_s = now_s
+        elif now_s - since_s >= MAX_WAIT_S:
+            end_s = now_s + (now_s - since_s) * _BUSY_SHARE
+        else:
+            self._schedule(since_s)
+            return
+        while self._waiting:
+            self._waiting.popleft().callback(None)  # A cancelled Deferred ignores its result.
+            if seconds() >= end_s:
+                break
+        self._since_s = None
+        if self._waiting:
+            self._schedule(seconds())
