@@ -20,12 +20,14 @@ from attrs import asdict, define, field
 
 from bench.kv.failover import gap_s
 from bench.kv.load import Measured, Spec, middle
-from bench.kv.systems import SYSTEMS, System, SystemUnavailable
+from bench.kv.systems import SYSTEMS, PennCloud, System, SystemUnavailable
 
 LOADS = {"put": 0.0, "get": 1.0, "90/10": 0.9, "50/50": 0.5}
 # Client processes: one is too slow for the fastest server, more take CPU from the servers.
 _LOADERS = 2
 _KEYS = 10_000
+# A cloud that has been in use for some time has many tablets.
+_TABLETS = 100
 # Large values use fewer keys, so that filling is quick.
 _FILL_BYTES = 64 * 1024 * 1024
 
@@ -60,6 +62,7 @@ def main() -> None:
     add("--sizes", default="", help="bytes of a value, e.g. 100,4096,65536")
     add("--clients", default="", help="e.g. 1,16,64,256")
     add("--loads", default="", help=f"of {','.join(LOADS)}")
+    add("--tablets", default="", help=f"of PennCloud, e.g. 1,12,100; default: {_TABLETS}")
     add("--seconds", type=float, default=0.0, help="duration of each measurement")
     add("--runs", type=int, default=0, help="runs per point; medians are printed")
     add("--failovers", type=int, default=-1, help="number of times to kill the leader under load")
@@ -100,7 +103,7 @@ def main() -> None:
 
 def _start(arguments: argparse.Namespace, root: Path) -> list[System]:
     systems: list[System] = []
-    for name in arguments.systems.split(","):
+    for name in _names(arguments):
         system = _make(arguments, name, root / name)
         try:
             system.start()
@@ -121,11 +124,25 @@ def _start(arguments: argparse.Namespace, root: Path) -> list[System]:
     return systems
 
 
+def _names(arguments: argparse.Namespace) -> list[str]:
+    """Return the clusters to measure. With several numbers of tablets, each has its own."""
+    names = []
+    for name in arguments.systems.split(","):
+        if name == "penncloud" and "," in arguments.tablets:
+            names += [f"{name}-{count}" for count in arguments.tablets.split(",")]
+        else:
+            names.append(name)
+    return names
+
+
 def _make(arguments: argparse.Namespace, name: str, root: Path) -> System:
-    system = SYSTEMS[name](root)
-    if name == "penncloud":
-        system.options = list(arguments.option)  # type: ignore[union-attr]
-    return system
+    kind, _, tablets = name.partition("-")
+    if kind != "penncloud":
+        return SYSTEMS[kind](root)
+    # A configuration file can have its own number of tablets.
+    has_file = any(option.startswith("--config") for option in arguments.option)
+    count = int(tablets or arguments.tablets or (0 if has_file else _TABLETS))
+    return PennCloud(root, name=name, options=list(arguments.option), tablets=count)
 
 
 # -- measuring -----------------------------------------------------------------------------------
@@ -177,7 +194,7 @@ def _load(
     for number in range(loaders):
         share = clients // loaders + (number < clients % loaders)
         spec = Spec(
-            system.name,
+            system.name.partition("-")[0],
             targets,
             share,
             point.size,

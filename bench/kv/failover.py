@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from itertools import pairwise
+from itertools import count, islice, pairwise
 
 import mmh3
 
@@ -90,11 +90,11 @@ class _Writer:
 
 
 def _key(system: System, number: int) -> bytes:
-    """Return a key of the first tablet."""
+    """Return a key of the first tablet, if there are up to 1,024."""
     if isinstance(system, Etcd):
         return key_of(number)
-    found = [key for key in map(key_of, range(5_000)) if mmh3.hash(key, 0, signed=False) < 2**28]
-    return found[number]
+    keys = (key for key in map(key_of, count()) if mmh3.hash(key, 0, signed=False) < 2**22)
+    return next(islice(keys, number, None))
 
 
 async def _gap_s(system: System) -> float:

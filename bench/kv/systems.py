@@ -12,9 +12,12 @@ import subprocess
 import sys
 import time
 import urllib.request
+from bisect import bisect_right
+from itertools import count
 from pathlib import Path
 from typing import Protocol
 
+import mmh3
 from attrs import define, field
 
 _HERE = Path(__file__).parent.parent.parent
@@ -118,6 +121,16 @@ def _ask(port: int, request: bytes, until: bytes) -> bytes:
     return answer
 
 
+def _leads(tablets: list[tuple[int, str]], index: int) -> bool:
+    """Return whether the primary of a tablet answers reads. `tablets` has (lo, address) of each."""
+    starts = [lo for lo, _ in tablets]
+    rows = (b"%d" % number for number in count())
+    row = next(r for r in rows if bisect_right(starts, mmh3.hash(r, 0, signed=False)) == index + 1)
+    port = int(tablets[index][1].rpartition(":")[2])
+    answer = _ask(port, b"GET;%b;v\r\n" % row, b"\r\n")
+    return bool(answer) and not answer.startswith((b"-BUSY", b"-MOVED"))
+
+
 @define(eq=False)
 class _Cluster:
     root: Path
@@ -142,9 +155,11 @@ class _Cluster:
 class PennCloud(_Cluster):
     """Three storage servers and three coordinators, as separate processes."""
 
-    name = "penncloud"
+    name: str = "penncloud"
     ports: dict[str, int] = field(factory=dict)
     options: list[str] = field(factory=list)
+    # 0: as the configuration says.
+    tablets: int = 0
 
     def start(self) -> None:
         names = [f"{role}-{n}" for role in ("coordinator", "storage") for n in (1, 2, 3)]
@@ -154,6 +169,8 @@ class PennCloud(_Cluster):
             role = name.partition("-")[0]
             command = [sys.executable, "-c", _TWISTD, "-n", "--pidfile=", f"penncloud-{role}"]
             command += [f"--id={name}", f"--port={port}", f"--data-dir={self.root / name / 'data'}"]
+            if role == "coordinator" and self.tablets:
+                command.append(f"--initial-tablets={self.tablets}")
             self._add(name, [*command, f"--cluster-coordinators={coordinators}", *self.options])
         self._start_all()
         _wait("PennCloud", self._serves, self.root / "storage-1" / "log")
@@ -165,8 +182,7 @@ class PennCloud(_Cluster):
         tablets = self._map()
         if not tablets or not all(address for _, address in tablets):
             return False
-        ports = {int(address.rpartition(":")[2]) for _, address in tablets}
-        return all(_ask(port, b"GET;x;y\r\n", b"\r\n") for port in ports)
+        return all(_leads(tablets, index) for index in range(len(tablets)))
 
     def _map(self) -> list[tuple[int, str]]:
         """Return (lo, address of the primary) of each tablet."""
@@ -176,8 +192,7 @@ class PennCloud(_Cluster):
             answer = _ask(port, b"MAP\r\nWHERE;x;y\r\n", b"+AT")
             lines = answer.decode().split("\r\n")
             if lines[0].startswith("+MAP;"):
-                count = int(lines[0].split(";")[2])
-                rows = [line.split(";") for line in lines[1 : 1 + count]]
+                rows = [line.split(";") for line in lines[1 : 1 + int(lines[0].split(";")[2])]]
                 return sorted((int(row[1]), row[4]) for row in rows)
         return []
 
