@@ -7,7 +7,9 @@ from twisted.trial.unittest import TestCase
 from penncloud.services.mail.bulk_changes import BulkChange
 from penncloud.services.mail.garbage_collector import COLLECTION
 from penncloud.services.mail.mailbox_cleanup import EXPIRE_DAYS
-from penncloud.services.mail.mailbox_storage import UPKEEP
+from penncloud.services.mail.mailbox_storage import INDEXED_TOGETHER, INDEXING, UPKEEP
+from penncloud.services.mail.search import index
+from penncloud.services.mail.search.bursts import MAX_WAIT_S, QUIET_S
 from penncloud.services.mail.training import TRAINING_JOB
 from tests.services.mail_world import MailWorld
 from tests.services.test_mail_leaving import add, letter
@@ -82,3 +84,53 @@ class MailJobTests(TestCase):
         for convert in self.world.mail.migrations().values():
             await convert("carol")
         self.assertEqual([row for row in self.world.rows(b"mail") if b"carol" in row], [])
+
+
+class IndexingTests(TestCase):
+    def setUp(self):
+        self.world, self.count = MailWorld(), 0
+        self.box = self.world.mail.mailbox("bob")
+
+    async def deliver(self, count):
+        for _ in range(count):
+            self.count += 1
+            await add(self.world, "bob", "inbox", letter(str(self.count)))
+
+    async def unindexed(self, folder_id="inbox"):
+        index, status = self.world.mail.index(self.box), await self.box.folder(folder_id)
+        progress = await index.progress((await index.read_state())[1], folder_id)
+        return status.last_uid - (progress.last - progress.first + 1)
+
+    async def test_many_messages_are_indexed_within_a_second(self):
+        await self.deliver(INDEXED_TOGETHER + 3)
+        self.assertEqual(await self.world.run_jobs(1), [("mail-indexing", "bob")])
+        self.assertEqual(await self.unindexed(), 0)
+        await self.box.copy("inbox", range(1, self.count + 1), "archive")
+        await self.world.run_jobs(1)
+        self.assertEqual(await self.unindexed("archive"), 0)
+
+    async def test_requests_do_not_grow_with_the_messages(self):
+        calls = []
+        self.world.table.is_row_unavailable = lambda row: row == INDEXING.row and calls.append(row)
+        await self.deliver(INDEXED_TOGETHER - 1)
+        self.assertEqual(calls, [])
+        await self.deliver(2 * INDEXED_TOGETHER + 1)
+        self.assertEqual(len(calls), 2)  # a read and a write
+
+    async def test_indexing_waits_for_a_burst_but_not_for_ever(self):
+        await self.deliver(INDEXED_TOGETHER)
+        waited_s = 0
+        while await self.unindexed() == self.count:
+            await self.deliver(1)
+            await self.world.run_jobs(QUIET_S / 2)
+            waited_s += QUIET_S / 2
+        self.assertEqual(round(waited_s), MAX_WAIT_S)
+        self.assertEqual(await self.unindexed(), 0)
+
+    async def test_large_backlog_is_left_to_the_indexing_job(self):
+        self.patch(index, "_NEW_PER_SEGMENT", 1)
+        await self.deliver(12)
+        self.assertEqual(
+            await self.world.run_jobs(), [("mail-upkeep", "bob"), ("mail-indexing", "bob")]
+        )
+        self.assertEqual(await self.unindexed(), 0)

@@ -61,7 +61,7 @@ class JobKind:
 
     name: in commands and metrics, such as `files-cleanup`.
     purpose: one sentence for administrators.
-    delay_s: longest time from a change to the run, see `Jobs.expect_change`. At least twice `MARGIN_S`.
+    delay_s: longest time from a change to the run, at least twice `MARGIN_S` for `Jobs.expect_change`.
     is_per_owner: the key is an owner, and a run without need is harmless. The sweep runs it for all owners.
     is_standing: each frontend requests a run with the empty key when it starts, for `delay_s` later.
     """
@@ -161,11 +161,21 @@ class Jobs:
         This raises nothing if the request cannot be stored, because users must be able to work, and to
         delete, while one tablet is down or the disks are full. The next change or the sweep makes up for it.
         """
+        await self._share_request(kind, key, MARGIN_S)
+
+    async def report_change(self, kind: JobKind, key: str) -> None:
+        """Request a run within `kind.delay_s` after a change that the caller has made, like `expect_change`.
+
+        A crash, or clocks that differ, can lose the request. So this is only for doing work sooner.
+        """
+        await self._share_request(kind, key, 0.0)
+
+    async def _share_request(self, kind: JobKind, key: str, margin_s: float) -> None:
         name = kind.name, key
-        if self._requested.get(name, 0.0) >= self._now() + MARGIN_S:
+        if self._requested.get(name, 0.0) > self._now() + margin_s:
             return
         try:
-            at = await self._request(kind, key, MARGIN_S, kind.delay_s, _REQUEST_DEADLINE_S)
+            at = await self._request(kind, key, margin_s, kind.delay_s, _REQUEST_DEADLINE_S)
         except (Unavailable, StorageFailed) as error:
             self._log.warn("cannot schedule {job}: {error}", job=" ".join(name), error=str(error))
             return

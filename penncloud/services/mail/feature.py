@@ -29,12 +29,13 @@ from penncloud.services.mail.mailbox_cells import MAILBOX_ROWS
 from penncloud.services.mail.mailbox_cleanup import clean_up
 from penncloud.services.mail.mailbox_deletion import delete_mailbox
 from penncloud.services.mail.mailbox_reader import MailboxReader
-from penncloud.services.mail.mailbox_storage import UPKEEP
+from penncloud.services.mail.mailbox_storage import INDEXING, UPKEEP
 from penncloud.services.mail.notices import Notices
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Queue
 from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.references import MailReferences
+from penncloud.services.mail.search.bursts import QUIET_S, is_in_burst
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.sending import Sending
@@ -204,7 +205,12 @@ class MailFeature(Feature):
         return DkimKeys(self._table, self._environment, dns, domain)
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
-        return {UPKEEP: self._keep_up, COLLECTION: self.garbage_collector.run, TRAINING_JOB: None}
+        return {
+            UPKEEP: self._keep_up,
+            INDEXING: self._index_new,
+            COLLECTION: self.garbage_collector.run,
+            TRAINING_JOB: None,
+        }
 
     def migrations(self) -> Mapping[Migration, Conversion]:
         return {_OLD_FORMATS: self._convert}
@@ -214,25 +220,44 @@ class MailFeature(Feature):
         if await mailbox.row.open_existing():
             await self.index(mailbox).delete_old_version()
 
+    async def _can_change(self, mailbox: Mailbox) -> bool:
+        """Nothing may expire, or be written, while the owner leaves."""
+        is_leaving = await is_reserved(self._table, mailbox.name)
+        return not is_leaving and await mailbox.row.open_existing()
+
     async def _keep_up(self, owner: str) -> float | None:
         mailbox = self.mailbox(owner)
-        # Nothing may expire, or be written, while the owner leaves.
-        if await is_reserved(self._table, owner) or not await mailbox.row.open_existing():
+        if not await self._can_change(mailbox):
             return None
         if await mailbox.row.has_cells(TRAINING):
             await self._common.jobs.schedule(TRAINING_JOB, owner)
         # If one of them fails, the others are still completed.
-        has_expiring, has_running_changes, has_unindexed = await gather(
+        has_expiring, has_running_changes, _ = await gather(
             (
                 clean_up(mailbox),
                 self.bulk_changes(mailbox).complete_abandoned(),
-                self.index(mailbox).update(),
+                self._keep_index(mailbox),
             )
         )
         now = self._environment.now()
-        if has_unindexed or has_running_changes:
-            return now if has_unindexed else now + UPKEEP.delay_s
+        if has_running_changes:
+            return now + UPKEEP.delay_s
         return now + _DAY_S if has_expiring else None
+
+    async def _keep_index(self, mailbox: Mailbox) -> None:
+        """Update the index, or leave that to `INDEXING`. Two jobs would read the same messages."""
+        jobs = self._common.jobs
+        if await jobs.find(INDEXING, mailbox.name) or await self.index(mailbox).update():
+            await jobs.schedule(INDEXING, mailbox.name)
+
+    async def _index_new(self, owner: str) -> float | None:
+        mailbox = self.mailbox(owner)
+        if not await self._can_change(mailbox):
+            return None
+        index = self.index(mailbox)
+        if await is_in_burst(index, mailbox):
+            return self._environment.now() + QUIET_S
+        return self._environment.now() if await index.update() else None
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         addresses = await self.delivery.sender_addresses(owner)

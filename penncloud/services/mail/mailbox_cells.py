@@ -7,6 +7,7 @@ that is moved gets a new UID. The version of its cell is its modification sequen
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final, Literal
 
@@ -18,6 +19,7 @@ from penncloud.store.table import (
     Cell,
     DeleteCell,
     IfVersion,
+    MutationResult,
     PutCell,
     SubOperation,
     appended_column,
@@ -184,6 +186,13 @@ def add_message(folder_id: str, entry: Entry, flags: frozenset[str]) -> list[Sub
         AppendCell(at_prefix(entry.id, entry.reference) + b"/%b/" % folder, b"", last_uid),
         AppendCell(thread_prefix(entry.thread) + folder + b"/", b"", last_uid),
     ]
+
+
+def added_uids(operations: Sequence[SubOperation], result: MutationResult) -> list[int]:
+    """Return the UIDs of the messages that a mutation has added, in any folder."""
+    counters = (each.col for each in operations if isinstance(each, AddToCell))
+    sums = zip(counters, result.sums, strict=True)
+    return [uid for column, uid in sums if column.endswith(b"/last-uid")]
 
 
 def delete_message(folder_id: str, cell: Cell, entry: Entry) -> list[SubOperation]:

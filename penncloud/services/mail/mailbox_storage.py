@@ -23,6 +23,7 @@ from penncloud.services.mail.mailbox_cells import (
     FOLDERS,
     FORMAT,
     FORMAT_VERSION,
+    added_uids,
     mailbox_row,
 )
 from penncloud.services.mail.mailbox_upgrade import upgrade
@@ -44,6 +45,15 @@ UPKEEP: Final = JobKind(
     "Completes interrupted changes of a mailbox, deletes what has expired, and indexes new mail.",
     is_per_owner=True,
 )
+INDEXING: Final = JobKind(
+    "mail-indexing",
+    "Adds messages to the search index of a mailbox when many have arrived.",
+    delay_s=1.0,
+    is_per_owner=True,
+)
+# Each time a folder has got so many messages, `INDEXING` is requested. Fewer wait for `UPKEEP`, because a
+# search reads them in less time than a further job takes.
+INDEXED_TOGETHER: Final = 32
 _CLOSED: Final = b"closed"
 
 _T = TypeVar("_T")
@@ -91,7 +101,10 @@ class MailboxRow:
     async def change(self, operations: Sequence[SubOperation]) -> MutationResult:
         """Execute a mutation that leaves work for `UPKEEP`, like `write`."""
         await self._jobs.expect_change(UPKEEP, self.owner)
-        return await self.write(operations)
+        result = await self.write(operations)
+        if any(uid % INDEXED_TOGETHER == 0 for uid in added_uids(operations, result)):
+            await self._jobs.report_change(INDEXING, self.owner)
+        return result
 
     async def open(self) -> None:
         """Create or convert the mailbox if that was not done before. Raises MailboxClosed."""
