@@ -59,7 +59,7 @@ An implementation has to pass `tests/store/table_contract.py`.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import ClassVar, Final, Protocol
 
 from attrs import frozen
@@ -69,6 +69,7 @@ from penncloud.store.wire.fields import quote
 from penncloud.store.wire.limits import (
     MAX_COL_BYTES,
     MAX_COUNTER,
+    MAX_GET_CELLS,
     MAX_MUTATION_BYTES,
     MAX_MUTATIONS,
     MAX_PREFIX_BYTES,
@@ -117,6 +118,7 @@ __all__ = [
     "check_mutation",
     "check_scan",
     "delete_all",
+    "get_in_pages",
     "prefix_stop",
     "scan_all",
 ]
@@ -215,6 +217,21 @@ class Table(Protocol):
 
     async def get(self, row: bytes, col: bytes, *, deadline_s: float | None = None) -> Cell | None:
         """Return the cell, or None if it does not exist."""
+        ...
+
+    async def get_many(
+        self,
+        row: bytes,
+        cols: Sequence[bytes],
+        *,
+        max_value: int | None = None,
+        deadline_s: float | None = None,
+    ) -> list[Cell | None]:
+        """Return the cell or None for each of `cols`. Values are truncated to `max_value`.
+
+        Up to MAX_GET_CELLS columns with up to MAX_SCAN_BYTES of values are read in one request, at the same
+        moment. More are read in several, each with its own deadline, between which the row may change.
+        """
         ...
 
     async def put(
@@ -333,7 +350,26 @@ async def delete_all(table: Table, row: bytes, start: bytes, stop: bytes) -> Non
             return
 
 
-# -- checks that all implementations share -----------------------------------------------------------
+# -- shared by all implementations -------------------------------------------------------------------
+
+
+async def get_in_pages(
+    row: bytes, cols: Sequence[bytes], read: Callable[[list[bytes]], Awaitable[Page]]
+) -> list[Cell | None]:
+    """Implement `Table.get_many`.
+
+    `read` gets up to MAX_GET_CELLS columns in order, and returns a page of the cells that exist.
+    """
+    remaining = sorted(set(cols))
+    for col in remaining:
+        check_cell_name(row, col)
+    found: dict[bytes, Cell] = {}
+    while remaining:
+        page = await read(remaining[:MAX_GET_CELLS])
+        for cell in page.cells:
+            found[cell.col] = cell
+        del remaining[: remaining.index(page.cells[-1].col) + 1 if page.more else MAX_GET_CELLS]
+    return list(map(found.get, cols))
 
 
 def check_cell_name(row: bytes, col: bytes) -> None:

@@ -27,6 +27,7 @@ from penncloud.store.table import (
     check_cell_name,
     check_mutation,
     check_scan,
+    get_in_pages,
 )
 from penncloud.store.wire.fields import InvalidField, parse_signed_number, quote
 from penncloud.store.wire.limits import MAX_COUNTER, MAX_SCAN_BYTES
@@ -83,6 +84,21 @@ class MemoryTable:
         check_cell_name(row, col)
         found = self._rows.get(row, {}).get(col)
         return None if found is None else Cell(col, found[0], found[1], len(found[1]))
+
+    async def get_many(
+        self,
+        row: bytes,
+        cols: Sequence[bytes],
+        *,
+        max_value: int | None = None,
+        deadline_s: float | None = None,
+    ) -> list[Cell | None]:
+        async def read(part: list[bytes]) -> Page:
+            self._check_available()
+            cells = self._rows.get(row, {})
+            return _page(cells, (col for col in part if col in cells), len(part), max_value)
+
+        return await get_in_pages(row, cols, read)
 
     async def put(
         self, row: bytes, col: bytes, value: bytes, *, deadline_s: float | None = None
@@ -151,16 +167,8 @@ class MemoryTable:
         self._check_available()
         check_scan(row, limit)
         cells = self._rows.get(row) or SortedDict()
-        found: list[Cell] = []
-        held = 0
-        for col in cells.irange(start, stop or None, (True, False), reverse):
-            version, value = cells[col]
-            shown = value if max_value is None else value[:max_value]
-            if len(found) == limit or (found and held + len(shown) > MAX_SCAN_BYTES):
-                return Page(tuple(found), True)
-            found.append(Cell(col, version, shown, len(value)))
-            held += len(shown)
-        return Page(tuple(found), False)
+        cols = cells.irange(start, stop or None, (True, False), reverse)
+        return _page(cells, cols, limit, max_value)
 
     def watch(self, row: bytes, callback: Callable[[int], None]) -> _Watch:
         watch = _Watch(self, row, callback)
@@ -183,6 +191,19 @@ class MemoryTable:
     def _check_available(self) -> None:
         if self.unavailable:
             raise Unavailable("the store does not answer")
+
+
+def _page(cells, cols, limit: int, max_value: int | None) -> Page:
+    found: list[Cell] = []
+    held = 0
+    for col in cols:
+        version, value = cells[col]
+        shown = value if max_value is None else value[:max_value]
+        if len(found) == limit or (found and held + len(shown) > MAX_SCAN_BYTES):
+            return Page(tuple(found), True)
+        found.append(Cell(col, version, shown, len(value)))
+        held += len(shown)
+    return Page(tuple(found), False)
 
 
 def _check_condition(operation: SubOperation, cells: dict[bytes, tuple[int, bytes]]) -> None:

@@ -62,6 +62,10 @@ class UnreliableTable(MemoryTable):
         await self._wait(row)
         return await MemoryTable.get(self, row, col)
 
+    async def get_many(self, row: bytes, *args: Any, **kwargs: Any) -> list[Cell | None]:
+        await self._wait(row)
+        return await MemoryTable.get_many(self, row, *args, **kwargs)
+
     async def delete(self, row: bytes, col: bytes, *, deadline_s: float | None = None) -> bool:
         self._check_row_available(row)
         return await MemoryTable.delete(self, row, col)

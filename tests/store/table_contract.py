@@ -14,6 +14,7 @@ from twisted.trial.unittest import TestCase
 from penncloud.store.table import (
     AddToCell,
     AppendCell,
+    Cell,
     Conflict,
     DeleteCell,
     IfValue,
@@ -28,7 +29,13 @@ from penncloud.store.table import (
     prefix_stop,
     scan_all,
 )
-from penncloud.store.wire.limits import MAX_COUNTER, MAX_MUTATIONS, MAX_ROW_BYTES, MAX_VALUE_BYTES
+from penncloud.store.wire.limits import (
+    MAX_COUNTER,
+    MAX_GET_CELLS,
+    MAX_MUTATIONS,
+    MAX_ROW_BYTES,
+    MAX_VALUE_BYTES,
+)
 from tests.harness.checkers.workload import Access, User
 from tests.harness.checkers.workloads import Registers
 from tests.harness.environment import environment
@@ -69,6 +76,51 @@ class TableContract(TestCase):
             cell = await self.table.get(b"r\r\n;%\xff", b"c;\x00")
             assert cell is not None
             self.assertEqual((cell.version, cell.value, cell.size), (version, value, len(value)))
+
+    async def test_get_many(self) -> None:
+        """`get_many` returns a cell or None for each column, in the given order, also for repeated ones."""
+        odd = b"c;\x00%\r\n"
+        first = Cell(b"z", await self.table.put(b"many;", b"z", b"one"), b"one", 3)
+        second = Cell(odd, await self.table.put(b"many;", odd, b""), b"", 0)
+        await self.table.put(b"many;", b"deleted", b"x")
+        await self.table.delete(b"many;", b"deleted")
+        await self.table.put(b"many", b"other", b"x")
+        cells = await self.table.get_many(b"many;", [b"z", b"other", odd, b"deleted", b"z"])
+        self.assertEqual(cells, [first, None, second, None, first])
+        self.assertEqual(await self.table.get_many(b"many;", []), [])
+        self.assertEqual(await self.table.get_many(b"none", [b"z"]), [None])
+        cells = await self.table.get_many(b"many;", [b"z"], max_value=2)
+        self.assertEqual(cells, [Cell(b"z", first.version, b"on", 3)])
+        await raised(InvalidRequest, self.table.get_many(b"many;", [b"z", b""]))
+
+    async def test_get_many_beyond_one_request(self) -> None:
+        """`get_many` returns all cells, however many and long the columns, and however large the values."""
+        cols = [b"%04d" % n + b";" * 20 for n in range(MAX_GET_CELLS + 10)]
+        await self.table.mutate(b"wide", [PutCell(col, col) for col in cols[::2]])
+        cells = await self.table.get_many(b"wide", cols)
+        self.assertEqual([cell.value for cell in cells[::2]], cols[::2])
+        self.assertEqual(set(cells[1::2]), {None})
+        values = {col: col * MAX_VALUE_BYTES for col in (b"c", b"b", b"a")}
+        for col, value in values.items():
+            await self.table.put(b"large", col, value)
+        cells = await self.table.get_many(b"large", list(values))
+        self.assertTrue([cell.value for cell in cells] == list(values.values()))
+        cells = await self.table.get_many(b"large", [b"a"], max_value=1)
+        self.assertEqual((cells[0].value, cells[0].size), (b"a", MAX_VALUE_BYTES))
+
+    async def test_get_many_reads_at_one_moment(self) -> None:
+        """`get_many` sees all changes of a concurrent mutation, or none."""
+        cols = [b"%d" % n for n in range(8)]
+
+        async def write() -> None:
+            for _ in range(15):
+                await self.table.mutate(b"moment", [AddToCell(col, 1) for col in cols])
+
+        writing = Deferred.fromCoroutine(write())
+        for _ in range(15):
+            cells = await self.table.get_many(b"moment", cols)
+            self.assertEqual(len({cell and cell.value for cell in cells}), 1)
+        await writing
 
     async def test_versions_grow(self) -> None:
         """Each mutation of a row has a higher version than the previous one."""

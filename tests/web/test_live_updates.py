@@ -21,6 +21,10 @@ class CountingTable(MemoryTable):
         self.reads += 1
         return await super().get(*args, **options)
 
+    async def get_many(self, *args, **options):
+        self.reads += 1
+        return await super().get_many(*args, **options)
+
     async def scan(self, *args, **options):
         self.reads += 1
         return await super().scan(*args, **options)

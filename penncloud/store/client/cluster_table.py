@@ -28,8 +28,9 @@ from penncloud.rpc.errors import Disconnected, RpcBusy
 from penncloud.store.client.connection import ServerConnection
 from penncloud.store.client.locator import TabletLocator
 from penncloud.store.client.mutations import MutationMethods
-from penncloud.store.client.replies import unexpected
+from penncloud.store.client.replies import expect_page, unexpected
 from penncloud.store.client.request_ids import SessionPool
+from penncloud.store.client.single_gets import get_singly
 from penncloud.store.client.watches import Watches
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.store.table import (
@@ -40,12 +41,14 @@ from penncloud.store.table import (
     Unavailable,
     check_cell_name,
     check_scan,
+    get_in_pages,
 )
 from penncloud.store.wire.messages import (
     Busy,
     Cells,
     Error,
     Get,
+    GetMany,
     Missing,
     Moved,
     Mutation,
@@ -136,6 +139,23 @@ class ClusterTable(MutationMethods):
             return Cell(col, reply.version, reply.value, len(reply.value))
         raise unexpected(reply)
 
+    async def get_many(
+        self,
+        row: bytes,
+        cols: Sequence[bytes],
+        *,
+        max_value: int | None = None,
+        deadline_s: float | None = None,
+    ) -> list[Cell | None]:
+        async def read(part: list[bytes]) -> Page:
+            request = GetMany(row, tuple(part), max_value)
+            reply = await self._request(row, encode_parts(request), deadline_s)
+            if isinstance(reply, Error) and reply.code in ("COMMAND", "LINE"):
+                return await get_singly(self, self._reactor, request, _timeout_s(deadline_s))
+            return expect_page(reply)
+
+        return await get_in_pages(row, cols, read)
+
     async def scan(
         self,
         row: bytes,
@@ -149,11 +169,7 @@ class ClusterTable(MutationMethods):
     ) -> Page:
         check_scan(row, limit)
         request = Scan(row, start, stop, limit, reverse, max_value)
-        reply = await self._request(row, encode_parts(request), deadline_s)
-        if not isinstance(reply, Cells):
-            raise unexpected(reply)
-        cells = tuple(Cell(c.col, c.version, c.value, c.size) for c in reply.cells)
-        return Page(cells, reply.more)
+        return expect_page(await self._request(row, encode_parts(request), deadline_s))
 
     def watch(self, row: bytes, callback: Callable[[int], None]) -> Subscription:
         return self._watches.watch(row, callback)
@@ -213,7 +229,7 @@ class ClusterTable(MutationMethods):
         """
         if trace_id := tracing.current_id():
             parts = (encode_request(TraceId(trace_id.encode())), *parts)
-        timeout_s = DEFAULT_DEADLINE_S if deadline_s is None else deadline_s
+        timeout_s = _timeout_s(deadline_s)
         deadline = self._reactor.seconds() + timeout_s
         backoff: Backoff | None = None
         damaged_deadline: float | None = None
@@ -310,6 +326,10 @@ class ClusterTable(MutationMethods):
             if attempt in self._attempts and address not in ("", attempt.address):
                 reason = f"{attempt.address} does not reply and is no longer primary"
                 attempt.abandon(Disconnected(reason))
+
+
+def _timeout_s(deadline_s: float | None) -> float:
+    return DEFAULT_DEADLINE_S if deadline_s is None else deadline_s
 
 
 def _retry_reason(reply: Reply) -> str:

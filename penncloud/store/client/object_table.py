@@ -26,10 +26,12 @@ from penncloud.store.table import (
     DeleteCell,
     InvalidRequest,
     MutationResult,
+    Page,
     PutCell,
     SubOperation,
     check_cell_name,
     check_mutation,
+    get_in_pages,
 )
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
@@ -62,6 +64,24 @@ class ObjectTable:
         check_cell_name(row, col)
         content = await self._bucket.get(_key(row), deadline_s) if col == BLOB_COLUMN else None
         return None if content is None else Cell(col, _VERSION, content, len(content))
+
+    async def get_many(
+        self,
+        row: bytes,
+        cols: Sequence[bytes],
+        *,
+        max_value: int | None = None,
+        deadline_s: float | None = None,
+    ) -> list[Cell | None]:
+        if not _is_object(row):
+            return await self._table.get_many(row, cols, max_value=max_value, deadline_s=deadline_s)
+
+        async def read(part: list[bytes]) -> Page:
+            cell = BLOB_COLUMN in part and await self.get(row, BLOB_COLUMN, deadline_s=deadline_s)
+            found = (Cell(cell.col, _VERSION, cell.value[:max_value], cell.size),) if cell else ()
+            return Page(found, more=False)
+
+        return await get_in_pages(row, cols, read)
 
     async def put(
         self, row: bytes, col: bytes, value: bytes, *, deadline_s: float | None = None

@@ -26,6 +26,7 @@ from penncloud.store.client.postgres_session import (
     scan_cells,
     shard_of,
 )
+from penncloud.store.client.replies import expect_page
 from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap
 from penncloud.store.table import (
     Cell,
@@ -34,6 +35,7 @@ from penncloud.store.table import (
     Unavailable,
     check_cell_name,
     check_scan,
+    get_in_pages,
 )
 from penncloud.store.wire.messages import (
     Cells,
@@ -129,6 +131,24 @@ class PostgresTable(MutationMethods):
         found = await self._read(read, deadline_s)
         return None if found is None else Cell(col, found[0], found[1], len(found[1]))
 
+    async def get_many(
+        self,
+        row: bytes,
+        cols: Sequence[bytes],
+        *,
+        max_value: int | None = None,
+        deadline_s: float | None = None,
+    ) -> list[Cell | None]:
+        async def read(part: list[bytes]) -> Page:
+            condition = "shard = %s and row = %b and col = any(%b)"
+            arguments = shard_of(row), row, part
+            found = await self._read(
+                lambda db: scan_cells(db, condition, arguments, len(part), max_value), deadline_s
+            )
+            return expect_page(found)
+
+        return await get_in_pages(row, cols, read)
+
     async def scan(
         self,
         row: bytes,
@@ -150,9 +170,7 @@ class PostgresTable(MutationMethods):
         def read(connection: Connection) -> Cells:
             return scan_cells(connection, condition, arguments, limit, max_value, reverse=reverse)
 
-        found = await self._read(read, deadline_s)
-        cells = tuple(Cell(each.col, each.version, each.value, each.size) for each in found.cells)
-        return Page(cells, found.more)
+        return expect_page(await self._read(read, deadline_s))
 
     def watch(self, row: bytes, callback: Callable[[int], None]) -> Subscription:
         watch = _Watch(self._watches, shard_of(row), callback)

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from penncloud.store.table import (
+    Cell,
     Conflict,
     InvalidRequest,
     LimitExceeded,
+    Page,
     StorageFailed,
     StorageFull,
 )
-from penncloud.store.wire.messages import Error, Mismatch, Ok, OutOfRange, Reply
+from penncloud.store.wire.messages import Cells, Error, Mismatch, Ok, OutOfRange, Reply
 
 
 def expect_ok(reply: Reply) -> Ok:
@@ -21,6 +23,13 @@ def expect_ok(reply: Reply) -> Ok:
     if isinstance(reply, OutOfRange):
         raise LimitExceeded(reply.col, reply.value)
     raise unexpected(reply)
+
+
+def expect_page(reply: Reply) -> Page:
+    """Return the cells of a successful read of a row. Raises the error of any other reply."""
+    if not isinstance(reply, Cells):
+        raise unexpected(reply)
+    return Page(tuple([Cell(c.col, c.version, c.value, c.size) for c in reply.cells]), reply.more)
 
 
 def unexpected(reply: Reply) -> Exception:

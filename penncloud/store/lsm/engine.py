@@ -8,7 +8,7 @@ The engine is an LSM tree. Its owner (the replicas of the server) uses it like t
 3. `commit(tablet, version)` applies the entries up to `version`. Reads return committed data only.
 
 Reads are synchronous: the data is in memory, or in a file that the operating system usually has in its cache.
-Iterators of scans must be consumed before the next call of `commit`.
+Iterable, Iterators of scans must be consumed before the next call of `commit`.
 
 The versions of a tablet's entries are contiguous. They continue from the version in its `TabletRecovery`, or
 from 0. If an append fails with DiskFull, all entries that are not yet durable are discarded, in all tablets.
@@ -26,7 +26,7 @@ Modules: `appending` and `wal` write the log, `memtable` and `table` contain the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
 from prometheus_client import CollectorRegistry
@@ -377,6 +377,12 @@ class Engine:
     def get(self, tablet: int, row: bytes, col: bytes) -> StoredCell | None:
         """Return a committed cell, or None. Raises NoSuchTablet, TabletDamaged, like all reads."""
         return (self._tablets.get(tablet) or self._store.tablet(tablet)).get(row, col)
+
+    def get_many(
+        self, tablet: int, row: bytes, cols: Iterable[bytes], max_value: int | None = None
+    ) -> Iterator[ScannedCell]:
+        """Return the cells that exist, in the given order. Values can be truncated to `max_value`."""
+        return self._store.tablet(tablet).get_many(row, cols, max_value)
 
     def scan(
         self,

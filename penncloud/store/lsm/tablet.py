@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Final, Protocol
 
@@ -209,6 +209,30 @@ class TabletStore:
             slot = get_slot(self.frozen, self.tables, key, self)
         return slot if type(slot) is StoredCell else self.cell_of(slot)
 
+    def get_many(
+        self, row: bytes, cols: Iterable[bytes], max_value: int | None
+    ) -> Iterator[ScannedCell]:
+        """Return those of the cells that exist. Only the first `max_value` bytes of large values are read."""
+        self.check()
+        memtables, prefix = self.memtables, pack(row, b"")
+        for col in cols:
+            slot = get_slot(memtables, self.tables, prefix + col, self)
+            if type(slot) is StoredCell:
+                yield ScannedCell(row, col, slot.version, slot.value, len(slot.value))
+            elif type(slot) is LargeCell:
+                yield self.large_cell(row, col, slot, max_value)
+
+    def large_cell(
+        self, row: bytes, col: bytes, slot: LargeCell, max_value: int | None
+    ) -> ScannedCell:
+        """Read the first `max_value` bytes of a large value. Raises TabletDamaged."""
+        size = size_of(slot.reference)
+        try:
+            value = self.values.read_start(slot.reference, size if max_value is None else max_value)
+        except TableDamaged as error:
+            raise self.add_corrupt_block(error) from error
+        return ScannedCell(row, col, slot.version, value, size)
+
     def cell_of(self, slot: Slot | None) -> StoredCell | None:
         """Return the cell of a slot with its value, or None if it was deleted. Raises TabletDamaged."""
         if type(slot) is not LargeCell:
@@ -305,10 +329,7 @@ def _scan_runs(
                 elif type(slot) is LargeCell:
                     # The value is read only when the caller wants this cell.
                     yield cells
-                    size = size_of(slot.reference)
-                    limit = size if max_value is None else max_value
-                    value = owner.values.read_start(slot.reference, limit)
-                    cells = [ScannedCell(row, key[length:], slot.version, value, size)]
+                    cells = [owner.large_cell(row, key[length:], slot, max_value)]
             yield cells
     except TableDamaged as error:
         raise owner.add_corrupt_block(error) from error

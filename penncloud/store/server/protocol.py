@@ -35,6 +35,7 @@ from penncloud.store.wire.messages import (
     Delete,
     Error,
     Get,
+    GetMany,
     Malformed,
     Mutate,
     Put,
@@ -61,7 +62,7 @@ READ_BYTES: Final = 64 * 1024
 
 _MUTATIONS: Final = frozenset((Put, CompareAndPut, CompareVersionAndPut, Delete, Mutate))
 # Requests that take effect in order if they refer to the same row.
-_ORDERED: Final = _MUTATIONS | {Get, Scan}
+_ORDERED: Final = _MUTATIONS | {Get, GetMany, Scan}
 _MISPLACED_ID: Final = Error("RQID", "RQID must be followed by a mutation")
 
 
@@ -307,6 +308,8 @@ class KeyValueProtocol(LineReceiver):
         match request:
             case Get():
                 return self._router.get(request)
+            case GetMany():
+                return self._router.get_many(request)
             case Scan():
                 return self._router.scan(request)
             case ScanTablet():

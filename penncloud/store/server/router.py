@@ -19,6 +19,7 @@ from penncloud.store.server.watches import Watcher
 from penncloud.store.wire.messages import (
     Busy,
     Get,
+    GetMany,
     Moved,
     Mutation,
     Ok,
@@ -82,6 +83,13 @@ class RequestRouter:
         driver = self._find(request.row)
         if driver is not None and driver.tablet.is_serving and not self.is_stopping:
             return driver.tablet.get(request)
+        return self._refuse(driver)
+
+    def get_many(self, request: GetMany) -> ReadResult:
+        self.counts["get"] += 1
+        driver = self._find(request.row)
+        if driver is not None and driver.tablet.is_serving and not self.is_stopping:
+            return driver.tablet.get_many(request)
         return self._refuse(driver)
 
     def mutate(self, mutation: Mutation, request_id: RequestId | None, respond: Respond) -> None:

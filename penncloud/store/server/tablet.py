@@ -55,6 +55,7 @@ from penncloud.store.wire.messages import (
     Busy,
     Error,
     Get,
+    GetMany,
     Mismatch,
     Missing,
     Mutation,
@@ -67,7 +68,7 @@ from penncloud.store.wire.messages import (
     Value,
 )
 
-_R = TypeVar("_R", Get, Scan)
+_R = TypeVar("_R", Get, GetMany, Scan)
 
 
 @frozen
@@ -380,6 +381,13 @@ class Tablet:
     def _get(self, request: Get) -> Reply:
         stored = self._engine.get(self.id, request.row, request.col)
         return Missing() if stored is None else Value(stored.version, stored.value)
+
+    def get_many(self, request: GetMany) -> ReadResult:
+        return self._read(self._get_many, request)
+
+    def _get_many(self, request: GetMany) -> Reply:
+        cells = self._engine.get_many(self.id, request.row, request.cols, request.max_value)
+        return page(cells, len(request.cols), request.max_value)
 
     def scan(self, request: Scan) -> ReadResult:
         return self._read(self._scan, request)

@@ -15,7 +15,9 @@ MAX_DISCARD_BYTES: Final = 64 * 1024 * 1024
 # Operations of a MUTA, and the total size of their values.
 MAX_MUTATIONS: Final = 256
 MAX_MUTATION_BYTES: Final = 4 * 1024 * 1024
-# Cells in the reply to a scan, and the total size of their values. A single cell may exceed it.
+# Columns of a GETM.
+MAX_GET_CELLS: Final = 256
+# Cells in the reply to a scan, and the total size of their values (also for GETM). One cell may exceed it.
 MAX_SCAN_CELLS: Final = 1000
 MAX_SCAN_BYTES: Final = 2 * 1024 * 1024
 # Rows watched on a connection.

@@ -26,6 +26,17 @@ class Get(_Message, frozen=True):
     col: bytes
 
 
+class GetMany(_Message, frozen=True):
+    """Return those of the cells that exist, in the order of `cols`.
+
+    Values are truncated to `max_value` bytes, if it is not None.
+    """
+
+    row: bytes
+    cols: tuple[bytes, ...]
+    max_value: int | None = None
+
+
 class Put(_Message, frozen=True):
     row: bytes
     col: bytes
@@ -213,7 +224,7 @@ class Malformed(_Message, frozen=True):
 
 Mutation: TypeAlias = Put | CompareAndPut | CompareVersionAndPut | Delete | Mutate
 StorageRequest: TypeAlias = (
-    Get | Mutation | RequestId | TraceId | Scan | ScanTablet | Watch | Unwatch
+    Get | GetMany | Mutation | RequestId | TraceId | Scan | ScanTablet | Watch | Unwatch
 )
 Request: TypeAlias = StorageRequest | Where | Map
 
@@ -290,7 +301,7 @@ class CellLine(_Message, frozen=True):
 
 
 class Cells(_Message, frozen=True):
-    """Reply to Scan and ScanTablet. `more` is true if there are further cells."""
+    """Reply to GetMany, Scan and ScanTablet. `more` is true if there are further cells."""
 
     cells: tuple[CellLine, ...]
     more: bool

@@ -19,6 +19,7 @@ from penncloud.store.wire.limits import (
     MAX_COL_BYTES,
     MAX_COUNTER,
     MAX_DISCARD_BYTES,
+    MAX_GET_CELLS,
     MAX_MUTATION_BYTES,
     MAX_MUTATIONS,
     MAX_PREFIX_BYTES,
@@ -35,6 +36,7 @@ from penncloud.store.wire.messages import (
     Delete,
     DeleteCell,
     Get,
+    GetMany,
     IfValue,
     IfVersion,
     Malformed,
@@ -67,6 +69,14 @@ def encode_parts(request: Request) -> tuple[bytes, ...]:
         names = quote(request.row), quote(request.col)
         return b"PUTV;%b;%b;%d;" % (*names, len(request.value)), request.value, b"\r\n"
     return (encode_request(request),)
+
+
+def _encode_get_many(r: GetMany) -> bytes:
+    # As a value, the list can be longer than a line. It contains no CRLF, so a server that does not know
+    # the command sends a single error.
+    cols = b";".join(map(quote, r.cols))
+    cut = b"" if r.max_value is None else b"%d" % r.max_value
+    return b"GETM;%b;%b;%d;%b\r\n" % (quote(r.row), cut, len(cols), cols)
 
 
 def _encode_cput(r: CompareAndPut) -> bytes:
@@ -110,6 +120,7 @@ _SUB_ENCODERS: dict[type[Any], Callable[[Any], bytes]] = {
 
 _ENCODERS: dict[type[Any], Callable[[Any], bytes]] = {
     Get: lambda r: b"GET;%b;%b\r\n" % (quote(r.row), quote(r.col)),
+    GetMany: _encode_get_many,
     Put: lambda r: b"".join(encode_parts(r)),
     CompareAndPut: _encode_cput,
     CompareVersionAndPut: lambda r: (
@@ -169,6 +180,13 @@ def _size(text: bytes) -> int:
         raise FramingError("SIZE", "a size must be a decimal number") from error
 
 
+def _get_many(fields: list[bytes], cols: bytes) -> GetMany:
+    if cols.count(b";") >= MAX_GET_CELLS:
+        raise InvalidField(f"GETM takes 1 to {MAX_GET_CELLS} columns")
+    max_value = parse_number(fields[1]) if fields[1] else None
+    return GetMany(_row(fields[0]), tuple(map(_col, cols.split(b";"))), max_value)
+
+
 def _scan(fields: list[bytes], reverse: bool) -> Scan:
     max_value = parse_number(fields[4]) if len(fields) == 5 else None
     bounds = _bound(fields[1]), _bound(fields[2])
@@ -200,7 +218,7 @@ _SIMPLE: dict[bytes, tuple[tuple[int, ...], Callable[[list[bytes]], Request]]] =
 }
 
 # Commands with values: number of fields before the first value.
-_WITH_VALUES: dict[bytes, int] = {b"PUTV": 3, b"CPUT": 4, b"CPUV": 4}
+_WITH_VALUES: dict[bytes, int] = {b"GETM": 3, b"PUTV": 3, b"CPUT": 4, b"CPUV": 4}
 # The same for the operations of MUTA.
 _SUB_WITH_VALUES: dict[bytes, int] = {b"PUT": 2, b"APP": 2, b"APN": 3, b"IFE": 2}
 
@@ -241,6 +259,8 @@ class RequestDecoder(Decoder[Request]):
             expected, value = yield from self._read_values(_size(fields[2]), _size(fields[3]))
             return CompareAndPut(_row(fields[0]), _col(fields[1]), expected, value)
         (value,) = yield from self._read_values(_size(fields[-1]))
+        if command == b"GETM":
+            return _get_many(fields, value)
         if command == b"PUTV":
             return Put(_row(fields[0]), _col(fields[1]), value)
         version = parse_number(fields[2])

@@ -86,6 +86,8 @@ class _ServerTestCase(TestCase):
 
 
 class ClusterTableContract(_ServerTestCase, TableContract):
+    """Like a storage server of version 0.3, the scripted one does not know GETM."""
+
     def make_table(self) -> Table:
         return self.serve()
 

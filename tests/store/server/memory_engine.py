@@ -165,6 +165,11 @@ class MemoryEngine:
         found: StoredCell | None = self.tablets[tablet].cells.get((row, col))
         return found
 
+    def get_many(self, tablet, row, cols, max_value=None) -> Iterator[ScannedCell]:
+        self._check()
+        cells = self.tablets[tablet].cells
+        return (_scanned((row, col), cells[row, col]) for col in cols if (row, col) in cells)
+
     def scan(
         self,
         tablet: int,
