@@ -11,6 +11,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.files.entries import ROOT, Entry
 from penncloud.services.files.feature import FilesFeature
+from penncloud.services.files.index import PREFIXES, index_columns
 from tests.harness.clouds import cloud_on
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import environment_for
@@ -51,6 +52,13 @@ class FilesWorld:
         for convert in self.cloud.feature(FilesFeature).migrations().values():
             await convert("ann")
 
+    async def check_index(self, owner: str = "ann") -> None:
+        """Check that the index has the cells of all entries, and no others."""
+        tree = self.files.tree(owner)
+        expected = [each async for entry in tree.all_entries() for each in index_columns(entry)]
+        found = [each for each in self.table.columns(tree.row) if each.startswith(PREFIXES)]
+        assert sorted(found) == sorted(expected), set(found) ^ set(expected)
+
     async def content(self, entry: Entry) -> bytes:
         return b"".join([piece async for piece in self.home.read(entry)])
 
@@ -79,9 +87,9 @@ class FilesCase(SynchronousTestCase):
         return self.successResultOf(Deferred.fromCoroutine(coroutine))
 
     def columns(self) -> list[bytes]:
-        """Return the columns of the user's files, without the list of recent uploads."""
+        """Return the columns of the user's files, without the index and the list of recent uploads."""
         columns = self.world.table.columns(ROW)
-        return [col for col in columns if not col.startswith(b"recent/")]
+        return [col for col in columns if not col.startswith((b"recent/", *PREFIXES))]
 
     def fails(self, coroutine: Coroutine[Any, Any, Any], kind: type[BaseException]) -> Any:
         """Return the exception of a coroutine."""

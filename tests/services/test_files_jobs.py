@@ -87,7 +87,7 @@ class CleanupJobTests(FilesCase):
         self.assertIn("uploaded", self.kinds())
         self.run_jobs()
         self.run_now(self.home.rename(Item(ROOT, "a.txt"), "a.txt~"))
-        self.assertEqual(self.kinds(), {"e", "n", "aside"})
+        self.assertEqual(self.kinds(), {"e", "n", "order", "latest", "aside"})
         self.run_jobs()
         self.assertEqual(self.kinds(), {"e", "n"})
 

@@ -154,6 +154,7 @@ class ServiceAndModel:
 
     def check(self) -> None:
         assert run_now(self.world.snapshot()) == self.model.snapshot()
+        run_now(self.world.check_index())
 
     def check_sizes(self) -> None:
         """Check the size of each folder."""
@@ -219,7 +220,7 @@ class OneClientMachine(RuleBasedStateMachine):
         size = sum(len(entry.data or b"") for entry in entries)
         assert usage.total == size + sum(versions)
         assert run_now(world.home.root()).size == size
-        others = (b"tree", b"used", b"recent", b"version", b"content")
+        others = (b"tree", b"used", b"recent", b"version", b"content", b"order", b"latest")
         columns = [col for col in columns if col.partition(b"/")[0] not in others]
         counters = {col for col in columns if col.startswith(b"size")}
         columns = [col for col in columns if not (col.endswith(b"\0") and col[:-1] in counters)]
@@ -268,6 +269,7 @@ class TwoClientsTests(SynchronousTestCase):
         table.hold = lambda row: False
         done = [not isinstance(result_of(each), Failure) for each in running]
         tree = run_now(both.world.snapshot())
+        run_now(both.world.check_index())
         allowed = []
         for order_of_changes in ((0, 1), (1, 0)):
             model = both.model.copy()

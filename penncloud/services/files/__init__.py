@@ -2,7 +2,7 @@
 
 One owner's tree
 - `entries`, `temporary_names`: files and folders, their names, errors
-- `folder_sizes`, `tree`: how a tree is stored, and reading it
+- `folder_sizes`, `index`, `tree`: how a tree is stored, and reading it
 - `versions`, `trash`: earlier contents of files, and deleted files and folders
 - `space`: whether a file fits into the quota, and making room for it
 - `aside`, `uploads`, `saving`: storing files, also when a program saves one in several steps

@@ -53,7 +53,7 @@ class Aside:
             old, id=backup_id, has_versions=False, backup=Backup(old.id, now), renamed=None
         )
         file = msgspec.structs.replace(new, id=old.id, created=old.created, has_versions=True)
-        return file, [if_unchanged(old), *put_entry(backup), self.forget()]
+        return file, [if_unchanged(old), *put_entry(backup, old), self.forget()]
 
     def forget(self) -> DeleteCell:
         """Return the operation that deletes the mark."""

@@ -20,6 +20,8 @@ from penncloud.services.base.blobs import BlobRef
 ROOT: Final = "root"
 MAX_PROPERTIES_BYTES: Final = 16 * 1024
 MAX_NAME_BYTES: Final = 255
+# The property of WebDAV that marks a favourite.
+FAVOURITE: Final = "{http://owncloud.org/ns}favorite"
 # Direction overrides could display "gpj.exe" as "exe.jpg".
 _DIRECTION_OVERRIDES: Final = re.compile("[\u202a-\u202e\u2066-\u2069]")
 

@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from penncloud.services.base.concurrency import gather
-from penncloud.services.files.entries import Entry
+from penncloud.services.files.entries import FAVOURITE, Entry
 from penncloud.services.files.file_tree import FileTree, Item
+from penncloud.services.files.index import is_starred
 from penncloud.store.table import prefix_stop, scan_all
 
-FAVOURITE: Final = "{http://owncloud.org/ns}favorite"
 _PREFIX: Final = b"favourite/"
 # Up to so many favourites are read with one scan. Further ones are looked up for each entry.
 _SCANNED: Final = 1000
@@ -77,4 +77,4 @@ def _column(entry: Entry) -> bytes:
 
 
 def _has_property(entry: Entry) -> bool:
-    return ">1<" in entry.properties.get(FAVOURITE, "") and not is_shared(entry)
+    return is_starred(entry) and not is_shared(entry)

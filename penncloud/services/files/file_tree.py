@@ -226,7 +226,7 @@ class FileTree(SavingTree):
         operations = [
             IfVersion(TREE, tree_version),
             if_unchanged(entry),
-            *put_entry(new),
+            *put_entry(new, entry),
             *add_to_sizes((folder, 0)),
         ]
         result = await self.mutate(operations)
@@ -268,7 +268,7 @@ class FileTree(SavingTree):
             *take_version(entry.id, version),
             append_version(entry, now),
             if_unchanged(entry),
-            *put_entry(new),
+            *put_entry(new, entry),
             *add_to_sizes((folder, new.size - entry.size), now=now),
             *add_to_used(0),
         ]
@@ -308,7 +308,7 @@ class FileTree(SavingTree):
             *writer.publish_operations(),
             append_version(old, version.replaced),
             if_unchanged(file),
-            *put_entry(msgspec.structs.replace(file, has_versions=True)),
+            *put_entry(msgspec.structs.replace(file, has_versions=True), file),
             *add_to_used(version.size),
         ]
         await self.mutate(operations)
@@ -356,7 +356,7 @@ class FileTree(SavingTree):
             operations += [
                 if_unchanged(entry),
                 *if_name_unchanged(target_id, new.name, existing),
-                delete_entry(entry),
+                *delete_entry(entry),
                 *put_entry(new),
             ]
             if entry.is_folder:

@@ -24,6 +24,7 @@ from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.files.entries import ROOT, Entry, FilesError, Folder
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.folder_sizes import put_counter
+from penncloud.services.files.index import MAX_INDEX_CELLS
 from penncloud.services.files.migrations import count_folder_sizes
 from penncloud.services.files.shares import unmount
 from penncloud.services.files.tree import MAX_DEPTH, Tree, new_id, put_entry, put_new_folder
@@ -44,8 +45,8 @@ from penncloud.store.table import (
 HEIR: Final = b"heir"
 _COPYING: Final = b"copying"
 _VISIBLE: Final = b"visible"
-# Each entry takes up to four of the 256 sub-operations of a mutation.
-_COPIED_AT_ONCE: Final = 60
+# Each entry takes up to four of the 256 sub-operations of a mutation, and its index.
+_COPIED_AT_ONCE: Final = 250 // (4 + MAX_INDEX_CELLS)
 
 
 class CannotTransfer(FilesError):

@@ -72,7 +72,7 @@ class SavingTree(UploadTree):
         operations = [
             IfVersion(TREE, tree_version),
             if_unchanged(file),
-            delete_entry(file),
+            *delete_entry(file),
             *await self._replace_operations(file, file.size > 0),
             *await self._end_file(folder, successor),
             *put_entry(new),
@@ -120,7 +120,7 @@ class SavingTree(UploadTree):
             IfVersion(TREE, tree_version),
             *await self._end_file(source, file),
             *if_name_unchanged(target.id, name, existing),
-            *put_entry(new),
+            *put_entry(new, existing),
             add_to_recent(new, now),
             *add_to_sizes(*sizes, now=now),
             *add_to_used(0),
@@ -135,9 +135,9 @@ class SavingTree(UploadTree):
         """
         versions = await read_versions(self, file)
         if not versions:
-            return [if_unchanged(file), delete_entry(file), delete_node(file)]
+            return [if_unchanged(file), *delete_entry(file), delete_node(file)]
         now = self.now()
-        _, operations = move_to_trash(versions[-1].of(file), folder, now, self.actor)
+        _, operations = move_to_trash(file, folder, now, self.actor, versions[-1])
         return [*operations, *take_version(file.id, versions[-1])]
 
     async def _absorb_backups(self, folder: Folder, deleted: Entry, tree_version: int) -> bool:
@@ -163,7 +163,7 @@ class SavingTree(UploadTree):
             IfVersion(TREE, tree_version),
             if_unchanged(file),
             if_unchanged(entry),
-            delete_entry(entry),
+            *delete_entry(entry),
             delete_node(entry),
             *await self._replace_operations(old, keeps_version),
             *add_to_sizes((folder, -entry.size), now=self.now()),

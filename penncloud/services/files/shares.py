@@ -300,7 +300,7 @@ class Shares:
         if current is None or current.id != entry.id:
             raise NoSuchEntry(f"“{entry.name}” does not exist")
         current = await self._tree.with_size(current)
-        operations = [if_unchanged(current), *put_entry(current)]
+        operations = [if_unchanged(current), *put_entry(current, current)]
         result = await self._table.mutate(self._row, operations)
         return msgspec.structs.replace(current, version=result.version)
 
@@ -345,7 +345,7 @@ class Shares:
             _, entry = await recipient.find_id(entry_id)
             operations += [
                 if_unchanged(entry),
-                *put_entry(msgspec.structs.replace(entry, owner=heir)),
+                *put_entry(msgspec.structs.replace(entry, owner=heir), entry),
             ]
         await self._table.mutate(recipient.row, operations)
 
@@ -376,7 +376,7 @@ async def unmount(recipient: Tree, entry_id: str) -> None:
     else:
         if not entry.owner:
             return
-        operations += [if_unchanged(entry), delete_entry(entry), delete_node(entry)]
+        operations += [if_unchanged(entry), *delete_entry(entry), delete_node(entry)]
         operations += add_to_sizes((await recipient.folder(ROOT), 0))
     try:
         await recipient.table.mutate(recipient.row, operations)

@@ -179,7 +179,7 @@ def _position(entry: Entry, order: Order, descending: bool) -> _Position:
     name = natural_key(entry.name)
     if order == "name":
         value = 0.0
-        name = name.translate(_INVERTED) if descending else name
+        name = (name + b"\0").translate(_INVERTED) if descending else name
     else:
         value = entry.size if order == "size" else entry.modified
     return _Position(not entry.is_folder, -value if descending else value, name)

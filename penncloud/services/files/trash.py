@@ -34,6 +34,7 @@ from penncloud.services.files.folder_sizes import (
     size_column,
     time_column,
 )
+from penncloud.services.files.index import MAX_INDEX_CELLS
 from penncloud.services.files.tree import (
     DETACHED,
     MOUNTS,
@@ -50,7 +51,7 @@ from penncloud.services.files.tree import (
     put_new_folder,
     put_node,
 )
-from penncloud.services.files.versions import delete_version, read_versions
+from penncloud.services.files.versions import FileVersion, delete_version, read_versions
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import (
     AddToCell,
@@ -71,6 +72,8 @@ _LATEST_TIME: Final = 10**11 - 2  # that fits into an id
 _ID: Final = re.compile(r"\d{11}/[0-9a-z]{1,64}")
 # Entries deleted permanently by one mutation, which may have 256 sub-operations.
 _DELETED_AT_ONCE: Final = 40
+# The same for the contents of a deleted folder, which still have their index.
+_CONTENTS_AT_ONCE: Final = 250 // (6 + MAX_INDEX_CELLS)
 # A cleanup deletes the contents of deleted folders in at most this many mutations.
 _MAX_CLEAN_UP_BATCHES: Final = 1000
 
@@ -110,16 +113,17 @@ class _Detached:
 
 
 def move_to_trash(
-    entry: Entry, folder: Folder, now: float, actor: str
+    entry: Entry, folder: Folder, now: float, actor: str, content: FileVersion | None = None
 ) -> tuple[TrashedEntry, list[SubOperation]]:
     """Return the deleted entry, and operations that move it from `folder` to the trash if it is unchanged.
 
-    A folder must have its size and ETag. The caller subtracts the size from the folders above.
+    A folder must have its size and ETag. The caller subtracts the size from the folders above. With
+    `content`, the deleted file has that one instead of its own.
     """
-    trashed = TrashedEntry(entry, folder.names, now, actor)
+    trashed = TrashedEntry(content.of(entry) if content else entry, folder.names, now, actor)
     operations: list[SubOperation] = [
         if_unchanged(entry),
-        delete_entry(entry),
+        *delete_entry(entry),
         put_node(entry, TRASH),
         PutCell(_column(trashed.id), msgspec.json.encode(trashed)),
     ]
@@ -376,13 +380,13 @@ class Trash:
     async def _delete_contents(self, folder: _Detached) -> list[_Detached]:
         """Delete some entries of a folder. Return its rest and the detached subfolders. Raises Conflict."""
         folder_id = folder.mark.removeprefix(DETACHED).decode()
-        contents = await self._tree.list(folder_id, folder.cursor, _DELETED_AT_ONCE)
+        contents = await self._tree.list(folder_id, folder.cursor, _CONTENTS_AT_ONCE)
         operations: list[SubOperation] = [IfVersion(folder.mark, folder.version)]
         for entry in contents.entries:
             await self._delete_versions(entry)
             operations += [
                 if_unchanged(entry),
-                delete_entry(entry),
+                *delete_entry(entry),
                 *self._discard_operations(entry),
             ]
             if entry.is_folder:

@@ -51,6 +51,7 @@ from penncloud.services.files.folder_sizes import (
     with_size,
     with_sizes,
 )
+from penncloud.services.files.index import index_columns
 from penncloud.services.identity.accounts import find_account
 from penncloud.store.table import (
     Cell,
@@ -399,13 +400,22 @@ def if_unchanged(entry: Entry) -> IfVersion:
     return IfVersion(entry_column(entry.folder, entry.kind, entry.name), entry.version)
 
 
-def put_entry(entry: Entry) -> list[SubOperation]:
-    """Return operations that write an entry and where it is."""
+def put_entry(entry: Entry, replaced: Entry | None = None) -> list[SubOperation]:
+    """Return operations that write an entry, where it is, and its index.
+
+    `replaced` is the entry that is stored in the same cell, unless the mutation deletes that one before.
+    """
     stored = msgspec.structs.replace(entry, folder="", version=0, tree_version=0)
     if entry.is_folder:
         stored = msgspec.structs.replace(stored, size=0)
     column = entry_column(entry.folder, entry.kind, entry.name)
-    return [PutCell(column, msgspec.json.encode(stored)), put_node(entry, entry.folder)]
+    old, new = index_columns(replaced) if replaced else [], index_columns(entry)
+    return [
+        PutCell(column, msgspec.json.encode(stored)),
+        put_node(entry, entry.folder),
+        *(DeleteCell(each) for each in old if each not in new),
+        *(PutCell(each, b"") for each in new if each not in old),
+    ]
 
 
 def put_new_folder(entry: Entry, parent: Folder, now: float) -> list[SubOperation]:
@@ -429,9 +439,10 @@ def put_node(entry: Entry, parent: str) -> PutCell:
     return PutCell(_node_column(entry.id), msgspec.json.encode(node))
 
 
-def delete_entry(entry: Entry) -> DeleteCell:
-    """Return the operation that removes an entry from its folder. Its node is replaced or deleted too."""
-    return DeleteCell(entry_column(entry.folder, entry.kind, entry.name))
+def delete_entry(entry: Entry) -> list[SubOperation]:
+    """Return operations that remove an entry from its folder. Its node is replaced or deleted too."""
+    column = entry_column(entry.folder, entry.kind, entry.name)
+    return [DeleteCell(each) for each in (column, *index_columns(entry))]
 
 
 def delete_node(entry: Entry) -> DeleteCell:

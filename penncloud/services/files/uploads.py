@@ -336,7 +336,7 @@ class UploadTree(WritableTree):
             *self._uploads.put(upload_id, recent.value),
             recent,
             *if_name_unchanged(folder.id, name, replaced),
-            *put_entry(entry),
+            *put_entry(entry, replaced),
             *add_to_sizes(*sizes, now=now),
             *add_to_used(added_bytes, usage.maximum(FILES)),
         ]

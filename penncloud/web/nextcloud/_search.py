@@ -17,8 +17,8 @@ from xml.etree.ElementTree import Element
 
 from penncloud.services.base.locks import Path
 from penncloud.services.base.media_types import media_type
-from penncloud.services.files.entries import Entry, Folder
-from penncloud.services.files.favourites import FAVOURITE, Favourites, is_shared
+from penncloud.services.files.entries import FAVOURITE, Entry, Folder
+from penncloud.services.files.favourites import Favourites, is_shared
 from penncloud.services.files.service import Files
 from penncloud.web.core.application import Application
 from penncloud.web.core.errors import WebError

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from penncloud.services.files import favourites
-from penncloud.services.files.entries import ROOT
-from penncloud.services.files.favourites import FAVOURITE
+from penncloud.services.files.entries import FAVOURITE, ROOT
 from penncloud.services.files.file_tree import Item
 from tests.web.dav.client import DAV, LOCK, properties, proppatch, statuses
 from tests.web.nextcloud.client import FILES, ClientCase

@@ -13,6 +13,7 @@ from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.base.locks import Locks, Path
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.entries import (
+    FAVOURITE,
     ROOT,
     Changed,
     Entry,
@@ -26,7 +27,7 @@ from penncloud.services.files.entries import (
     TooManyProperties,
     if_exists,
 )
-from penncloud.services.files.favourites import FAVOURITE, Favourites
+from penncloud.services.files.favourites import Favourites
 from penncloud.services.files.file_tree import Item
 from penncloud.services.files.home import Slot
 from penncloud.services.files.uploads import Reading
