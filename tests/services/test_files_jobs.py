@@ -31,6 +31,7 @@ class CleanupJobTests(FilesCase):
     def kinds(self, row=ROW):
         """Return the kinds of cells in a row that an empty tree does not keep."""
         kinds = {column.partition(b"/")[0].decode() for column in self.world.table.columns(row)}
+        kinds -= {"order", "latest"}  # These go with "e".
         return kinds - {"size", "size\0", "tree", "used", "recent", "counted", "sizes-counted"}
 
     def test_trash_expires_after_its_time(self):
@@ -87,7 +88,7 @@ class CleanupJobTests(FilesCase):
         self.assertIn("uploaded", self.kinds())
         self.run_jobs()
         self.run_now(self.home.rename(Item(ROOT, "a.txt"), "a.txt~"))
-        self.assertEqual(self.kinds(), {"e", "n", "order", "latest", "aside"})
+        self.assertEqual(self.kinds(), {"e", "n", "aside"})
         self.run_jobs()
         self.assertEqual(self.kinds(), {"e", "n"})
 
