@@ -59,7 +59,7 @@ An implementation has to pass `tests/store/table_contract.py`.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import ClassVar, Final, Protocol
 
 from attrs import frozen
@@ -69,7 +69,6 @@ from penncloud.store.wire.fields import quote
 from penncloud.store.wire.limits import (
     MAX_COL_BYTES,
     MAX_COUNTER,
-    MAX_GET_CELLS,
     MAX_MUTATION_BYTES,
     MAX_MUTATIONS,
     MAX_PREFIX_BYTES,
@@ -84,6 +83,7 @@ from penncloud.store.wire.messages import (
     IfValue,
     IfVersion,
     PutCell,
+    Range,
     SubOperation,
     appended_column,
     appends_are_numbered,
@@ -106,6 +106,7 @@ __all__ = [
     "MutationResult",
     "Page",
     "PutCell",
+    "Range",
     "StorageFailed",
     "StorageFull",
     "SubOperation",
@@ -118,7 +119,6 @@ __all__ = [
     "check_mutation",
     "check_scan",
     "delete_all",
-    "get_in_pages",
     "prefix_stop",
     "scan_all",
 ]
@@ -231,6 +231,22 @@ class Table(Protocol):
 
         Up to MAX_GET_CELLS columns with up to MAX_SCAN_BYTES of values are read in one request, at the same
         moment. More are read in several, each with its own deadline, between which the row may change.
+        """
+        ...
+
+    async def get_with_ranges(
+        self,
+        row: bytes,
+        cols: Sequence[bytes],
+        ranges: Sequence[Range],
+        *,
+        max_value: int | None = None,
+        deadline_s: float | None = None,
+    ) -> tuple[list[Cell | None], list[Page]]:
+        """Return what `get_many` returns, and the first page of each `Range(start, stop, limit)`, as `scan`.
+
+        One request is enough within the bounds of `get_many`, for up to MAX_GET_RANGES ranges whose limits
+        add up to at most MAX_SCAN_CELLS. The pages are read at the same moment as the cells, or later.
         """
         ...
 
@@ -350,26 +366,7 @@ async def delete_all(table: Table, row: bytes, start: bytes, stop: bytes) -> Non
             return
 
 
-# -- shared by all implementations -------------------------------------------------------------------
-
-
-async def get_in_pages(
-    row: bytes, cols: Sequence[bytes], read: Callable[[list[bytes]], Awaitable[Page]]
-) -> list[Cell | None]:
-    """Implement `Table.get_many`.
-
-    `read` gets up to MAX_GET_CELLS columns in order, and returns a page of the cells that exist.
-    """
-    remaining = sorted(set(cols))
-    for col in remaining:
-        check_cell_name(row, col)
-    found: dict[bytes, Cell] = {}
-    while remaining:
-        page = await read(remaining[:MAX_GET_CELLS])
-        for cell in page.cells:
-            found[cell.col] = cell
-        del remaining[: remaining.index(page.cells[-1].col) + 1 if page.more else MAX_GET_CELLS]
-    return list(map(found.get, cols))
+# -- checks that all implementations share -----------------------------------------------------------
 
 
 def check_cell_name(row: bytes, col: bytes) -> None:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
+from itertools import islice
 
 from attrs import define, field
 from sortedcontainers import SortedDict
 
+from penncloud.store.client.reads import ReadMethods
 from penncloud.store.table import (
     AddToCell,
     AppendCell,
@@ -27,10 +29,10 @@ from penncloud.store.table import (
     check_cell_name,
     check_mutation,
     check_scan,
-    get_in_pages,
 )
 from penncloud.store.wire.fields import InvalidField, parse_signed_number, quote
 from penncloud.store.wire.limits import MAX_COUNTER, MAX_SCAN_BYTES
+from penncloud.store.wire.messages import GetMany
 
 _TABLES = ("tests.harness.", "tests.services.unreliable_table", "penncloud.store.")
 _PRODUCT = ("penncloud.services.", "penncloud.web.", "penncloud.smtp.", "penncloud.imap.")
@@ -68,7 +70,7 @@ class _Watch:
 
 
 @define
-class MemoryTable:
+class MemoryTable(ReadMethods):
     """A store whose calls raise Unavailable while `unavailable` is true.
 
     Tables that are created with the same `rows` share their content.
@@ -85,20 +87,13 @@ class MemoryTable:
         found = self._rows.get(row, {}).get(col)
         return None if found is None else Cell(col, found[0], found[1], len(found[1]))
 
-    async def get_many(
-        self,
-        row: bytes,
-        cols: Sequence[bytes],
-        *,
-        max_value: int | None = None,
-        deadline_s: float | None = None,
-    ) -> list[Cell | None]:
-        async def read(part: list[bytes]) -> Page:
-            self._check_available()
-            cells = self._rows.get(row, {})
-            return _page(cells, (col for col in part if col in cells), len(part), max_value)
-
-        return await get_in_pages(row, cols, read)
+    async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
+        self._check_available()
+        cells = self._rows.get(request.row) or SortedDict()
+        cols = [col for col in request.cols if col in cells]
+        for each in request.ranges:
+            cols += islice(cells.irange(each.start, each.stop or None, (True, False)), each.limit)
+        return _page(cells, cols, len(cols), request.max_value)
 
     async def put(
         self, row: bytes, col: bytes, value: bytes, *, deadline_s: float | None = None

@@ -51,8 +51,8 @@ class CostCase(SessionTestCase):
             return read
 
         self.patch(MemoryTable, "get", counting(MemoryTable.get, bool))
-        many = counting(MemoryTable.get_many, lambda cells: sum(map(bool, cells)))
-        self.patch(MemoryTable, "get_many", many)
+        many = counting(MemoryTable._read_cells, lambda page: len(page.cells))
+        self.patch(MemoryTable, "_read_cells", many)
         self.patch(MemoryTable, "scan", counting(MemoryTable.scan, lambda page: len(page.cells)))
         return reads
 

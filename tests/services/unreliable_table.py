@@ -66,6 +66,10 @@ class UnreliableTable(MemoryTable):
         await self._wait(row)
         return await MemoryTable.get_many(self, row, *args, **kwargs)
 
+    async def get_with_ranges(self, row: bytes, *args: Any, **kwargs: Any) -> Any:
+        await self._wait(row)
+        return await MemoryTable.get_with_ranges(self, row, *args, **kwargs)
+
     async def delete(self, row: bytes, col: bytes, *, deadline_s: float | None = None) -> bool:
         self._check_row_available(row)
         return await MemoryTable.delete(self, row, col)

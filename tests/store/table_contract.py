@@ -22,6 +22,7 @@ from penncloud.store.table import (
     InvalidRequest,
     LimitExceeded,
     PutCell,
+    Range,
     SubOperation,
     Table,
     after,
@@ -107,6 +108,35 @@ class TableContract(TestCase):
         self.assertTrue([cell.value for cell in cells] == list(values.values()))
         cells = await self.table.get_many(b"large", [b"a"], max_value=1)
         self.assertEqual((cells[0].value, cells[0].size), (b"a", MAX_VALUE_BYTES))
+
+    async def test_get_with_ranges(self) -> None:
+        """Each range gets its first cells, even if it overlaps with other ranges and with the columns."""
+        await self.table.mutate(b"ranges", [PutCell(bytes([col]), b"12") for col in b"abcdef"])
+        ranges = [
+            Range(b"", b"", 2),
+            Range(b"b", b"e", 9),
+            Range(b"e", b"", 3),
+            Range(b"x", b";", 1),
+        ]
+        for cols in ([b"f", b"none", b"c"], []):
+            cells, pages = await self.table.get_with_ranges(b"ranges", cols, ranges, max_value=1)
+            self.assertEqual(cells, await self.table.get_many(b"ranges", cols, max_value=1))
+            self.assertEqual(
+                [(b"".join(cell.col for cell in page.cells), page.more) for page in pages],
+                [(b"ab", True), (b"bcd", False), (b"ef", False), (b"", False)],
+            )
+            self.assertEqual({(cell.value, cell.size) for cell in pages[1].cells}, {(b"1", 2)})
+        _, pages = await self.table.get_with_ranges(b"ranges", [], [Range(b"f", b"", 1000)] * 9)
+        self.assertEqual([len(page.cells) for page in pages], [1] * 9)
+
+    async def test_get_with_ranges_of_large_values(self) -> None:
+        """A range that fills a page does not displace the columns or the other ranges."""
+        for col in (b"a", b"b", b"c"):
+            await self.table.put(b"full", col, bytes(MAX_VALUE_BYTES))
+        ranges = [Range(b"", b"", 9), Range(b"c", b"", 9)]
+        (cell,), pages = await self.table.get_with_ranges(b"full", [b"c"], ranges)
+        self.assertEqual(cell.size, MAX_VALUE_BYTES)
+        self.assertEqual([(len(page.cells), page.more) for page in pages], [(2, True), (1, False)])
 
     async def test_get_many_reads_at_one_moment(self) -> None:
         """`get_many` sees all changes of a concurrent mutation, or none."""

@@ -28,6 +28,7 @@ from penncloud.rpc.errors import Disconnected, RpcBusy
 from penncloud.store.client.connection import ServerConnection
 from penncloud.store.client.locator import TabletLocator
 from penncloud.store.client.mutations import MutationMethods
+from penncloud.store.client.reads import ReadMethods
 from penncloud.store.client.replies import expect_page, unexpected
 from penncloud.store.client.request_ids import SessionPool
 from penncloud.store.client.single_gets import get_singly
@@ -41,7 +42,6 @@ from penncloud.store.table import (
     Unavailable,
     check_cell_name,
     check_scan,
-    get_in_pages,
 )
 from penncloud.store.wire.messages import (
     Busy,
@@ -93,7 +93,7 @@ class _Attempt:
         self.abandon(DeferredTimeout())
 
 
-class ClusterTable(MutationMethods):
+class ClusterTable(ReadMethods, MutationMethods):
     """Implements `table.Table`. One instance per process is enough."""
 
     def __init__(self, environment: Environment, cluster: Cluster) -> None:
@@ -139,22 +139,11 @@ class ClusterTable(MutationMethods):
             return Cell(col, reply.version, reply.value, len(reply.value))
         raise unexpected(reply)
 
-    async def get_many(
-        self,
-        row: bytes,
-        cols: Sequence[bytes],
-        *,
-        max_value: int | None = None,
-        deadline_s: float | None = None,
-    ) -> list[Cell | None]:
-        async def read(part: list[bytes]) -> Page:
-            request = GetMany(row, tuple(part), max_value)
-            reply = await self._request(row, encode_parts(request), deadline_s)
-            if isinstance(reply, Error) and reply.code in ("COMMAND", "LINE"):
-                return await get_singly(self, self._reactor, request, _timeout_s(deadline_s))
-            return expect_page(reply)
-
-        return await get_in_pages(row, cols, read)
+    async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
+        reply = await self._request(request.row, encode_parts(request), deadline_s)
+        if isinstance(reply, Error) and reply.code in ("COMMAND", "LINE"):
+            return await get_singly(self, self._reactor, request, _timeout_s(deadline_s))
+        return expect_page(reply)
 
     async def scan(
         self,

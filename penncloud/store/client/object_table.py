@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from typing import Any, Final
 
+from attrs import evolve
 from twisted.internet.defer import Deferred, DeferredList, maybeDeferred
 from twisted.python.failure import Failure
 
@@ -26,12 +27,10 @@ from penncloud.store.table import (
     DeleteCell,
     InvalidRequest,
     MutationResult,
-    Page,
     PutCell,
     SubOperation,
     check_cell_name,
     check_mutation,
-    get_in_pages,
 )
 from penncloud.store.wire.limits import MAX_VALUE_BYTES
 
@@ -75,13 +74,8 @@ class ObjectTable:
     ) -> list[Cell | None]:
         if not _is_object(row):
             return await self._table.get_many(row, cols, max_value=max_value, deadline_s=deadline_s)
-
-        async def read(part: list[bytes]) -> Page:
-            cell = BLOB_COLUMN in part and await self.get(row, BLOB_COLUMN, deadline_s=deadline_s)
-            found = (Cell(cell.col, _VERSION, cell.value[:max_value], cell.size),) if cell else ()
-            return Page(found, more=False)
-
-        return await get_in_pages(row, cols, read)
+        cells = [await self.get(row, col, deadline_s=deadline_s) for col in cols]
+        return [cell and evolve(cell, value=cell.value[:max_value]) for cell in cells]
 
     async def put(
         self, row: bytes, col: bytes, value: bytes, *, deadline_s: float | None = None

@@ -26,6 +26,7 @@ from penncloud.store.client.postgres_session import (
     scan_cells,
     shard_of,
 )
+from penncloud.store.client.reads import ReadMethods
 from penncloud.store.client.replies import expect_page
 from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap
 from penncloud.store.table import (
@@ -35,10 +36,10 @@ from penncloud.store.table import (
     Unavailable,
     check_cell_name,
     check_scan,
-    get_in_pages,
 )
 from penncloud.store.wire.messages import (
     Cells,
+    GetMany,
     Mutation,
     Reply,
 )
@@ -70,7 +71,7 @@ class _Watch:
         self._watches.pop(self, None)
 
 
-class PostgresTable(MutationMethods):
+class PostgresTable(ReadMethods, MutationMethods):
     """Implements `table.Table`. `url` is a connection string of libpq, possibly with several hosts."""
 
     def __init__(self, environment: Environment, url: str) -> None:
@@ -131,23 +132,24 @@ class PostgresTable(MutationMethods):
         found = await self._read(read, deadline_s)
         return None if found is None else Cell(col, found[0], found[1], len(found[1]))
 
-    async def get_many(
-        self,
-        row: bytes,
-        cols: Sequence[bytes],
-        *,
-        max_value: int | None = None,
-        deadline_s: float | None = None,
-    ) -> list[Cell | None]:
-        async def read(part: list[bytes]) -> Page:
-            condition = "shard = %s and row = %b and col = any(%b)"
-            arguments = shard_of(row), row, part
-            found = await self._read(
-                lambda db: scan_cells(db, condition, arguments, len(part), max_value), deadline_s
-            )
-            return expect_page(found)
+    async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
+        row, cols, max_value = request.row, list(request.cols), request.max_value
 
-        return await get_in_pages(row, cols, read)
+        def read(connection: Connection) -> Cells:
+            condition = "shard = %s and row = %b and col = any(%b)"
+            found = Cells((), more=False)
+            if cols:
+                arguments = shard_of(row), row, cols
+                found = scan_cells(connection, condition, arguments, len(cols), max_value)
+            for each in request.ranges:
+                if found.more:
+                    break
+                within = _within(row, each.start, each.stop)
+                page = scan_cells(connection, *within, each.limit, max_value)
+                found = Cells(found.cells + page.cells, page.more and len(page.cells) < each.limit)
+            return found
+
+        return expect_page(await self._read(read, deadline_s))
 
     async def scan(
         self,
@@ -161,11 +163,7 @@ class PostgresTable(MutationMethods):
         deadline_s: float | None = None,
     ) -> Page:
         check_scan(row, limit)
-        condition = "shard = %s and row = %b and col >= %b"
-        arguments: list[object] = [shard_of(row), row, start]
-        if stop:
-            condition += " and col < %b"
-            arguments.append(stop)
+        condition, arguments = _within(row, start, stop)
 
         def read(connection: Connection) -> Cells:
             return scan_cells(connection, condition, arguments, limit, max_value, reverse=reverse)
@@ -295,6 +293,14 @@ class PostgresTable(MutationMethods):
     def _release(self, session: Session) -> None:
         self._idle.append(session)
         self._free.release()
+
+
+def _within(row: bytes, start: bytes, stop: bytes) -> tuple[str, list[object]]:
+    """Return the condition for a range of columns, and its arguments."""
+    condition = "shard = %s and row = %b and col >= %b"
+    if stop:
+        return condition + " and col < %b", [shard_of(row), row, start, stop]
+    return condition, [shard_of(row), row, start]
 
 
 def _with_timeout(running: Deferred[_T], timeout_s: float, clock: Any) -> Deferred[_T]:

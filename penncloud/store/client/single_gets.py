@@ -15,7 +15,12 @@ from penncloud.store.wire.messages import GetMany
 
 
 async def get_singly(table: Table, clock: Any, request: GetMany, timeout_s: float) -> Page:
-    """Return the cells that exist. Raises Unavailable if they keep changing until the time is over."""
+    """Return the cells that exist. Raises Unavailable if they keep changing until the time is over.
+
+    With ranges, return an incomplete page, after which the caller reads them separately.
+    """
+    if request.ranges:
+        return Page((), more=True)
     row, cols = request.row, request.cols
     deadline = clock.seconds() + timeout_s
     while True:

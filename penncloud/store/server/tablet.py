@@ -17,6 +17,7 @@ When a replica stops being primary, the outcome of its uncommitted mutations is 
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import chain, islice
 from typing import TypeVar
 
 from attrs import frozen
@@ -51,6 +52,7 @@ from penncloud.store.server.space import STORAGE_FULL
 from penncloud.store.server.split import PREPARE, Split, last_split, split_entry, split_of
 from penncloud.store.server.tablet_meta import TabletMeta, decode_meta
 from penncloud.store.server.uncommitted import Respond, UncommittedWrites, Write
+from penncloud.store.wire.limits import MAX_GET_CELLS, MAX_SCAN_CELLS
 from penncloud.store.wire.messages import (
     Busy,
     Error,
@@ -386,8 +388,12 @@ class Tablet:
         return self._read(self._get_many, request)
 
     def _get_many(self, request: GetMany) -> Reply:
-        cells = self._engine.get_many(self.id, request.row, request.cols, request.max_value)
-        return page(cells, len(request.cols), request.max_value)
+        engine, row, max_value = self._engine, request.row, request.max_value
+        cells = engine.get_many(self.id, row, request.cols, max_value)
+        for each in request.ranges:
+            scanned = engine.scan(self.id, row, each.start, each.stop, max_value=max_value)
+            cells = chain(cells, islice(scanned, each.limit))
+        return page(cells, MAX_GET_CELLS + MAX_SCAN_CELLS, max_value)
 
     def scan(self, request: Scan) -> ReadResult:
         return self._read(self._scan, request)

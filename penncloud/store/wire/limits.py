@@ -15,8 +15,9 @@ MAX_DISCARD_BYTES: Final = 64 * 1024 * 1024
 # Operations of a MUTA, and the total size of their values.
 MAX_MUTATIONS: Final = 256
 MAX_MUTATION_BYTES: Final = 4 * 1024 * 1024
-# Columns of a GETM.
+# Columns and ranges of a GETM.
 MAX_GET_CELLS: Final = 256
+MAX_GET_RANGES: Final = 8
 # Cells in the reply to a scan, and the total size of their values (also for GETM). One cell may exceed it.
 MAX_SCAN_CELLS: Final = 1000
 MAX_SCAN_BYTES: Final = 2 * 1024 * 1024

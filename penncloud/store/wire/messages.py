@@ -26,8 +26,16 @@ class Get(_Message, frozen=True):
     col: bytes
 
 
+class Range(_Message, frozen=True):
+    """The first `limit` cells of a row with start <= col < stop. An empty `stop` is the end of the row."""
+
+    start: bytes
+    stop: bytes
+    limit: int
+
+
 class GetMany(_Message, frozen=True):
-    """Return those of the cells that exist, in the order of `cols`.
+    """Return the cells that exist, in the order of `cols`, and then those of each range.
 
     Values are truncated to `max_value` bytes, if it is not None.
     """
@@ -35,6 +43,7 @@ class GetMany(_Message, frozen=True):
     row: bytes
     cols: tuple[bytes, ...]
     max_value: int | None = None
+    ranges: tuple[Range, ...] = ()
 
 
 class Put(_Message, frozen=True):

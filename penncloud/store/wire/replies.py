@@ -8,7 +8,12 @@ from typing import Any
 from penncloud.store.wire.decoder import Decoder, FramingError, Parser
 from penncloud.store.wire.fast_path import parse_simple_cell, parse_simple_replies
 from penncloud.store.wire.fields import parse_number, parse_signed_number, quote, unquote
-from penncloud.store.wire.limits import MAX_SCAN_CELLS, MAX_TEXT_BYTES, MAX_VALUE_BYTES
+from penncloud.store.wire.limits import (
+    MAX_GET_CELLS,
+    MAX_SCAN_CELLS,
+    MAX_TEXT_BYTES,
+    MAX_VALUE_BYTES,
+)
 from penncloud.store.wire.messages import (
     At,
     Busy,
@@ -149,8 +154,8 @@ class ReplyDecoder(Decoder[Reply]):
     def _parse_cells(self) -> Parser[Cells]:
         (count_text, more), _ = yield from self._read_fields(0)
         count = parse_number(count_text)
-        if count > MAX_SCAN_CELLS:
-            raise FramingError("LIMIT", f"a scan returned more than {MAX_SCAN_CELLS} cells")
+        if count > MAX_SCAN_CELLS + MAX_GET_CELLS:
+            raise FramingError("LIMIT", f"a reply cannot have {count} cells")
         cells = []
         for _ in range(count):
             simple = parse_simple_cell(self._buffer, self._start)

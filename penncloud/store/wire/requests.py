@@ -20,6 +20,7 @@ from penncloud.store.wire.limits import (
     MAX_COUNTER,
     MAX_DISCARD_BYTES,
     MAX_GET_CELLS,
+    MAX_GET_RANGES,
     MAX_MUTATION_BYTES,
     MAX_MUTATIONS,
     MAX_PREFIX_BYTES,
@@ -44,6 +45,7 @@ from penncloud.store.wire.messages import (
     Mutate,
     Put,
     PutCell,
+    Range,
     Request,
     RequestId,
     Scan,
@@ -74,9 +76,10 @@ def encode_parts(request: Request) -> tuple[bytes, ...]:
 def _encode_get_many(r: GetMany) -> bytes:
     # As a value, the list can be longer than a line. It contains no CRLF, so a server that does not know
     # the command sends a single error.
-    cols = b";".join(map(quote, r.cols))
+    ranges = [b"%b;%b;%d" % (quote(each.start), quote(each.stop), each.limit) for each in r.ranges]
+    names = b";".join([*ranges, *map(quote, r.cols)])
     cut = b"" if r.max_value is None else b"%d" % r.max_value
-    return b"GETM;%b;%b;%d;%b\r\n" % (quote(r.row), cut, len(cols), cols)
+    return b"GETM;%b;%b;%d;%d;%b\r\n" % (quote(r.row), cut, len(ranges), len(names), names)
 
 
 def _encode_cput(r: CompareAndPut) -> bytes:
@@ -180,11 +183,22 @@ def _size(text: bytes) -> int:
         raise FramingError("SIZE", "a size must be a decimal number") from error
 
 
-def _get_many(fields: list[bytes], cols: bytes) -> GetMany:
-    if cols.count(b";") >= MAX_GET_CELLS:
-        raise InvalidField(f"GETM takes 1 to {MAX_GET_CELLS} columns")
+def _get_many(fields: list[bytes], text: bytes) -> GetMany:
+    count = parse_number(fields[2])
+    if count > MAX_GET_RANGES:
+        raise InvalidField(f"GETM takes up to {MAX_GET_RANGES} ranges")
+    end = 3 * count
+    names = text.split(b";", end + MAX_GET_CELLS)
+    if not end <= len(names) <= end + MAX_GET_CELLS:
+        raise InvalidField(f"GETM takes 3 fields for each range, and up to {MAX_GET_CELLS} columns")
+    ranges = [
+        Range(_bound(names[at]), _bound(names[at + 1]), _limit(names[at + 2]))
+        for at in range(0, end, 3)
+    ]
+    if sum([each.limit for each in ranges]) > MAX_SCAN_CELLS:
+        raise InvalidField(f"the limits of the ranges can add up to {MAX_SCAN_CELLS}")
     max_value = parse_number(fields[1]) if fields[1] else None
-    return GetMany(_row(fields[0]), tuple(map(_col, cols.split(b";"))), max_value)
+    return GetMany(_row(fields[0]), tuple(map(_col, names[end:])), max_value, tuple(ranges))
 
 
 def _scan(fields: list[bytes], reverse: bool) -> Scan:
@@ -218,7 +232,7 @@ _SIMPLE: dict[bytes, tuple[tuple[int, ...], Callable[[list[bytes]], Request]]] =
 }
 
 # Commands with values: number of fields before the first value.
-_WITH_VALUES: dict[bytes, int] = {b"GETM": 3, b"PUTV": 3, b"CPUT": 4, b"CPUV": 4}
+_WITH_VALUES: dict[bytes, int] = {b"GETM": 4, b"PUTV": 3, b"CPUT": 4, b"CPUV": 4}
 # The same for the operations of MUTA.
 _SUB_WITH_VALUES: dict[bytes, int] = {b"PUT": 2, b"APP": 2, b"APN": 3, b"IFE": 2}
 

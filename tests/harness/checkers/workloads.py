@@ -72,7 +72,11 @@ class Registers(Workload):
         await user.access.table.put(key.encode(), b"v", value, deadline_s=deadline_s)
 
     async def _read(self, user: User, key: str, deadline_s: float) -> bytes | None:
-        cell = await user.access.table.get(key.encode(), b"v", deadline_s=deadline_s)
+        table, row = user.access.table, key.encode()
+        if user.written % 2:
+            _, cell = await table.get_many(row, (b"none", b"v"), deadline_s=deadline_s)
+        else:
+            cell = await table.get(row, b"v", deadline_s=deadline_s)
         return None if cell is None else cell.value
 
     async def _get(self, user: User, key: str, deadline_s: float) -> Operation:
@@ -196,12 +200,13 @@ class Bank(Workload):
         await self.invoke(user, "bank", "move", (amount,), _version(asking))
 
     async def read(self, user: User) -> None:
+        table = user.access.table
         try:
-            page = await user.access.table.scan(self._row, deadline_s=user.deadline_s)
+            cells = await table.get_many(self._row, self._ACCOUNTS, deadline_s=user.deadline_s)
         except (Unavailable, StorageFailed):
             return
-        if page.cells:
-            self._audit(user, [int(cell.value) for cell in page.cells])
+        if any(cells):
+            self._audit(user, [int(cell.value) for cell in cells if cell])
 
     def _audit(self, user: User, amounts: list[int]) -> None:
         if len(amounts) != len(self._ACCOUNTS) or sum(amounts) != self._EACH * len(amounts):

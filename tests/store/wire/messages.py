@@ -59,6 +59,13 @@ def _operations(draw: st.DrawFn) -> tuple[m.SubOperation, ...]:
 
 requests: SearchStrategy[m.Request] = st.one_of(
     st.builds(m.Get, rows, cols),
+    st.builds(
+        m.GetMany,
+        rows,
+        st.lists(cols, min_size=1, max_size=5).map(tuple),
+        st.none() | counters,
+        st.lists(st.builds(m.Range, bounds, bounds, st.integers(1, 300)), max_size=3).map(tuple),
+    ),
     st.builds(m.Put, rows, cols, values),
     st.builds(m.CompareAndPut, rows, cols, values, values),
     st.builds(m.CompareVersionAndPut, rows, cols, counters, values),

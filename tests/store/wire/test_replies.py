@@ -9,7 +9,12 @@ from hypothesis import given
 from hypothesis.strategies import lists, sampled_from
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.store.wire.limits import MAX_SCAN_CELLS, MAX_TEXT_BYTES, MAX_VALUE_BYTES
+from penncloud.store.wire.limits import (
+    MAX_GET_CELLS,
+    MAX_SCAN_CELLS,
+    MAX_TEXT_BYTES,
+    MAX_VALUE_BYTES,
+)
 from penncloud.store.wire.messages import (
     At,
     Busy,
@@ -88,7 +93,7 @@ class FaultyServerTests(SynchronousTestCase):
             *(b"-MOVED;\xff;1\r\n", b"!CHANGED;%;1\r\n", b"-ERR\r\n", b"-ERR;\xff;x\r\n"),
             *(b"+CELLS;1\r\n", b"+CELLS;1;0\r\nr;c\r\n", b"+MAP;1\r\n", b"+MAP;1;1\r\n1;2\r\n"),
             b"+VAL;1;%d;" % (MAX_VALUE_BYTES + 1),
-            b"+CELLS;%d;0\r\n" % (MAX_SCAN_CELLS + 1),
+            b"+CELLS;%d;0\r\n" % (MAX_SCAN_CELLS + MAX_GET_CELLS + 1),
             b"+MAP;1;99999999\r\n",
         ):
             decoder = ReplyDecoder()

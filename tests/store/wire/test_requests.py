@@ -9,6 +9,8 @@ from penncloud.store.wire.limits import (
     MAX_COL_BYTES,
     MAX_COUNTER,
     MAX_DISCARD_BYTES,
+    MAX_GET_CELLS,
+    MAX_GET_RANGES,
     MAX_HEADER_BYTES,
     MAX_MUTATION_BYTES,
     MAX_MUTATIONS,
@@ -26,6 +28,7 @@ from penncloud.store.wire.messages import (
     Delete,
     DeleteCell,
     Get,
+    GetMany,
     IfValue,
     IfVersion,
     Malformed,
@@ -33,6 +36,7 @@ from penncloud.store.wire.messages import (
     Mutate,
     Put,
     PutCell,
+    Range,
     Request,
     RequestId,
     Scan,
@@ -159,6 +163,23 @@ class ErrorTests(SynchronousTestCase):
         for limit in (0, MAX_SCAN_CELLS + 1):
             self.assert_error(b"SCAN;r;;;%d\r\n" % limit, "FORMAT")
             self.assert_error(b"SCANT;1;;;%d;0\r\n" % limit, "FORMAT")
+
+    def test_get_many_limits(self) -> None:
+        """GETM needs a column or a range, and the number of both and of their cells is limited."""
+        some = Range(b"", b"", MAX_SCAN_CELLS // MAX_GET_RANGES)
+        largest = GetMany(
+            b"r", (b";" * MAX_COL_BYTES,) * MAX_GET_CELLS, 0, (some,) * MAX_GET_RANGES
+        )
+        self.assertEqual(RequestDecoder().feed(encode_request(largest)), [largest])
+        for invalid in (
+            GetMany(b"r", ()),
+            GetMany(b"r", (b"c", b"")),
+            GetMany(b"r", (b"c",) * (MAX_GET_CELLS + 1)),
+            GetMany(b"r", (), None, (Range(b"", b"", 1),) * (MAX_GET_RANGES + 1)),
+            GetMany(b"r", (), None, (some, Range(b"", b"", MAX_SCAN_CELLS))),
+        ):
+            self.assert_error(encode_request(invalid), "FORMAT")
+        self.assert_error(b"GETM;r;;1;3;a;b\r\n", "FORMAT")
 
     def test_scan_after_longest_column(self) -> None:
         """The start of a scan can be one byte longer than a column, to continue after the longest one."""

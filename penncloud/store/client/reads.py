@@ -1,0 +1,93 @@
+"""The reads of several cells, for a table that can execute a `GetMany` request."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+
+from penncloud.store.table import Cell, Page, Range, check_cell_name, check_scan
+from penncloud.store.wire.limits import MAX_GET_CELLS, MAX_GET_RANGES, MAX_SCAN_CELLS
+from penncloud.store.wire.messages import GetMany
+
+
+class ReadMethods(ABC):
+    """Base class with `get_many` and `get_with_ranges` of `table.Table`."""
+
+    @abstractmethod
+    async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
+        """Execute a request. `Page.more` is true if the page ends before all of its cells."""
+
+    @abstractmethod
+    async def scan(
+        self,
+        row: bytes,
+        start: bytes = b"",
+        stop: bytes = b"",
+        *,
+        limit: int = 100,
+        max_value: int | None = None,
+        deadline_s: float | None = None,
+    ) -> Page: ...
+
+    async def get_many(
+        self,
+        row: bytes,
+        cols: Sequence[bytes],
+        *,
+        max_value: int | None = None,
+        deadline_s: float | None = None,
+    ) -> list[Cell | None]:
+        remaining = _checked(row, cols)
+        found: dict[bytes, Cell] = {}
+        while remaining:
+            part = remaining[:MAX_GET_CELLS]
+            page = await self._read_cells(GetMany(row, tuple(part), max_value), deadline_s)
+            for cell in page.cells:
+                found[cell.col] = cell
+            del remaining[: part.index(page.cells[-1].col) + 1 if page.more else len(part)]
+        return list(map(found.get, cols))
+
+    async def get_with_ranges(
+        self,
+        row: bytes,
+        cols: Sequence[bytes],
+        ranges: Sequence[Range],
+        *,
+        max_value: int | None = None,
+        deadline_s: float | None = None,
+    ) -> tuple[list[Cell | None], list[Page]]:
+        for each in ranges:
+            check_scan(row, each.limit)
+        request = GetMany(row, tuple(_checked(row, cols)), max_value, tuple(ranges))
+        if (
+            0 < len(ranges) <= MAX_GET_RANGES
+            and len(request.cols) <= MAX_GET_CELLS
+            and sum([each.limit for each in ranges]) <= MAX_SCAN_CELLS
+        ):
+            page = await self._read_cells(request, deadline_s)
+            if not page.more:
+                found = {cell.col: cell for cell in page.cells}
+                return list(map(found.get, cols)), [_page_of(each, found) for each in ranges]
+        cells = await self.get_many(row, cols, max_value=max_value, deadline_s=deadline_s)
+        pages = [
+            await self.scan(
+                row, r.start, r.stop, limit=r.limit, max_value=max_value, deadline_s=deadline_s
+            )
+            for r in ranges
+        ]
+        return cells, pages
+
+
+def _checked(row: bytes, cols: Sequence[bytes]) -> list[bytes]:
+    """Return the columns in order, each once. Raises InvalidRequest."""
+    distinct = sorted(set(cols))
+    for col in distinct:
+        check_cell_name(row, col)
+    return distinct
+
+
+def _page_of(wanted: Range, found: dict[bytes, Cell]) -> Page:
+    """Return the page of a range. `found` has its first cells, and perhaps later ones."""
+    start, stop = wanted.start, wanted.stop
+    cols = sorted([col for col in found if start <= col and (col < stop or not stop)])
+    return Page(tuple([found[col] for col in cols[: wanted.limit]]), len(cols) >= wanted.limit)
