@@ -12,8 +12,10 @@ from twisted.internet.protocol import Protocol, connectionDone
 from twisted.python.failure import Failure
 
 from penncloud.imap.syntax import BadCommand
+from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import FlowControl
+from penncloud.platform.long_work import Pace
 from penncloud.platform.timeouts import BatchedTimeoutMixin, Timeout
 
 # A command with its literals, except the message of APPEND.
@@ -24,6 +26,7 @@ _MAX_BUFFERED_BYTES: Final = 64 * 1024
 _WRITE_TIMEOUT_S: Final = 300.0
 _CLOSE_TIMEOUT_S: Final = 10.0
 
+_SHORT_RESPONSE_WRITES: Final = 16
 _PIECE_BYTES: Final = 64 * 1024
 _CONTINUE: Final = b"+ Ready\r\n"
 
@@ -63,7 +66,8 @@ class Connection(Protocol, BatchedTimeoutMixin):
     transport: Any
     callLater: Any
 
-    def __init__(self, clock: Any) -> None:
+    def __init__(self, environment: Environment) -> None:
+        clock = environment.reactor
         self.callLater = clock.callLater
         self.idle_timeout = Timeout(clock, self.timeoutConnection)
         self.is_lost = False
@@ -72,6 +76,8 @@ class Connection(Protocol, BatchedTimeoutMixin):
         self._received: Deferred[None] | None = None
         self._is_reading = True
         self._flow = FlowControl()
+        self._environment = environment
+        self._pace = Pace(environment, _SHORT_RESPONSE_WRITES)
 
     @property
     def is_rev2(self) -> bool:
@@ -118,6 +124,7 @@ class Connection(Protocol, BatchedTimeoutMixin):
         self._received = Deferred()
         self.setTimeout(timeout_s)
         await self._received
+        self._pace = Pace(self._environment, _SHORT_RESPONSE_WRITES)
         self.setTimeout(None)
         if self.is_lost:
             raise ConnectionLost("the client has closed the connection")
@@ -199,7 +206,11 @@ class Connection(Protocol, BatchedTimeoutMixin):
     # -- output -------------------------------------------------------------------------------------
 
     async def write(self, data: bytes) -> None:
-        """Write data, and wait while the client does not read. Raises ConnectionLost."""
+        """Write data, and wait while the client does not read. Raises ConnectionLost.
+
+        Long responses, and those to many commands that were sent together, give way to other clients here.
+        """
+        await self._pace.step()
         if self.is_lost:
             raise ConnectionLost("the client has closed the connection")
         self.transport.write(data)

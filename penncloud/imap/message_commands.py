@@ -24,13 +24,15 @@ from penncloud.imap.syntax import (
     BadCommand,
     Refused,
     SequenceSet,
-    format_sequence_set,
+    paced_sequence_set,
     resolve_sequence_set,
 )
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.folders import Folder
+from penncloud.services.mail.mailbox import FLAGS_PER_MUTATION
 from penncloud.services.mail.mailbox_cells import SEEN, Entry
 from penncloud.services.mail.mailbox_reader import MessageFlags
 
@@ -69,10 +71,13 @@ class MessageCommands:
     async def _check(self, command: Command) -> None:
         command.arguments.end()
 
-    def _parse_uids(self, command: Command) -> list[int]:
+    def _parse_uids(self, command: Command) -> Sequence[int]:
         """Read a set of messages. Return the UIDs of the existing ones."""
         command.arguments.space()
         return self.selected.find(command.arguments.message_set(), are_uids=command.by_uid)
+
+    async def _sequence_set(self, numbers: Iterable[int]) -> str:
+        return await paced_sequence_set(self._context.environment, numbers)
 
     def _check_writable(self) -> None:
         if self.selected.is_read_only:
@@ -89,10 +94,12 @@ class MessageCommands:
         await self._connection.say(f"* FLAGS ({flags})")
         await self._connection.say(f"* OK [PERMANENTFLAGS ({permanent})] Flags that are kept")
 
-    async def _describe_new_flags(self, messages: Iterable[MessageFlags]) -> None:
-        """Describe the flags again if these messages, or new ones, have a new keyword."""
+    def _note_flags(self, messages: Iterable[MessageFlags]) -> None:
         for each in messages:
             self.selected.note_flags(each.flags)
+
+    async def _describe_new_flags(self) -> None:
+        """Describe the flags again if a new keyword has been noted."""
         if len(self.selected.flags_in_use) > self._described_flags:
             await self.describe_flags()
 
@@ -101,8 +108,8 @@ class MessageCommands:
         recent_before = self.selected.count_recent()
         updates = await self.selected.update()
         if updates.deleted and "QRESYNC" in self._connection.enabled:
-            uids = sorted(uid for _, uid in updates.deleted)
-            await self._connection.say(f"* VANISHED {format_sequence_set(uids)}")
+            uids = await self._sequence_set(uid for _, uid in reversed(updates.deleted))
+            await self._connection.say(f"* VANISHED {uids}")
         else:
             for number, _ in updates.deleted:
                 await self._connection.say(f"* {number} EXPUNGE")
@@ -119,7 +126,7 @@ class MessageCommands:
         """Report which of the UIDs were deleted after a modification sequence (RFC 7162, 3.2.10)."""
         deleted = await self.selected.deleted_since(since, uids)
         if deleted:
-            await self._connection.say(f"* VANISHED (EARLIER) {format_sequence_set(deleted)}")
+            await self._connection.say(f"* VANISHED (EARLIER) {await self._sequence_set(deleted)}")
 
     async def resynchronise(self, state: ClientState) -> None:
         """Report what has changed since the client last opened the folder (RFC 7162, 3.2.5)."""
@@ -130,7 +137,9 @@ class MessageCommands:
     async def report_flags(
         self, changed: Sequence[MessageFlags], *, with_uid: bool = False
     ) -> None:
-        await self._describe_new_flags(changed)
+        async for chunk in paced(self._context.environment, chunks(changed)):
+            self._note_flags(chunk)
+        await self._describe_new_flags()
         for each in changed:
             number = self.selected.number_of(each.uid)
             if number is None:
@@ -190,33 +199,48 @@ class MessageCommands:
         selected, change = self.selected, _flags_change(sign, flags)
         if sign != "-" and not flags <= SYSTEM_FLAGS:
             # First for all messages, so that a refused command changes none.
-            present = {each.flags for each in await selected.mailbox.flags_of(selected.id, uids)}
+            present = await self._flags_present(uids)
             added = {flag for old in present for flag in change(old) - old}
             check_folder_keywords(selected.flags_in_use, added)
         # Changes by others are reported even with SILENT (RFC 9051, 6.4.6).
-        unreported = await selected.with_unreported_flags(uids) if is_silent else set(uids)
-        changed, refused = await selected.mailbox.change_flags(
-            selected.id, uids, change, unchanged_since=unchanged_since
-        )
-        selected.mark_reported(changed)
-        for each in changed:
-            selected.note_flags(each.flags)
-        if sign != "-":
-            await self._train_spam_filter(flags, [each.uid for each in changed])
+        unreported = await selected.with_unreported_flags(uids) if is_silent else None
+        modified: list[int] = []
+        async for batch in selected.mailbox.batches(uids, FLAGS_PER_MUTATION):
+            changed, refused = await selected.mailbox.change_flags(
+                selected.id, batch, change, unchanged_since=unchanged_since
+            )
+            modified += refused if command.by_uid else selected.numbers_of(refused)
+            selected.mark_reported(changed)
+            self._note_flags(changed)
+            if sign != "-":
+                await self._train_spam_filter(flags, [each.uid for each in changed])
+            await self._report_stored(changed, unreported, with_uid=command.by_uid)
+        if modified:
+            return f"[MODIFIED {await self._sequence_set(modified)}] Some messages have changed"
+        return None
+
+    async def _flags_present(self, uids: Sequence[int]) -> set[frozenset[str]]:
+        """Return the combinations of flags that these messages have."""
+        found = self.selected.mailbox.stream_flags(self.selected.id, uids)
+        return {each.flags async for each in found}
+
+    async def _report_stored(
+        self, changed: Sequence[MessageFlags], unreported: set[int] | None, *, with_uid: bool
+    ) -> None:
+        """Report the result of STORE. With SILENT, only the messages in `unreported` get their flags."""
+        if unreported is None:
+            await self.report_flags(changed, with_uid=with_uid)
+            return
         for each in changed:
             if each.uid in unreported:
-                await self.report_flags([each], with_uid=command.by_uid)
+                await self.report_flags([each], with_uid=with_uid)
             elif "CONDSTORE" in self._connection.enabled:
-                number = selected.number_of(each.uid)
+                number = self.selected.number_of(each.uid)
                 await self._connection.say(
                     f"* {number} FETCH (UID {each.uid} MODSEQ ({each.modseq}))"
                 )
-        if refused:
-            numbers = refused if command.by_uid else selected.numbers_of(refused)
-            return f"[MODIFIED {format_sequence_set(sorted(numbers))}] Some messages have changed"
-        return None
 
-    async def _train_spam_filter(self, flags: frozenset[str], uids: list[int]) -> None:
+    async def _train_spam_filter(self, flags: frozenset[str], uids: Sequence[int]) -> None:
         """Add training requests if these flags mark messages as junk or not junk."""
         found = {"$junk", "$notjunk"} & {flag.lower() for flag in flags}
         if len(found) == 1:
@@ -232,7 +256,7 @@ class MessageCommands:
             size += entry.size
         await self._context.quotas.check(selected.mailbox.name, size)
         new_uids = await selected.mailbox.copy(selected.id, uids, target.id)
-        return f"{_copy_code(target, new_uids)} Done" if new_uids else None
+        return f"{await self._copy_code(target, new_uids)} Done" if new_uids else None
 
     async def _move(self, command: Command) -> str | None:
         self._check_writable()
@@ -241,10 +265,15 @@ class MessageCommands:
         if not new_uids:
             return None
         # The client must know the new UIDs before the messages disappear (RFC 6851, 4.3).
-        await self._connection.say(f"* OK {_copy_code(target, new_uids)} Moved")
+        await self._connection.say(f"* OK {await self._copy_code(target, new_uids)} Moved")
         return await self._report_removal()
 
-    async def _parse_transfer(self, command: Command) -> tuple[list[int], Folder]:
+    async def _copy_code(self, target: Folder, new_uids: dict[int, int]) -> str:
+        """Return the response code with the new UIDs of messages by their old ones."""
+        old, new = await self._sequence_set(new_uids), await self._sequence_set(new_uids.values())
+        return f"[COPYUID {target.created} {old} {new}]"
+
+    async def _parse_transfer(self, command: Command) -> tuple[Sequence[int], Folder]:
         """Read the arguments of COPY or MOVE. Return the UIDs of the messages, and the target.
 
         Raises Refused if the target cannot take their keywords.
@@ -256,8 +285,7 @@ class MessageCommands:
         status = await find_folder_by_name(self.selected.mailbox, name, "TRYCREATE")
         selected = self.selected
         if status.folder.id != selected.id:
-            found = await selected.mailbox.flags_of(selected.id, uids)
-            flags = {flag for each in found for flag in each.flags}
+            flags = {flag for each in await self._flags_present(uids) for flag in each}
             await check_added_messages(self._context.listings, selected.mailbox, status, flags)
         return uids, status.folder
 
@@ -299,12 +327,15 @@ class MessageCommands:
             items.insert(0, Item("UID"))
         await self._send_responses(uids, list({item.name: item for item in items}.values()))
 
-    async def _mark_seen(self, uids: list[int]) -> None:
+    async def _mark_seen(self, uids: Sequence[int]) -> None:
         selected = self.selected
-        changed, _ = await selected.mailbox.change_flags(selected.id, uids, frozenset({SEEN}).union)
-        selected.mark_reported(changed)
+        async for batch in selected.mailbox.batches(uids, FLAGS_PER_MUTATION):
+            changed, _ = await selected.mailbox.change_flags(
+                selected.id, batch, frozenset({SEEN}).union
+            )
+            selected.mark_reported(changed)
 
-    async def _send_responses(self, uids: list[int], items: list[Item]) -> None:
+    async def _send_responses(self, uids: Sequence[int], items: list[Item]) -> None:
         batch: list[AsyncIterator[bytes]] = []
         # Only decoded content is held in memory. Other content is sent while it is read.
         is_decoded = any(item.name.startswith("BINARY") for item in items)
@@ -318,7 +349,8 @@ class MessageCommands:
             number = self.selected.number_of(flags.uid)
             if number is None:
                 continue
-            await self._describe_new_flags([flags])
+            self.selected.note_flags(flags.flags)
+            await self._describe_new_flags()
             message = FetchedMessage(
                 self._context.reader,
                 flags,
@@ -352,11 +384,11 @@ class MessageCommands:
             raise
 
     async def _read_messages(
-        self, uids: list[int], items: list[Item]
+        self, uids: Sequence[int], items: list[Item]
     ) -> AsyncIterator[tuple[MessageFlags, Entry | None]]:
         mailbox, folder_id = self.selected.mailbox, self.selected.id
         if all(item.name in _WITHOUT_ENTRY for item in items):
-            for each in await mailbox.flags_of(folder_id, uids):
+            async for each in mailbox.stream_flags(folder_id, uids):
                 yield each, None
             return
         async for flags, entry in mailbox.messages(folder_id, uids):
@@ -388,12 +420,6 @@ async def _format_response(
     async for piece in message.values(items):
         yield piece
     yield b")\r\n"
-
-
-def _copy_code(target: Folder, new_uids: dict[int, int]) -> str:
-    """Return the response code with the new UIDs of messages by their old ones."""
-    old, new = (format_sequence_set(each) for each in (new_uids, new_uids.values()))
-    return f"[COPYUID {target.created} {old} {new}]"
 
 
 def _flags_change(sign: str, flags: frozenset[str]) -> Callable[[frozenset[str]], frozenset[str]]:

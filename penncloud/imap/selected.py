@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Collection, Iterable, Sequence, Set
+from collections.abc import Callable, Collection, Iterable, Sequence, Set
+from functools import partial
 from typing import Final
 
 from attrs import define, field, frozen
@@ -19,6 +20,7 @@ from penncloud.imap.syntax import (
     is_in_ranges,
     resolve_sequence_set,
 )
+from penncloud.platform.long_work import paced, paced_filter
 from penncloud.services.mail.folders import NoSuchFolder
 from penncloud.services.mail.listings import Listing, Listings
 from penncloud.services.mail.mailbox import Mailbox
@@ -36,9 +38,9 @@ class Updates:
     list. `messages` is the number of messages afterwards, or None if there are no new ones.
     """
 
-    deleted: tuple[tuple[int, int], ...]
+    deleted: Sequence[tuple[int, int]]
     messages: int | None
-    changed: tuple[MessageFlags, ...]
+    changed: Sequence[MessageFlags]
 
 
 @frozen
@@ -169,15 +171,18 @@ class SelectedFolder:
             if 0 < low <= last
         ]
 
-    def find(self, messages: MessageSet, *, are_uids: bool) -> list[int]:
+    def find(self, messages: MessageSet, *, are_uids: bool) -> Sequence[int]:
         """Return the UIDs of the existing messages of a set, in ascending order."""
-        return list(self._within(self.uid_ranges(messages, are_uids=are_uids)))
+        return self._within(self.uid_ranges(messages, are_uids=are_uids))
 
     def _within(self, ranges: Ranges) -> array[int]:
         found = array("I")
         for low, high in ranges:
             found += self.uids[bisect_left(self.uids, low) : bisect_right(self.uids, high)]
         return found
+
+    async def _filter(self, is_wanted: Callable[[int], object], uids: Iterable[int]) -> list[int]:
+        return await paced_filter(self.mailbox.row.environment, is_wanted, uids)
 
     @staticmethod
     def are_few(uids: Collection[int]) -> bool:
@@ -195,10 +200,9 @@ class SelectedFolder:
         """Return those of the messages that have a flag other than \\Seen. `uids` is sorted."""
         if not self.are_few(uids):
             flagged = (await self.listing()).by_flag.get(flag, ())
-            uids = [uid for uid in flagged if _contains(uids, uid)]
-        return [
-            each.uid for each in await self.mailbox.flags_of(self.id, uids) if flag in each.flags
-        ]
+            uids = await self._filter(partial(_contains, uids), flagged)
+        found = self.mailbox.stream_flags(self.id, uids)
+        return [each.uid async for each in found if flag in each.flags]
 
     async def changed_since(self, modseq: int, ranges: Ranges) -> list[MessageFlags]:
         """Return those of the messages that were added or changed after a modification sequence."""
@@ -207,8 +211,9 @@ class SelectedFolder:
             # If many have changed, reading all is faster.
             changed = await self.mailbox.changed_since(self.id, modseq, len(uids) // 4)
             if changed is not None:
-                uids = [uid for uid in changed if _contains(uids, uid)]
-        return [each for each in await self.mailbox.flags_of(self.id, uids) if each.modseq > modseq]
+                uids = await self._filter(partial(_contains, uids), changed)
+        found = self.mailbox.stream_flags(self.id, uids)
+        return [each async for each in found if each.modseq > modseq]
 
     async def deleted_since(self, modseq: int, uids: SequenceSet) -> list[int]:
         """Return which of the UIDs were deleted after a modification sequence.
@@ -223,7 +228,9 @@ class SelectedFolder:
             deleted = range(1, self.last_uid + 1)
         # Here `*` is not the last message, which may be older than the deleted ones.
         ranges = resolve_sequence_set(uids, self.last_uid)
-        return [uid for uid in deleted if not self.number_of(uid) and is_in_ranges(uid, ranges)]
+        return await self._filter(
+            lambda uid: not self.number_of(uid) and is_in_ranges(uid, ranges), deleted
+        )
 
     def mark_reported(self, changed: Iterable[MessageFlags]) -> None:
         """Do not report these flags again: the client has set them itself."""
@@ -231,42 +238,46 @@ class SelectedFolder:
 
     async def has_unreported_deletions(self) -> bool:
         changes = await self.mailbox.changes(self.id, self._reported_version)
-        return any(self.number_of(uid) for uid in changes.deleted)
+        return bool(await self._filter(self.number_of, changes.deleted))
 
     async def with_unreported_flags(self, uids: Iterable[int]) -> set[int]:
         """Return those of the messages whose flags have changed without the client's knowledge."""
         changes = await self.mailbox.changes(self.id, self._reported_version)
-        changed = [uid for uid in uids if uid in changes.changed or not changes.is_complete]
-        flags = await self.mailbox.flags_of(self.id, changed)
-        return {each.uid for each in flags if self._known_modseqs.get(each.uid) != each.modseq}
+        if changes.is_complete:
+            uids = await self._filter(changes.changed.__contains__, uids)
+        return {each.uid for each in await self._unknown_flags(uids)}
+
+    async def _unknown_flags(self, uids: Iterable[int]) -> list[MessageFlags]:
+        found = self.mailbox.stream_flags(self.id, uids)
+        return [each async for each in found if self._known_modseqs.get(each.uid) != each.modseq]
 
     async def update(self) -> Updates:
         """Read what has changed since the last call."""
+        environment = self.mailbox.row.environment
         changes = await self.mailbox.changes(self.id, self._reported_version)
         if changes.is_complete:
-            gone = [uid for uid in changes.deleted if self.number_of(uid)]
-            changed = [uid for uid in changes.changed if self.number_of(uid)]
+            gone = await self._filter(self.number_of, changes.deleted)
+            changed = await self._filter(self.number_of, changes.changed)
         else:
             existing = {each.uid async for each in self.mailbox.flags(self.id)}
-            gone = [uid for uid in self.uids if uid not in existing]
-            changed = [uid for uid in self.uids if uid in existing]
-        flags = await self.mailbox.flags_of(self.id, changed)
+            gone = await self._filter(lambda uid: uid not in existing, self.uids)
+            changed = await self._filter(existing.__contains__, self.uids)
+        news = await self._unknown_flags(changed)
         new = [each async for each in self.mailbox.flags(self.id, self.last_uid + 1)]
         if new:
             await self._find_recent(new[0].uid, new[-1].uid)
         # Nothing fails from here on. Otherwise the client would not learn which numbers have changed.
         deleted = []
-        for uid in sorted(gone, reverse=True):
+        async for uid in paced(environment, sorted(gone, reverse=True)):
             number = self.number_of(uid)
             assert number is not None
             deleted.append((number, uid))
             del self.uids[number - 1]
-        news = tuple(each for each in flags if self._known_modseqs.get(each.uid) != each.modseq)
-        for each in new:
+        async for each in paced(environment, new):
             self._append(each)
         self._known_modseqs.clear()
         self._reported_version = changes.modseq
-        return Updates(tuple(deleted), len(self.uids) if new else None, news)
+        return Updates(deleted, len(self.uids) if new else None, news)
 
 
 def _contains(uids: Sequence[int], uid: int) -> bool:

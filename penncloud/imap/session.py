@@ -86,7 +86,7 @@ class ImapSession(Connection):
         *,
         is_encrypted: bool,
     ) -> None:
-        super().__init__(context.environment.reactor)
+        super().__init__(context.environment)
         self.client = ""  # IP address
         self.is_busy = False  # a command is running
         self._context = context

@@ -10,7 +10,9 @@ from typing import Final, Literal, TypeVar
 
 from twisted.mail import imap4
 
+from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import chunks, paced
 
 _T = TypeVar("_T")
 
@@ -324,9 +326,23 @@ def is_in_ranges(number: int, ranges: Ranges) -> bool:
 
 def format_sequence_set(numbers: Iterable[int]) -> str:
     """Return ascending numbers in the shortest form, such as "1,3:5"."""
-    return ",".join(
-        str(low) if low == high else f"{low}:{high}" for low, high in ranges_of(numbers)
-    )
+    return ",".join(map(_format_range, ranges_of(numbers)))
+
+
+async def paced_sequence_set(environment: Environment, numbers: Iterable[int]) -> str:
+    """Return what `format_sequence_set` returns, for any number of messages."""
+    texts: list[str] = []
+    last: Ranges = ()
+    async for chunk in paced(environment, chunks(numbers)):
+        ranges = _merge([*last, *ranges_of(chunk)])
+        texts += map(_format_range, ranges[:-1])
+        last = ranges[-1:]
+    return ",".join([*texts, *map(_format_range, last)])
+
+
+def _format_range(numbers: tuple[int, int]) -> str:
+    low, high = numbers
+    return str(low) if low == high else f"{low}:{high}"
 
 
 def decode_mailbox(name: bytes, *, is_utf8: bool) -> str:

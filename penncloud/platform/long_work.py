@@ -36,32 +36,31 @@ CHUNK_ITEMS: Final = 500
 
 
 class Pace:
-    """Divides one piece of work into slices. Time that the work spends waiting counts, too."""
+    """Divides one piece of work into slices. Time that the work spends waiting counts, too.
 
-    def __init__(self, environment: Environment) -> None:
+    The first `free_steps` never give way, so that a small request does not after it has waited for the store.
+    """
+
+    def __init__(self, environment: Environment, free_steps: int = 0) -> None:
         self._seconds = environment.reactor.seconds
         self._give_way = environment.give_way
-        self.restart()
-
-    def restart(self) -> None:
-        """Begin a new slice."""
+        self._free_steps = free_steps
         self._end_s: float = self._seconds() + SLICE_S
 
     async def step(self) -> None:
         """Give way if the slice has ended. Shared state can change meanwhile."""
-        if self._seconds() >= self._end_s:
+        if self._free_steps:
+            self._free_steps -= 1
+        elif self._seconds() >= self._end_s:
             await self._give_way()
-            self.restart()
+            self._end_s = self._seconds() + SLICE_S
 
 
 async def paced(environment: Environment, items: Iterable[_T]) -> AsyncIterator[_T]:
     """Yield the items, and give way between them after each slice. A single item never waits."""
-    pace = None
+    pace = Pace(environment, free_steps=1)
     for item in items:
-        if pace is None:
-            pace = Pace(environment)
-        else:
-            await pace.step()
+        await pace.step()
         yield item
 
 
@@ -77,6 +76,16 @@ async def paced_list(environment: Environment, items: Iterable[_T]) -> list[_T]:
     found: list[_T] = []
     async for chunk in paced(environment, chunks(items)):
         found += chunk
+    return found
+
+
+async def paced_filter(
+    environment: Environment, is_wanted: Callable[[_T], object], items: Iterable[_T]
+) -> list[_T]:
+    """Return `list(filter(is_wanted, items))`, for a test that takes little time."""
+    found: list[_T] = []
+    async for chunk in paced(environment, chunks(items)):
+        found += filter(is_wanted, chunk)
     return found
 
 

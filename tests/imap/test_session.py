@@ -386,7 +386,7 @@ class MessageTests(SessionTestCase):
         client = await self.world.client()
         await client.command("SELECT INBOX")
         await self.world.mailbox().delete("inbox", [1])
-        for name in ("changes", "flags_of", "flags"):
+        for name in ("changes", "stream_flags", "flags"):
             patched = self.patch(MailboxReader, name, _unavailable)
             answer = await client.command("NOOP")
             patched.restore()

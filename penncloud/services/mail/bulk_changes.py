@@ -17,6 +17,7 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.platform.long_work import Pace
 from penncloud.services.mail.folders import DRAFTS, SENT, TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import BULK, FLAGGED, MAX_UID, SEEN
@@ -131,7 +132,9 @@ class BulkChanges:
             return change
         clock = self._environment.reactor
         end_s = clock.seconds() + seconds
+        pace = Pace(self._environment, free_steps=1)
         async for parts, progress in self._steps(change):
+            await pace.step()
             for folder_id, uids, target in parts:
                 await self._apply(change, folder_id, uids, target)
             change = progress

@@ -35,7 +35,7 @@ from penncloud.services.mail.mailbox_cells import (
     released_column,
     uid_of,
 )
-from penncloud.services.mail.mailbox_reader import MailboxReader, MessageFlags, batches
+from penncloud.services.mail.mailbox_reader import MailboxReader, MessageFlags
 from penncloud.services.mail.mailbox_references import References, mailbox_reference
 from penncloud.services.mail.mailbox_storage import JsonCell, MailboxRow
 from penncloud.services.mail.sending_limits import SendingLimits
@@ -56,7 +56,7 @@ from penncloud.store.table import (
 )
 
 # Messages that one mutation changes.
-_FLAGS_PER_MUTATION: Final = 80
+FLAGS_PER_MUTATION: Final = 80
 ENTRIES_PER_MUTATION: Final = 19
 
 
@@ -140,7 +140,7 @@ class Mailbox(MailboxReader):
         """
         changed: list[MessageFlags] = []
         refused: list[int] = []
-        for batch in batches(uids, _FLAGS_PER_MUTATION):
+        async for batch in self.batches(uids, FLAGS_PER_MUTATION):
             batch_changed, batch_refused = await self._change_flags(
                 folder_id, batch, change, unchanged_since, operation
             )
@@ -197,14 +197,14 @@ class Mailbox(MailboxReader):
         `operation`: see `Change`.
         """
         new_uids: dict[int, int] = {}
-        for batch in batches(uids, ENTRIES_PER_MUTATION):
+        async for batch in self.batches(uids, ENTRIES_PER_MUTATION):
             new_uids |= await self._transfer(folder_id, batch, target, operation, is_copy=False)
         return new_uids
 
     async def copy(self, folder_id: str, uids: Iterable[int], target: str) -> dict[int, int]:
         """Copy messages to a folder. Return the new UIDs by the old ones. Raises NoSuchFolder."""
         new_uids: dict[int, int] = {}
-        for batch in batches(uids, ENTRIES_PER_MUTATION):
+        async for batch in self.batches(uids, ENTRIES_PER_MUTATION):
             new_uids |= await self._transfer(folder_id, batch, target, "", is_copy=True)
         return new_uids
 
@@ -243,7 +243,7 @@ class Mailbox(MailboxReader):
     async def delete(self, folder_id: str, uids: Iterable[int]) -> list[int]:
         """Delete messages, and the bodies that nothing else uses. Return the deleted UIDs."""
         deleted: list[int] = []
-        for batch in batches(uids, ENTRIES_PER_MUTATION):
+        async for batch in self.batches(uids, ENTRIES_PER_MUTATION):
             entries = await self._delete_batch(folder_id, batch)
             deleted += entries
             await self.references.release_deleted(entries.values())

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from itertools import groupby
 from typing import Final
 
 import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.folders import INBOX, Folder, find_folder
 from penncloud.services.mail.mailbox_cells import (
@@ -36,7 +38,6 @@ from penncloud.services.mail.mailbox_cells import (
 )
 from penncloud.services.mail.mailbox_storage import MailboxRow
 from penncloud.store.table import Cell, Subscription, appended_column, prefix_stop, scan_all
-from penncloud.store.wire.limits import MAX_SCAN_CELLS
 
 # Messages of a thread that are returned before a message, and after it.
 THREAD_NEIGHBOURS: Final = 101
@@ -81,9 +82,8 @@ class Overview:
     has_reading_pane: bool
 
 
-@frozen
-class MessageFlags:
-    """Flags of a message, and its modification sequence."""
+class MessageFlags(msgspec.Struct, frozen=True, gc=False):
+    """Flags of a message, and its modification sequence. The garbage collector skips long lists of them."""
 
     uid: int
     flags: frozenset[str]
@@ -322,7 +322,7 @@ class MailboxReader:
                 yield await self._flags(cell)
             if not page.more:
                 return
-            stop, limit = page.cells[-1].col, min(4 * limit, MAX_SCAN_CELLS)
+            stop, limit = page.cells[-1].col, min(4 * limit, _MESSAGES_PER_READ)
 
     async def received(
         self, folder_id: str, start_s: float, stop_s: float, at_most: int
@@ -343,11 +343,19 @@ class MailboxReader:
 
     async def flags_of(self, folder_id: str, uids: Iterable[int]) -> list[MessageFlags]:
         """Return the flags of those of the messages that exist, in the order of their UIDs."""
-        found = []
-        for batch in batches(uids, MAX_SCAN_CELLS):
+        return [each async for each in self.stream_flags(folder_id, uids)]
+
+    async def stream_flags(
+        self, folder_id: str, uids: Iterable[int]
+    ) -> AsyncIterator[MessageFlags]:
+        """Yield what `flags_of` returns, without holding it in memory."""
+        async for batch in self.batches(uids, _MESSAGES_PER_READ):
             for cell in await self._selected(folder_id, batch, _FLAGS_BYTES):
-                found.append(await self._flags(cell))
-        return found
+                yield await self._flags(cell)
+
+    def batches(self, uids: Iterable[int], size: int) -> AsyncIterator[Sequence[int]]:
+        """Yield the UIDs in ascending batches, and give way to other requests between them."""
+        return paced(self.row.environment, batches(uids, size))
 
     async def _flags(self, cell: Cell) -> MessageFlags:
         """Return the flags in a cell of which at least `_FLAGS_BYTES` were read."""
@@ -359,7 +367,7 @@ class MailboxReader:
         self, folder_id: str, uids: Iterable[int]
     ) -> AsyncIterator[tuple[MessageFlags, Entry]]:
         """Yield flags and entries of those of the messages that exist, in the order of their UIDs."""
-        for batch in batches(uids, _MESSAGES_PER_READ):
+        async for batch in self.batches(uids, _MESSAGES_PER_READ):
             for cell in await self._selected(folder_id, batch):
                 flags, entry = decode_message(cell)
                 yield MessageFlags(uid_of(cell), flags, cell.version), entry
@@ -455,9 +463,7 @@ class MailboxReader:
 
 
 def batches(uids: Iterable[int], size: int) -> Iterator[Sequence[int]]:
-    ordered = sorted(set(uids))
-    for start in range(0, len(ordered), size):
-        yield ordered[start : start + size]
+    return chunks((uid for uid, _ in groupby(sorted(uids))), size)
 
 
 def decode_folders(cell: Cell) -> list[Folder]:
