@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from twisted.logger import ILogObserver, textFileLogObserver
+from twisted.logger import ILogObserver
 from twisted.python.logfile import LogFile
 from twisted.python.usage import UsageError
 from twisted.scripts._twistd_unix import ServerOptions
@@ -22,6 +22,7 @@ from twisted.scripts.twistd import runApp
 
 from penncloud.platform.json_log import JsonLog
 from penncloud.platform.process import end_with_parent
+from penncloud.platform.text_log import text_log
 
 LOG_BYTES: Final = 8 * 1024 * 1024
 # Number of older log files.
@@ -34,7 +35,7 @@ def rotated_log(path: str, log_format: str) -> ILogObserver:
     file: Any = LogFile.fromFullPath(
         path, rotateLength=LOG_BYTES, maxRotatedFiles=LOG_FILES, defaultMode=0o600
     )
-    return JsonLog(file) if log_format == "json" else textFileLogObserver(file)
+    return JsonLog(file) if log_format == "json" else text_log(file)
 
 
 def main(arguments: Sequence[str]) -> None:
