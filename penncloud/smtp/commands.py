@@ -22,6 +22,8 @@ _PATH = re.compile(
          (?:\s*\([^()@]*\))? ((?:\s.*)?)""",
     re.S | re.X,
 )
+# An address that needs no repair.
+_PLAIN = re.compile(r"[\w.+=-]++@[\w.-]*\w", re.ASCII)
 _QUOTED_OR_COMMENT = re.compile(rf"({_QUOTED}|\\.)|\([^()@]*\)")
 _SOURCE_ROUTE = re.compile(r"\A@(?:\[[^\[\]]*\]|[^:\[])*:")
 _MAILBOX = re.compile(rf'((?:{_QUOTED}|\\.|[^\s"\\])+?)(?:@([^@"]*))?')
@@ -85,6 +87,8 @@ def qualified(address: Address, domain: str) -> Address:
 
 def _parse_mailbox(path: str) -> Address:
     """Return the address in a path. Its domain is empty if the path has none. Raises BadAddress."""
+    if _PLAIN.fullmatch(path):
+        return parse_address(path)
     match = _MAILBOX.fullmatch(path)
     if match is None or re.search("[,;]", re.sub(_QUOTED, "", match[1])):
         raise BadAddress("expected one address, as in name@example.org")
@@ -122,4 +126,5 @@ def _parse(argument: bytes, keyword: str, accepted: frozenset[str]) -> tuple[str
         if name not in accepted:
             raise Refusal(555, "5.5.4", f"Unknown parameter {name}")
         parameters[name] = parameter[2] or ""
-    return _bare_path(match[1] or match[2] or ""), parameters
+    path = match[1] or match[2] or ""
+    return path if _PLAIN.fullmatch(path) else _bare_path(path), parameters

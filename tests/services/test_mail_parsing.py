@@ -168,6 +168,24 @@ class HeaderTests(SynchronousTestCase):
         self.assertEqual(kind, "text/plain")
         self.assertEqual(dict(found), {"charset": "us;ascii", "name": "üb.txt"})
 
+    @given(
+        st.lists(st.sampled_from([b"Kim", b" ", b'"', b"<", b">", b"k@x.org", b" <k@x.org>", b"."]))
+    )
+    @settings(derandomize=True, deadline=None)
+    def test_single_address_is_read_like_one_in_a_list(self, pieces: list[bytes]) -> None:
+        value = b"".join(pieces[:5])
+        alone, listed = (headers.Headers((("to", each),)) for each in (value, b"," + value))
+        self.assertEqual(alone.addresses("to"), listed.addresses("to"))
+
+    @given(
+        st.lists(st.sampled_from([b"To: a ", b"X-y:", b" b", b"\t", b"--a: b", b"c\r"]), max_size=6)
+    )
+    @settings(derandomize=True, deadline=None)
+    def test_fields_do_not_depend_on_the_end_of_the_section(self, lines: list[bytes]) -> None:
+        section = b"".join(line + b"\r\n" for line in lines)
+        valid, repaired = (headers.parse_headers(section + end)[0] for end in (b"\r\nx", b"\nx"))
+        self.assertEqual(valid, repaired)
+
     @given(st.binary(max_size=300))
     @settings(max_examples=150, deadline=None)
     def test_any_bytes(self, data: bytes) -> None:

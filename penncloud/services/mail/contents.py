@@ -165,6 +165,8 @@ class _Reader:
 
     def read(self, source: bytes, structure: mime.Structure, depth: int) -> Contents:
         layout = Layout([part_types.corrected(source, each) for each in structure.parts])
+        if isinstance(structure.root, mime.Part) and not layout.parts[0].is_attachment:
+            return self._read_text(source, structure, layout.parts[0])
         layout.arrange(structure.root)
         contents = Contents(
             structure.headers,
@@ -197,6 +199,13 @@ class _Reader:
             elif item.part.is_attachment and number not in layout.hidden:
                 self._add_attachment(contents, item, depth)
         return contents
+
+    def _read_text(self, source: bytes, structure: mime.Structure, part: mime.Part) -> Contents:
+        """Return the contents of a message that is only a text, where nothing has to be chosen."""
+        number = self._next_number
+        self._next_number += 1
+        item = Item(source, evolve(part, number=number) if number else part)
+        return Contents(structure.headers, [item], [item], items=[item], is_cut=structure.is_cut)
 
     def _add_attachment(self, contents: Contents, item: Item, depth: int) -> None:
         part = item.part

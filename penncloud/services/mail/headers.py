@@ -16,6 +16,7 @@ from datetime import UTC
 from email.utils import parsedate_to_datetime
 from itertools import groupby, islice
 
+import attrs
 from attrs import frozen
 
 from penncloud.services.base.addresses import (
@@ -42,6 +43,9 @@ _MAX_GUESSES = 2
 
 # Lines that begin with "--" are delimiters of multiparts.
 _FIELD = re.compile(rb"(?!--)([!-9;-~]+)[ \t]*:(.*)", re.S)
+# Fields that need no repair, and a header section that has only those.
+_VALID_FIELD = re.compile(rb"(?!--)([!-9;-~]++):([^\r\n]*+(?:\r\n[ \t][^\r\n]*+)*)\r\n")
+_VALID_SECTION = re.compile(rb"(?:%b)*\r\n" % _VALID_FIELD.pattern)
 _WHOLE_FIELD = re.compile(
     rb"(?m)(?:^|(?<=^\xef\xbb\xbf))([!-9;-~]+)[ \t]*:[^\n]*\n?(?:[ \t][^\n]*\n?)*"
 )
@@ -69,6 +73,10 @@ _SINGLE_WORD = re.compile(rb"[\w/.+-]{0,100}")
 _WINDOWS_PATH = re.compile(r"[A-Za-z]:\\\w|\\\\\w")
 _COMMENT = re.compile(r"\([^()]*+\)")
 _END_OF_VALUE = re.compile(rf";|(?={_KNOWN_PARAMETER})|\Z")
+# Most fields with addresses: `Kim Lee <kim@example.org>`, also with quotes or without the name.
+_ONE_ADDRESS = re.compile(
+    rb"""(?:(?:("?)([\w.'-]++(?: [\w.'-]++)*)\1 )?(<))?([\w.+-]++@[\w.-]++)(?(3)>)"""
+)
 _MESSAGE_ID = re.compile(r"<[^<>\s\x00-\x1f\x7f-\x9f]{1,900}>")
 
 
@@ -81,13 +89,16 @@ class Headers:
 
     fields: tuple[tuple[str, bytes], ...]
     charset: str = ""
+    _first: Mapping[str, bytes] = attrs.field(init=False, eq=False, repr=False)
+
+    @_first.default
+    def _first_of_each_name(self) -> Mapping[str, bytes]:
+        return dict(reversed(self.fields))
 
     def raw(self, name: str) -> bytes | None:
         """Return the first field of this name, unfolded."""
-        for known, value in self.fields:
-            if known == name:
-                return value.replace(b"\r\n", b"")
-        return None
+        value = self._first.get(name)
+        return value and value.replace(b"\r\n", b"")
 
     def text(self, name: str) -> str:
         """Return the first field of this name, decoded (RFC 2047) and without control characters."""
@@ -112,6 +123,8 @@ class Headers:
         return found
 
     def _entries(self, field: bytes, at_most: int) -> list[NamedAddress]:
+        if at_most and len(field) <= MAX_VALUE_CHARS and (one := _ONE_ADDRESS.fullmatch(field)):
+            return [NamedAddress((one[2] or b"").decode(), one[4].decode())]
         value = _field_text(field, self.charset)
         if "=?" in value:
             value = _ENCODED_WORD.sub(_without_separators, value)
@@ -125,8 +138,8 @@ class Headers:
 
     def message_ids(self, name: str, at_most: int = 50) -> list[str]:
         """Return the last `at_most` identifiers (`<...>`) of Message-ID, In-Reply-To or References."""
-        value = self.raw(name) or b""
-        return _MESSAGE_ID.findall(value.decode("utf-8", "replace"))[-at_most:]
+        value = self.raw(name)
+        return _MESSAGE_ID.findall(value.decode("utf-8", "replace"))[-at_most:] if value else []
 
 
 def _without_separators(word: re.Match[str]) -> str:
@@ -154,6 +167,16 @@ def parse_headers(data: bytes, start: int = 0, end: int | None = None) -> tuple[
     fields above that, so both are skipped anywhere. So is a badly folded line before the MIME fields.
     """
     stop = min(len(data) if end is None else end, start + MAX_HEADER_BYTES)
+    section = _VALID_SECTION.match(data, start, stop)
+    if section is None:
+        return _parse_lines(data, start, stop)
+    found = _VALID_FIELD.findall(data, start, section.end())[:MAX_FIELDS]
+    fields = [(name.decode().lower(), value.strip()) for name, value in found]
+    return Headers(tuple(fields)), section.end()
+
+
+def _parse_lines(data: bytes, start: int, stop: int) -> tuple[Headers, int]:
+    """Parse any header section, line by line."""
     found: list[tuple[str, list[bytes]]] = []
     # Fields after a byte order mark come last, so that they cannot hide a From field that was verified.
     marked: list[tuple[str, list[bytes]]] = []
