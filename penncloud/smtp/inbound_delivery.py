@@ -51,6 +51,9 @@ _QUOTED_PAIR = re.compile(rb"\\(.)", re.S)
 # A quoted string or a token (RFC 2045, 5.1).
 _SERVER = re.compile(rb'\s*(?:"((?:[^"\\]|\\.)+)"|([^\s()<>@,;:\\"/\[\]?=]+))', re.S)
 
+# A logger in the class would be created anew for each message.
+_log = Logger(f"{__name__}.IncomingMessage")
+
 
 @frozen
 class Envelope:
@@ -131,8 +134,6 @@ class InboundDelivery:
 
 class IncomingMessage:
     """Message that is being received. `size_bytes` is its size on the wire so far."""
-
-    log = Logger()
 
     def __init__(
         self,
@@ -220,7 +221,7 @@ class IncomingMessage:
             )
             await self._writer.settle()
             self._token = new_entry.token
-            self.log.info(
+            _log.info(
                 "{id}: delivered {size} bytes from <{sender}> at {client} to {count} mailboxes",
                 id=self.id,
                 size=self._writer.size,
@@ -238,7 +239,7 @@ class IncomingMessage:
         try:
             return await self._sender_check.finish(envelope.client, envelope.sender, envelope.helo)
         except Exception:  # noqa: BLE001 - an error in a check must not prevent the delivery
-            self.log.failure("{id}: cannot check the sender", id=self.id)
+            _log.failure("{id}: cannot check the sender", id=self.id)
             return SenderVerdict(b"")
 
     async def _scan(self, rspamd: Rspamd) -> SpamVerdict:

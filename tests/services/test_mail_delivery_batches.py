@@ -52,15 +52,17 @@ class ConcurrentDeliveriesTests(TestCase):
         result = Deferred.fromCoroutine(delivering)
         while table.held:
             table.release()
+        table.hold = lambda _: False
         return await result
 
     async def subjects(self, folder: str = "inbox") -> list[str]:
         return sorted([each.subject async for _, each in self.box.entries(folder)])
 
-    async def test_one_write_for_many_messages(self) -> None:
+    async def test_one_write_for_all_messages_that_have_waited(self) -> None:
         await self.deliver(await self.new_entry("0"))
         await self.deliver(*[await self.new_entry(str(n)) for n in range(1, 10)])
-        self.assertEqual(self.writes, [b"mail/bob"])
+        # The first message does not wait for the others.
+        self.assertEqual(self.writes, [b"mail/bob"] * 2)
         self.assertEqual(await self.subjects(), [str(n) for n in range(10)])
         inbox = await self.box.folder("inbox")
         self.assertEqual((inbox.last_uid, inbox.messages, inbox.unread), (10, 10, 10))
@@ -72,6 +74,16 @@ class ConcurrentDeliveriesTests(TestCase):
         self.assertEqual(await self.subjects(), ["a", "b"])
         self.assertEqual(await self.subjects("archive"), ["news", "news 2"])
         self.assertEqual((await self.box.folder("archive")).messages, 2)
+
+    async def test_filters_that_another_server_changes_apply_at_once(self) -> None:
+        settings = self.world.server("http-2").mail.mailbox("bob").settings
+        await self.deliver(await self.new_entry("news 1"))
+        for subject, folder in (("news 2", "archive"), ("news 3", "junk")):
+            changed = MailSettings([Filter("subject", "news", folder)])
+            await settings.change(lambda _, changed=changed: changed)
+            await self.deliver(await self.new_entry(subject))
+            self.assertEqual(await self.subjects(folder), [subject])
+        self.assertEqual(await self.subjects(), ["news 1"])
 
     async def test_equal_messages_are_added_once(self) -> None:
         await self.deliver(*[await self.new_entry(each, "token") for each in "abcd"])

@@ -1,4 +1,4 @@
-"""Messages that are received again: retries are ignored, new ones are delivered."""
+"""Received messages: what they cost, and which equal ones are retries."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.dns import DnsClient
 from penncloud.services.base.addresses import parse_address
+from penncloud.services.mail import delivery_batches
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery, IncomingMessage
 from tests.services.dns_zone import Zone
 from tests.services.mail_world import MailWorld
@@ -13,7 +14,7 @@ from tests.services.mail_world import MailWorld
 DAY_S = 86_400
 
 
-class EqualMessagesTests(TestCase):
+class DeliveryCase(TestCase):
     def setUp(self) -> None:
         self.world = MailWorld()
         self.delivery = InboundDelivery(
@@ -24,20 +25,44 @@ class EqualMessagesTests(TestCase):
             DnsClient(Zone({})),
         )
 
-    async def receive(self, user: str) -> IncomingMessage:
-        """Receive the same message as always, for this user."""
+    async def receive(self, user: str, number: int = 1) -> IncomingMessage:
+        """Receive a message for this user. Those with the same number are equal."""
         recipient = parse_address(f"{user}@penncloud")
+        users = tuple(await self.delivery.find_users(recipient))
         envelope = Envelope(
-            parse_address("ann@x.org"), (recipient,), (user,), "127.0.0.1", "mail.x.org", "ESMTP"
+            parse_address("ann@x.org"), (recipient,), users, "127.0.0.1", "mail.x.org", "ESMTP"
         )
         message = await self.delivery.begin(envelope)
-        await message.write(b"Message-ID: <1@x.org>\r\nSubject: s\r\n\r\nx\r\n")
+        await message.write(b"Message-ID: <%d@x.org>\r\nSubject: s\r\n\r\nx\r\n" % number)
         await message.deliver()
         return message
 
     async def count(self, user: str) -> int:
         return len((await self.world.local_delivery.mailbox(user).page("inbox"))[0])
 
+
+class RequestTests(DeliveryCase):
+    async def rows_used(self, user: str, number: int) -> list[bytes]:
+        """Receive a message, and return the kind of the row of each request to the store."""
+        rows: list[bytes] = []
+        self.world.table.is_row_unavailable = lambda row: bool(rows.append(row))
+        await self.receive(user, number)
+        return [row.partition(b"/")[0] for row in rows]
+
+    async def test_one_read_and_two_writes_at_any_size_of_the_mailbox(self) -> None:
+        await self.receive("bob", 0)
+        requests = [await self.rows_used("bob", number) for number in range(1, 13)]
+        self.assertEqual(requests, [[b"user", b"message", b"mail"]] * 12)
+
+    async def test_settings_of_the_least_recently_used_mailbox_are_read_again(self) -> None:
+        self.patch(delivery_batches, "MAX_REMEMBERED", 2)
+        for number, user in enumerate(("bob", "carol", "bob", "alice")):
+            await self.receive(user, number)
+        self.assertEqual((await self.rows_used("bob", 4)).count(b"mail"), 1)
+        self.assertEqual((await self.rows_used("carol", 5)).count(b"mail"), 2)
+
+
+class EqualMessagesTests(DeliveryCase):
     async def test_confirmed_for_two_users_at_the_same_time(self) -> None:
         for message in [await self.receive("bob"), await self.receive("carol")]:
             message.confirm()

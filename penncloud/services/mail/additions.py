@@ -81,17 +81,20 @@ class Additions:
             await self.check_not_expired([new_entry])
             raise
 
-    async def add_all(self, new_entries: Sequence[tuple[str, NewEntry]]) -> Sequence[int]:
+    async def add_all(
+        self, new_entries: Sequence[tuple[str, NewEntry]], *conditions: SubOperation
+    ) -> Sequence[int]:
         """Add up to `MAX_ADDED` messages with different tokens to folders, and return their UIDs.
 
-        All are added or none. Raises Conflict if one of them cannot be added; `add` tells why.
+        All are added or none. Raises Conflict if one of the `conditions` fails, or if a message cannot be
+        added; `add` tells why.
         """
         marks = [
             operation
             for _, each in new_entries
             for operation in self.delivered.put(each.token, each.id.encode())
         ]
-        return await self._add(new_entries, marks)
+        return await self._add(new_entries, [*conditions, *marks])
 
     @retry_on_conflict
     async def add_imported(self, folder_id: str, new_entries: Sequence[NewEntry]) -> set[str]:

@@ -2,10 +2,17 @@
 
 While messages are added to a mailbox, others for it wait, and are then added together. So a busy mailbox
 needs fewer writes, and a single message does not wait.
+
+The settings of a mailbox choose the folder. They are remembered from the last delivery, and the mutation
+requires that they are unchanged. So they are read only if they have changed, and a change applies at once.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
 from attrs import field, frozen
 from twisted.internet.defer import Deferred
 
@@ -14,8 +21,13 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.additions import MAX_ADDED, NewEntry
 from penncloud.services.mail.folders import INBOX, NoSuchFolder
 from penncloud.services.mail.mailbox import Mailbox
-from penncloud.services.mail.settings import MailSettings
-from penncloud.store.table import Unavailable
+from penncloud.services.mail.settings import SETTINGS, MailSettings
+from penncloud.store.table import IfValue, IfVersion, Unavailable
+
+# Mailboxes whose settings are remembered, and the size of these settings.
+MAX_REMEMBERED: Final = 2000
+_MAX_REMEMBERED_BYTES: Final = 2048
+_NO_SETTINGS: Final = MailSettings()
 
 
 @frozen
@@ -42,35 +54,50 @@ class _Delivery:
 
 
 class DeliveryBatches:
-    """Delivers messages to the mailboxes of all users."""
+    """Delivers messages to the mailboxes of all users, which `open_mailbox` returns by their names."""
 
-    def __init__(self) -> None:
+    def __init__(self, open_mailbox: Callable[[str], Mailbox]) -> None:
+        self._open_mailbox = open_mailbox
         # Deliveries that wait, by user, while others are added to the mailbox.
         self._waiting: dict[str, list[_Delivery]] = {}
+        # The cell with the settings by user, or b"" if there is none. The least recently used is first.
+        self._settings: dict[str, bytes] = {}
 
-    async def add(self, mailbox: Mailbox, folder_id: str, new_entry: NewEntry) -> Delivered:
+    async def add(self, user: str, folder_id: str, new_entry: NewEntry) -> Delivered:
         """Add a message to a folder, or to that of a filter. Raises MessageExpired, Unavailable."""
         delivery = _Delivery(folder_id, new_entry)
-        if mailbox.name in self._waiting:
-            self._waiting[mailbox.name].append(delivery)
+        if user in self._waiting:
+            self._waiting[user].append(delivery)
         else:
-            self._waiting[mailbox.name] = [delivery]
-            Deferred.fromCoroutine(self._add_waiting(mailbox))
+            self._waiting[user] = [delivery]
+            Deferred.fromCoroutine(self._add_waiting(self._open_mailbox(user)))
         return await delivery.result
 
     async def _add_waiting(self, mailbox: Mailbox) -> None:
-        while self._waiting[mailbox.name]:
+        user = mailbox.name
+        while self._waiting[user]:
             batch: list[_Delivery] = []
             try:
-                # Messages that arrive during this read join the batch.
-                settings = await mailbox.settings.read()
-                batch = self._take_batch(mailbox.name)
-                await self._add_batch(mailbox, batch, settings)
+                stored = self._settings.pop(user, None)
+                if stored is None:
+                    # Messages that arrive during this read join the batch.
+                    stored = await _read_settings(mailbox)
+                batch = self._take_batch(user)
+                if not await _add_together(mailbox, batch, stored):
+                    stored = await _read_settings(mailbox)
+                    await gather(_add_one(mailbox, each, _decode(stored)) for each in batch)
+                self._remember(user, stored)
             except Exception as error:  # noqa: BLE001 - the senders handle it
-                for each in batch or self._take_batch(mailbox.name):
+                for each in batch or self._take_batch(user):
                     if not each.result.called:
                         each.result.errback(error)
-        del self._waiting[mailbox.name]
+        del self._waiting[user]
+
+    def _remember(self, user: str, stored: bytes) -> None:
+        if len(stored) <= _MAX_REMEMBERED_BYTES:
+            self._settings[user] = stored
+            if len(self._settings) > MAX_REMEMBERED:
+                del self._settings[next(iter(self._settings))]
 
     def _take_batch(self, user: str) -> list[_Delivery]:
         waiting = self._waiting[user]
@@ -82,22 +109,30 @@ class DeliveryBatches:
         self._waiting[user] = [each for each in waiting if each not in batch]
         return batch
 
-    async def _add_batch(
-        self, mailbox: Mailbox, batch: list[_Delivery], settings: MailSettings
-    ) -> None:
-        if len(batch) > 1:
-            new_entries = [(each.folder(settings), each.new_entry) for each in batch]
-            try:
-                uids = await mailbox.additions.add_all(new_entries)
-            except Unavailable:
-                raise
-            except PennCloudError:
-                pass  # One of them cannot be added.
-            else:
-                for each, uid in zip(batch, uids, strict=True):
-                    each.result.callback(Delivered(uid, settings))
-                return
-        await gather(_add_one(mailbox, each, settings) for each in batch)
+
+async def _read_settings(mailbox: Mailbox) -> bytes:
+    cell = await mailbox.row.get(SETTINGS)
+    return b"" if cell is None else cell.value
+
+
+def _decode(stored: bytes) -> MailSettings:
+    return msgspec.json.decode(stored, type=MailSettings) if stored else _NO_SETTINGS
+
+
+async def _add_together(mailbox: Mailbox, batch: list[_Delivery], stored: bytes) -> bool:
+    """Add all messages. Return False if the settings are not `stored`, or a message cannot be added."""
+    settings = _decode(stored)
+    unchanged = IfValue(SETTINGS, stored) if stored else IfVersion(SETTINGS, 0)
+    new_entries = [(each.folder(settings), each.new_entry) for each in batch]
+    try:
+        uids = await mailbox.additions.add_all(new_entries, unchanged)
+    except Unavailable:
+        raise
+    except PennCloudError:
+        return False
+    for each, uid in zip(batch, uids, strict=True):
+        each.result.callback(Delivered(uid, settings))
+    return True
 
 
 async def _add_one(mailbox: Mailbox, delivery: _Delivery, settings: MailSettings) -> None:

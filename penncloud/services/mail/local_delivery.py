@@ -71,7 +71,7 @@ class LocalDelivery:
         self._common = common
         self._accounts = common.accounts
         self._aliases = aliases
-        self._batches = DeliveryBatches()
+        self._batches = DeliveryBatches(self.mailbox)
 
     def mailbox(self, owner: str) -> Mailbox:
         common = self._common
@@ -217,15 +217,14 @@ class LocalDelivery:
         return bool(heirs)
 
     async def _deliver(self, name: str, new_entry: NewEntry, folder_id: str) -> Vacation | None:
-        mailbox, reference = self.mailbox(name), mailbox_reference("inbox", name)
         try:
-            delivered = await self._batches.add(mailbox, folder_id, new_entry)
+            delivered = await self._batches.add(name, folder_id, new_entry)
         except MessageExpired:
             # The garbage collector may have checked this mailbox before the body was stored.
-            await self.bodies.release(new_entry.id, reference)
+            await self.bodies.release(new_entry.id, mailbox_reference("inbox", name))
             raise
         if delivered.uid is None:
-            await mailbox.references.release_unused("inbox", new_entry.id)
+            await self.mailbox(name).references.release_unused("inbox", new_entry.id)
             return None
         vacation = delivered.settings.vacation if folder_id == INBOX else None
         return vacation if vacation and self._common.environment.now() < vacation.until else None

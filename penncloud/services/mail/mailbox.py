@@ -39,7 +39,7 @@ from penncloud.services.mail.mailbox_reader import MailboxReader, MessageFlags
 from penncloud.services.mail.mailbox_references import References, mailbox_reference
 from penncloud.services.mail.mailbox_storage import JsonCell, MailboxRow
 from penncloud.services.mail.sending_limits import SendingLimits
-from penncloud.services.mail.settings import MailSettings
+from penncloud.services.mail.settings import SETTINGS, MailSettings
 from penncloud.services.mail.subscriptions import Subscriptions
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 from penncloud.services.mail.threads import Threads, stop_threading
@@ -69,7 +69,7 @@ class Mailbox(MailboxReader):
         self.folder_list = FolderList(row)
         self.references = References(row, bodies)
         self.additions = Additions(row, self.folder_list, self.references)
-        self.settings = JsonCell(row, b"settings", MailSettings)
+        self.settings = JsonCell(row, SETTINGS, MailSettings)
         self.subscriptions = Subscriptions(row)
         self.image_senders = ImageSenders(row)
         self.limits = SendingLimits(row)

@@ -10,6 +10,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.summary import Summary
 
+SETTINGS: Final = b"settings"  # the column in the mailbox
 MAX_FILTERS: Final = 100
 MAX_FILTER_CHARS: Final = 200
 MAX_SENDER_NAME_CHARS: Final = 100
