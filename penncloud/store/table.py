@@ -94,6 +94,7 @@ __all__ = [
     "BLOB_COLUMN",
     "BLOB_ROWS",
     "BUCKET_MARK",
+    "PAGE_CELLS",
     "AddToCell",
     "AppendCell",
     "Cell",
@@ -132,6 +133,8 @@ BLOB_COLUMN: Final = b"data"
 BACKUP_ROW: Final = b"backup/cluster"
 BUCKET_MARK: Final = b"bucket"
 
+# Cells in a page of a long scan. Other reads wait while a page is read and decoded, about 2 ms.
+PAGE_CELLS: Final = 250
 _DELETE_BATCH: Final = 200
 
 
@@ -348,7 +351,7 @@ async def scan_all(
     """
     start, stop = start or prefix, stop or prefix_stop(prefix)
     while True:
-        page = await table.scan(row, start, stop, limit=MAX_SCAN_CELLS, max_value=max_value)
+        page = await table.scan(row, start, stop, limit=PAGE_CELLS, max_value=max_value)
         for cell in page.cells:
             yield cell
         if not page.more:

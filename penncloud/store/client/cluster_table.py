@@ -36,6 +36,7 @@ from penncloud.store.client.watches import Watches
 from penncloud.store.placement.tablets import TabletMap
 from penncloud.store.table import (
     BLOB_ROWS,
+    PAGE_CELLS,
     Cell,
     Page,
     Subscription,
@@ -158,7 +159,11 @@ class ClusterTable(ReadMethods, MutationMethods):
     ) -> Page:
         check_scan(row, limit)
         request = Scan(row, start, stop, limit, reverse, max_value)
-        return expect_page(await self._request(row, encode_parts(request), deadline_s))
+        page = expect_page(await self._request(row, encode_parts(request), deadline_s))
+        if page.more and len(page.cells) >= PAGE_CELLS:
+            # It is part of a long scan.
+            await self._environment.give_way()
+        return page
 
     def watch(self, row: bytes, callback: Callable[[int], None]) -> Subscription:
         return self._watches.watch(row, callback)
