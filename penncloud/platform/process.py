@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import gc
 import os
 import random
 import secrets
@@ -34,6 +35,9 @@ _MAX_HEAP_ALLOCATION_BYTES: Final = 4 * 1024 * 1024
 _KEPT_FREE_BYTES: Final = 32 * 1024 * 1024
 # prctl(2): set whether descendants whose parent has ended become children of this process.
 _PR_SET_CHILD_SUBREAPER: Final = 36
+# While a thread computes, the reactor waits this long for the interpreter's lock after each system call. A
+# small request makes dozens of them, and Python's default is 5 ms.
+SWITCH_INTERVAL_S: Final = 0.0001
 
 
 def use_monotonic_clock(reactor: Any) -> None:
@@ -59,8 +63,9 @@ def choose_reactor(name: str) -> None:
 
 
 def real_environment(reactor: Any, credentials: Credentials | None = None) -> Environment:
-    """Return the environment of this process, after adjusting its allocator and limit of open files."""
+    """Return the environment of this process, after adjusting its memory, threads and open files."""
     keep_freed_memory()
+    sys.setswitchinterval(SWITCH_INTERVAL_S)
     return Environment(
         reactor=reactor,
         now=time.time,
@@ -83,6 +88,15 @@ def keep_freed_memory() -> None:
     if mallopt is not None:
         mallopt(_M_MMAP_THRESHOLD, _MAX_HEAP_ALLOCATION_BYTES)
         mallopt(_M_TRIM_THRESHOLD, _KEPT_FREE_BYTES)
+
+
+def freeze_heap() -> None:
+    """Exempt the present objects from garbage collection. Call it when a server has loaded its code.
+
+    Otherwise each full collection visits the objects of all modules, which takes about 100 ms.
+    """
+    gc.collect()
+    gc.freeze()
 
 
 class TooManyCalls(PennCloudError):

@@ -32,7 +32,7 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.listening import listen_internal
 from penncloud.platform.lockfile import DirectoryLock
 from penncloud.platform.metrics import metrics_site, process_registry
-from penncloud.platform.process import real_environment, use_monotonic_clock
+from penncloud.platform.process import freeze_heap, real_environment, use_monotonic_clock
 from penncloud.platform.real_disk import RealDisk
 from penncloud.platform.service_manager import ServiceManager
 from penncloud.platform.tls import ANY_ROLE, Credentials, PeerName
@@ -89,6 +89,7 @@ class RoleServer:
         self.environment = with_credentials(environment, self._cluster, self._role)
         self.registry = process_registry(environment.now)
         self._nodes = self._build(self)
+        freeze_heap()
         if self._role.metrics_port:
             site = metrics_site(
                 self.registry,

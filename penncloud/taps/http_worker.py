@@ -13,7 +13,7 @@ import signal
 import sys
 from typing import Any
 
-from penncloud.platform.process import choose_reactor
+from penncloud.platform.process import choose_reactor, freeze_heap
 
 # Klein imports the reactor, so it must be installed before the following imports.
 if __name__ == "__main__":
@@ -111,6 +111,7 @@ def main() -> None:
         worker = Worker(core, configuration)
     except ConfigurationError as error:
         raise SystemExit(str(error)) from error
+    freeze_heap()
     signal.signal(signal.SIGQUIT, lambda *_: core.callFromThread(worker.drain))
     core.addSystemEventTrigger("before", "shutdown", worker.stop)
     core.callWhenRunning(worker.start)

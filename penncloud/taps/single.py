@@ -6,6 +6,7 @@ the same, and has options to configure it.
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 from collections.abc import Callable, Mapping
@@ -117,6 +118,8 @@ class _InProcessServer:
                 await self._server.stop()
         except Exception:  # noqa: BLE001
             _log.failure("server did not stop in order")
+        # The objects of this server are garbage now. The next start freezes the others again.
+        gc.unfreeze()
         self._ended(status)
 
     def signal(self, name: Signal) -> None:
