@@ -14,6 +14,7 @@ from penncloud.imap.connection import Connection, Literal
 from penncloud.imap.context import ImapContext, find_folder_by_name
 from penncloud.imap.keywords import check_added_messages, check_keywords
 from penncloud.imap.syntax import Arguments, BadCommand, Refused
+from penncloud.platform.long_bytes import join_pieces
 from penncloud.services.mail.line_ends import LineEnds
 from penncloud.services.mail.mailbox import Mailbox
 
@@ -57,7 +58,7 @@ class AppendCommand:
         """Yield the message in the form in which it is stored."""
         pieces = self._connection.read_literal(literal, _UPLOAD_TIMEOUT_S)
         if _needs_encoding(literal):
-            message = b"".join([piece async for piece in pieces])
+            message = await join_pieces(pieces)
             yield await self._context.environment.run_in_thread(encode_binary_parts, message)
             return
         if self._connection.is_utf8:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections import Counter, OrderedDict
-from collections.abc import AsyncIterator, Callable, Collection
+from collections.abc import AsyncIterator, Callable, Collection, Iterable
 from contextlib import aclosing
 from functools import partial
+from itertools import chain
 from typing import Final, Literal, TypeVar
 from weakref import WeakValueDictionary
 
@@ -31,6 +32,7 @@ from penncloud.imap.syntax import (
     without_nul,
 )
 from penncloud.platform.environment import Environment
+from penncloud.platform.long_bytes import join_pieces, pieces_of
 from penncloud.services.mail import mime
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.headers import parse_headers, select_fields
@@ -218,7 +220,7 @@ class MessageReader:
                     yield piece
 
     async def read(self, entry: Entry, start: int, end: int) -> bytes:
-        return b"".join([piece async for piece in self.pieces(entry, start, end)])
+        return await join_pieces(self.pieces(entry, start, end))
 
     async def header(self, entry: Entry, fields: Collection[str] = ()) -> bytes:
         """Return the header section with the empty line at its end, or a part that has all of `fields`."""
@@ -290,7 +292,8 @@ class FetchedMessage:
             if item.section is None:
                 yield await self._simple_value(item.name)
             elif item.name.startswith("BINARY"):
-                yield await self._binary_value(item, item.section)
+                for piece in await self._binary_value(item, item.section):
+                    yield piece
             else:
                 async for piece in self._section_value(item, item.section):
                     yield piece
@@ -332,14 +335,15 @@ class FetchedMessage:
             case _:
                 return (await self._index()).body_structure
 
-    async def _binary_value(self, item: Item, section: Section) -> bytes:
+    async def _binary_value(self, item: Item, section: Section) -> Iterable[bytes]:
         content = await self._decoded(section.part)
         if item.name.startswith("BINARY.SIZE"):
-            return b"%d" % len(content or b"")
+            return [b"%d" % len(content or b"")]
         if content is None:
-            return b"NIL"
+            return [b"NIL"]
         content = _cut(content, item.partial)
-        return b"%b{%d}\r\n%b" % (b"~" if b"\x00" in content else b"", len(content), content)
+        size = b"%b{%d}\r\n" % (b"~" if b"\x00" in content else b"", len(content))
+        return chain([size], pieces_of(content))
 
     async def _decoded(self, number: PartNumber) -> bytes | None:
         """Return the decoded content of a part, or None if it does not exist (RFC 3516, 4.2)."""

@@ -10,6 +10,7 @@ from urllib.parse import quote as percent_encode
 from attrs import define, field, frozen
 
 from penncloud.imap.syntax import quote
+from penncloud.platform.long_bytes import count_byte
 from penncloud.services.base.addresses import NamedAddress, parse_address_groups
 from penncloud.services.base.charsets import limits_guesses
 from penncloud.services.mail import mime
@@ -116,7 +117,7 @@ class _Indexer:
         inner = short_inner = b""
         text_start = None
         kind, _, subtype = part.content_type.partition("/")
-        lines = self._message.count(b"\n", part.start, part.end)
+        lines = count_byte(self._message, b"\n", part.start, part.end)
         is_message = part.content_type == "message/rfc822" or (
             self._is_rev2 and part.content_type == "message/global"
         )

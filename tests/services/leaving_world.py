@@ -12,6 +12,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
+from penncloud.platform.long_work import IdleQueue
 from penncloud.services.base.addresses import NamedAddress, parse_address
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.entries import ROOT
@@ -53,6 +54,7 @@ class LeavingWorld:
             random=random.Random(seed),
             entropy=random.Random(seed).randbytes,
             run_in_thread=run_here,
+            give_way=IdleQueue(self.clock).wait,
         )
         self.cloud = Cloud(self.table, self.environment, Cluster(), hasher=QUICK)
         self._seed = seed

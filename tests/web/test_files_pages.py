@@ -207,6 +207,13 @@ class ZipTests(FilesCase):
         answer = await self.browser.get(f"/file/zip?folder={inner}")
         self._check(answer, {"empty/": b""})
 
+    async def test_many_members_are_read_again_instead_of_kept(self) -> None:
+        self.patch(_zip, "_KEPT_MEMBERS", 2)
+        for name in "abcd":
+            await self.client.put(name, name.encode())
+        files = {f"Files/{name}": name.encode() for name in "abcd"}
+        self._check(await self.browser.get("/file/zip?folder=root"), {"Files/": b"", **files})
+
     async def test_errors(self) -> None:
         self.assertEqual((await self.browser.get("/file/zip?folder=none", **HTML)).status, 404)
         nothing = await self.browser.post("/file/zip", {"folder": ROOT}, **HTML)

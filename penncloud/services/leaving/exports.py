@@ -11,9 +11,8 @@ from contextlib import aclosing
 from tempfile import SpooledTemporaryFile
 from typing import IO, Final
 
-from twisted.internet.task import deferLater
-
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import Pace
 from penncloud.services.base.blobs import is_lost
 from penncloud.services.base.declarations import Lost
 from penncloud.services.base.zip_format import Member, zip_pieces
@@ -24,8 +23,6 @@ from penncloud.services.leaving.deletions import find_deletion
 MISSING: Final = "MISSING.txt"
 # Exports that one account runs at a time in a process.
 MAX_EXPORTS: Final = 2
-# After working for so long, an export lets the other requests of its process go first.
-_TURN_S: Final = 0.01
 _PIECE_BYTES: Final = 64 * 1024
 
 
@@ -62,29 +59,29 @@ class Exports:
             self._running -= Counter([actor])
 
     async def _zip(self, name: str, actor: str, losses: _Losses) -> AsyncGenerator[bytes, None]:
-        audit, reactor = self._common.audit, self._common.environment.reactor
+        audit, pace = self._common.audit, Pace(self._common.environment)
         check_not_foreign(name, NoSuchAccount)
         await self._check_exists(name)
         entry, outcome = await audit.start(actor, "export account", name), "failed"
         try:
-            turn_ends_s = reactor.seconds() + _TURN_S
             async with (
-                aclosing(self._members(name, losses)) as members,
+                aclosing(self._members(name, losses, pace)) as members,
                 aclosing(zip_pieces(members)) as pieces,
             ):
                 async for piece in pieces:
                     yield piece
-                    if reactor.seconds() >= turn_ends_s:
-                        await deferLater(reactor, 0)
-                        turn_ends_s = reactor.seconds() + _TURN_S
+                    await pace.step()
             outcome = "incomplete" if losses.count else "done"
         finally:
             await audit.finish(entry, outcome)
 
-    async def _members(self, name: str, losses: _Losses) -> AsyncGenerator[Member, None]:
+    async def _members(
+        self, name: str, losses: _Losses, pace: Pace
+    ) -> AsyncGenerator[Member, None]:
         now = self._common.environment.now()
         for feature in self._common.features:
             async for file in feature.export(name):
+                await pace.step()
                 path = f"{feature.name}/{file.path}"
                 modified = now if file.modified is None else file.modified
                 if file.content is None:

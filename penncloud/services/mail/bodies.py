@@ -20,6 +20,7 @@ from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_bytes import join_pieces
 from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter, UploadExpired
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.mail.tombstones import MessageExpired
@@ -137,7 +138,7 @@ class Bodies:
     async def read_all(self, message_id: str, at_most: int) -> bytes:
         """Return the first `at_most` bytes, or all if there are fewer."""
         async with aclosing(self.read(message_id, 0, at_most)) as pieces:
-            return b"".join([piece async for piece in pieces])
+            return await join_pieces(pieces)
 
     async def share(self, message_id: str, held: str, new: str) -> bool:
         """Add the reference `new`, if the reference `held` still keeps the body. Return whether it does."""

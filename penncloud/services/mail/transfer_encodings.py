@@ -7,8 +7,10 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final, Literal
 
+from penncloud.platform.long_bytes import count_byte
+
 # Bytes decoded by one call of the C codecs, which hold the interpreter's lock.
-_DECODED_AT_ONCE: Final = 256 * 1024
+_DECODED_AT_ONCE: Final = 64 * 1024
 _NOT_BASE64: Final = bytes(
     set(range(256)) - set(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=")
 )
@@ -62,7 +64,7 @@ def decoded_size(message: bytes, start: int, end: int, encoding: str) -> int:
     if method != "base64":
         return end - start
     # Line breaks and padding encode no data.
-    unused = sum(message.count(byte, start, end) for byte in (b"\r", b"\n", b"="))
+    unused = sum(count_byte(message, byte, start, end) for byte in (b"\r", b"\n", b"="))
     return (end - start - unused) * 3 // 4
 
 

@@ -27,8 +27,11 @@ from twisted.web.http import datetimeToString, parse_qs
 from twisted.web.server import Request
 
 from penncloud.platform import tracing
+from penncloud.platform.environment import Environment
 from penncloud.platform.flow_control import FlowControl
 from penncloud.platform.http_server import ClientChannel
+from penncloud.platform.long_bytes import join_pieces, pieces_of
+from penncloud.platform.long_work import paced
 from penncloud.platform.patterns import in_words
 from penncloud.services.identity.sessions import Session, csrf_token
 from penncloud.web.core.body import Body
@@ -72,6 +75,7 @@ class WebRequest(Request):
     def __init__(self, channel: ClientChannel, *args: Any, **kwargs: Any) -> None:
         super().__init__(channel, *args, **kwargs)
         self._clock: Any = channel.site.reactor
+        self.environment: Environment = channel.site.environment
         self.body = Body(self._clock, 0, 0, _do_nothing, _do_nothing)
         # The body of an ordinary route.
         self.data = b""
@@ -207,6 +211,13 @@ class WebRequest(Request):
                 await self.send(piece)
         self.finish()
 
+    async def send_large(self, content: bytes) -> None:
+        """Send a whole response that can have many megabytes. Raises ClientGone."""
+        self.setHeader(b"content-length", b"%d" % len(content))
+        async for piece in paced(self.environment, pieces_of(content)):
+            await self.send(piece)
+        self.finish()
+
     def finish(self) -> None:
         """Complete the response."""
         if self._flow_control is not None and self.producer is not None:
@@ -257,7 +268,7 @@ class WebRequest(Request):
 
     async def load(self) -> None:
         """Receive the whole body into `data`. Raises the errors of `Body.read`."""
-        self.data = b"".join([piece async for piece in self.body])
+        self.data = await join_pieces(self.body)
 
     async def load_small(self, max_bytes: int) -> bytes | None:
         """Receive and return the body of a streamed route, or None if it may be larger than `max_bytes`."""

@@ -106,7 +106,7 @@ class WebSite(ClientSite):
             connections=ConnectionTable(environment.max_clients),
         )
         self.application = application
-        self.entropy = environment.entropy
+        self.environment = environment
         self._host_names = host_names
         self.slow_s = slow_s
         self._proxy_token = proxy_token
@@ -148,7 +148,9 @@ class WebSite(ClientSite):
 
     def _set_trace_id(self, request: WebRequest) -> None:
         received = request.requestHeaders.getRawHeaders("x-request-id", [""])[0]
-        request.trace_id = received if tracing.is_id(received) else tracing.new_id(self.entropy)
+        request.trace_id = (
+            received if tracing.is_id(received) else tracing.new_id(self.environment.entropy)
+        )
         request.setHeader(b"x-request-id", request.trace_id.encode())
 
     def _check_proxy_token(self, request: WebRequest) -> None:

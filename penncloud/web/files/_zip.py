@@ -5,9 +5,11 @@ A zip file is created while it is sent, so it needs neither a temporary file nor
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
+from penncloud.platform.long_work import Pace, paced
 from penncloud.services.base.zip_format import MAX_PATH_BYTES, Member, safe_path, zip_pieces
 from penncloud.services.files.entries import Entry
 from penncloud.services.files.file_tree import FileTree
@@ -18,10 +20,12 @@ from penncloud.web.files._arguments import existing_entry, read_arguments
 from penncloud.web.files._downloads import disposition
 from penncloud.web.files._entries import FilePages
 
-# The members of a zip file are kept in memory, with about 1 kB each.
-MAX_MEMBERS: Final = 20_000
+MAX_MEMBERS: Final = 200_000
 # Of the paths of all members.
-MAX_PATHS_BYTES: Final = 8 * 1024 * 1024
+MAX_PATHS_BYTES: Final = 32 * 1024 * 1024
+# Members are counted before the response begins. Up to so many are kept meanwhile, with about 1 kB each;
+# more are read again.
+_KEPT_MEMBERS: Final = 5000
 # A form can have 2,000 fields.
 _MAX_SELECTED: Final = 1900
 
@@ -55,12 +59,25 @@ async def send_zip(
     request: WebRequest, home: Home | FileTree, name: str, selected: Sequence[Entry]
 ) -> None:
     """Send a zip file with files and folders. Raises FilesError or WebError before the response begins."""
-    found = await _find_members(home, selected)
+    pace = Pace(request.environment)
+    kept: list[tuple[str, Entry]] = []
+    async for each in _find_members(home, selected, pace):
+        if len(kept) <= _KEPT_MEMBERS:
+            kept.append(each)
+
+    def member(path: str, entry: Entry) -> Member:
+        return Member(
+            path, None if entry.is_folder else home.read(entry), entry.modified, entry.size
+        )
 
     async def members() -> AsyncIterator[Member]:
-        for path, entry in found:
-            content = None if entry.is_folder else home.read(entry)
-            yield Member(path, content, entry.modified, entry.size)
+        if len(kept) <= _KEPT_MEMBERS:
+            async for each in paced(request.environment, kept):
+                yield member(*each)
+        else:
+            kept.clear()
+            async for each in _find_members(home, selected, pace):
+                yield member(*each)
 
     request.setHeader("content-type", "application/zip")
     request.setHeader("content-disposition", disposition("attachment", f"{name}.zip"))
@@ -68,26 +85,37 @@ async def send_zip(
 
 
 async def _find_members(
-    home: Home | FileTree, selected: Sequence[Entry]
-) -> list[tuple[str, Entry]]:
-    """Return the selected entries and all below them, with their paths. Raises WebError if too many."""
-    members = list({each.name: each for each in selected}.items())
-    paths_bytes = 0
-    for parent_path, parent in members:  # grows meanwhile
-        if not parent.is_folder:
-            continue
-        async for entry in list_all(home, parent.id):
-            if len(members) == MAX_MEMBERS:
+    home: Home | FileTree, selected: Sequence[Entry], pace: Pace
+) -> AsyncIterator[tuple[str, Entry]]:
+    """Yield the selected entries and all below them, with their paths. Raises WebError if too many."""
+    top = {each.name: each for each in selected}
+    for each in top.items():
+        yield each
+    folders = deque((name, entry.id) for name, entry in top.items() if entry.is_folder)
+    count, paths_bytes = len(top), 0
+    while folders:
+        parent_path, parent_id = folders.popleft()
+        async for entry in list_all(home, parent_id):
+            if count == MAX_MEMBERS:
                 raise WebError(
                     413,
                     f"A zip file can have at most {MAX_MEMBERS:,} files. Download the folders one by one.",
                 )
             path = f"{parent_path}/{entry.name}"
-            paths_bytes += len(path.encode())
-            if paths_bytes > MAX_PATHS_BYTES or len(safe_path(path).encode()) > MAX_PATH_BYTES:
+            count, paths_bytes = count + 1, paths_bytes + len(path.encode())
+            if paths_bytes > MAX_PATHS_BYTES or _is_too_long(path):
                 raise WebError(
                     413,
                     "The folders are nested too deeply for a zip file. Download them one by one.",
                 )
-            members.append((path, entry))
-    return members
+            if entry.is_folder:
+                folders.append((path, entry.id))
+            await pace.step()
+            yield path, entry
+
+
+def _is_too_long(path: str) -> bool:
+    # `safe_path` is slow, and writes a byte as at most three.
+    if 3 * len(path.encode()) <= MAX_PATH_BYTES:
+        return False
+    return len(safe_path(path).encode()) > MAX_PATH_BYTES

@@ -25,7 +25,9 @@ _IMAGE_POLICY = "sandbox; default-src 'none'; img-src 'self'; style-src 'unsafe-
 class AttachmentPages(MessagePages):
     """Routes for attachments."""
 
-    async def attachment(self, request: WebRequest, folder_id: str, uid: int, number: int) -> bytes:
+    async def attachment(
+        self, request: WebRequest, folder_id: str, uid: int, number: int
+    ) -> bytes | None:
         """Send an attachment as a download.
 
         With `?view=1`, browsers show images. `?preview=1` is the page of the viewer, and
@@ -44,7 +46,8 @@ class AttachmentPages(MessagePages):
         else:
             _set_headers(request, "inline", part.download_name, shown_type)
             request.setHeader(b"content-security-policy", _IMAGE_POLICY.encode())
-        return await self._messages.content(item)
+        await request.send_large(await self._messages.content(item))
+        return None
 
     async def _viewer(self, request: WebRequest, message_url: str, item: Item) -> bytes:
         content, part = await self._messages.content(item), item.part
@@ -73,12 +76,12 @@ class AttachmentPages(MessagePages):
         request.setHeader(b"content-type", b"image/webp")
         return picture
 
-    async def archive(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
+    async def archive(self, request: WebRequest, folder_id: str, uid: int) -> None:
         """Send all attachments as a ZIP archive."""
         parsed = await self._messages.open(request.login.name, folder_id, uid)
         name = mime.clean_name(parsed.subject) or "attachments"
         set_download_headers(request, f"{name}.zip", "application/zip")
-        return await self._messages.archive(parsed)
+        await request.send_large(await self._messages.archive(parsed))
 
     async def save(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
         """Store an attachment, or all of them, in the user's files. A number is added to existing names."""

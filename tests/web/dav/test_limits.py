@@ -4,6 +4,7 @@ from xml.etree import ElementTree
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.long_work import Pace
 from penncloud.web.core import forms
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -78,6 +79,7 @@ class XmlTests(ClientCase):
     async def test_long_responses_are_sent_in_pieces(self):
         for number in range(10):
             await self.put(f"{number}", b"x")
+        self.patch(xml, "_FIRST_HELD_CHARS", 5000)
         self.patch(xml, "_HELD_CHARS", 5000)
         sizes, send = [], WebRequest.send
         self.patch(
@@ -106,7 +108,8 @@ class ZipTests(ClientCase):
     async def members(self, *selected):
         home = self.frontend.context.cloud.files.home("ann")
         entries = [await home.lookup((name,)) for name in selected]
-        return [path for path, _ in await _zip._find_members(home, entries)]
+        pace = Pace(self.frontend.context.environment)
+        return [path async for path, _ in _zip._find_members(home, entries, pace)]
 
     async def test_repeated_selection_is_packed_once(self):
         await self.put("folder/a", b"x", x_nc_webdav_auto_mkcol="1")

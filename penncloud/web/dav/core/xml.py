@@ -14,6 +14,7 @@ from xml.parsers.expat import ExpatError, ParserCreate
 from attrs import define, field, frozen
 from defusedxml.ElementTree import fromstring
 
+from penncloud.platform.long_work import Pace
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
@@ -27,8 +28,11 @@ MAX_NAMESPACE_CHARS: Final = 500
 # Properties in one request. The response repeats their names for each resource.
 MAX_PROPERTIES: Final = 256
 MAX_NAMES_CHARS: Final = 32 * 1024
-# Part of a multistatus response that is collected before it is sent.
-_HELD_CHARS: Final = 1024 * 1024
+# Part of a multistatus response that is collected before it is sent. Until then, an error can set the status.
+_FIRST_HELD_CHARS: Final = 1024 * 1024
+_HELD_CHARS: Final = 128 * 1024
+# Resources of a response that never gives way to other requests.
+_FEW_RESOURCES: Final = 50
 
 # Statuses of properties (RFC 4918, 9.2.1).
 OK: Final = "200 OK"
@@ -154,11 +158,16 @@ class MultistatusStream:
     _request: WebRequest
     _held: list[str] = field(factory=list, init=False)
     _held_chars: int = field(default=0, init=False)
+    _pace: Pace = field(init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self._pace = Pace(self._request.environment, _FEW_RESOURCES)
 
     async def add(self, response: str) -> None:
         self._held.append(response)
         self._held_chars += len(response)
-        if self._held_chars > _HELD_CHARS:
+        await self._pace.step()
+        if self._held_chars > (_HELD_CHARS if self._request.startedWriting else _FIRST_HELD_CHARS):
             await self.flush()
 
     async def flush(self) -> None:
