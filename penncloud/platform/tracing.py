@@ -8,8 +8,7 @@ variable passes it to all coroutines that work for the request, and the logs con
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Final
 
@@ -32,13 +31,19 @@ def new_id(entropy: Callable[[int], bytes]) -> str:
     return entropy(_RANDOM_BYTES).hex()
 
 
-@contextmanager
-def context(trace_id: str) -> Iterator[None]:
-    """Set the trace id of the block, and of coroutines that are started in it."""
-    token = _current.set(trace_id)
-    try:
-        yield
-    finally:
-        # A coroutine that never ends is closed in another context.
-        with suppress(ValueError):
-            _current.reset(token)
+class context:
+    """Sets the trace id of a block, and of coroutines that are started in it."""
+
+    __slots__ = ("_token", "_trace_id")
+
+    def __init__(self, trace_id: str) -> None:
+        self._trace_id = trace_id
+
+    def __enter__(self) -> None:
+        self._token = _current.set(self._trace_id)
+
+    def __exit__(self, *_: object) -> None:
+        try:
+            _current.reset(self._token)
+        except ValueError:
+            return  # A coroutine that never ends is closed in another context.

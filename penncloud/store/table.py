@@ -62,6 +62,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import ClassVar, Final, Protocol
 
+import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
@@ -138,8 +139,7 @@ PAGE_CELLS: Final = 250
 _DELETE_BATCH: Final = 200
 
 
-@frozen
-class Cell:
+class Cell(msgspec.Struct, frozen=True, gc=False):
     """A cell as it was read. `size` is that of the complete value, of which `value` may be a prefix."""
 
     col: bytes
@@ -362,11 +362,13 @@ async def scan_all(
 async def delete_all(table: Table, row: bytes, start: bytes, stop: bytes) -> None:
     """Delete the cells of a row with start <= column < stop, in several mutations."""
     while True:
-        page = await table.scan(row, start, stop, limit=_DELETE_BATCH)
+        page = await table.scan(row, start, stop, limit=_DELETE_BATCH, max_value=0)
         if page.cells:
             await table.mutate(row, [DeleteCell(cell.col) for cell in page.cells])
         if not page.more:
             return
+        # From the beginning, the scan would step over all cells that have been deleted so far.
+        start = after(page.cells[-1].col)
 
 
 # -- checks that all implementations share -----------------------------------------------------------

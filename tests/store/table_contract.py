@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Awaitable
+from types import SimpleNamespace
 from typing import Any, TypeVar
 
 from twisted.internet import reactor
@@ -27,6 +28,7 @@ from penncloud.store.table import (
     Table,
     after,
     appended_column,
+    delete_all,
     prefix_stop,
     scan_all,
 )
@@ -77,6 +79,24 @@ class TableContract(TestCase):
             cell = await self.table.get(b"r\r\n;%\xff", b"c;\x00")
             assert cell is not None
             self.assertEqual((cell.version, cell.value, cell.size), (version, value, len(value)))
+
+    async def test_delete_all(self) -> None:
+        """`delete_all` deletes a range, and reads neither a value nor a part of the range twice."""
+        cols = [b"%03d" % n for n in range(250)]
+        await self.table.mutate(b"all", [PutCell(col, b"value") for col in cols])
+        scans = []
+
+        async def scan(row, start, *args, **options):
+            page = await self.table.scan(row, start, *args, **options)
+            scans.append((start, {cell.value for cell in page.cells}))
+            return page
+
+        table = SimpleNamespace(scan=scan, mutate=self.table.mutate)
+        await delete_all(table, b"all", b"001", b"249")
+        self.assertEqual(
+            [cell.col async for cell in scan_all(self.table, b"all")], [b"000", b"249"]
+        )
+        self.assertEqual(scans, [(b"001", {b""}), (after(b"200"), {b""})])
 
     async def test_get_many(self) -> None:
         """`get_many` returns a cell or None for each column, in the given order, also for repeated ones."""

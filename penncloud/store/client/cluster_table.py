@@ -10,10 +10,11 @@ connections: a read does not wait for the disk, and a web page does not wait for
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from operator import attrgetter
-from typing import Final
+from typing import Any, Final
 
 from attrs import define
 from twisted.internet.defer import CancelledError, Deferred
@@ -53,6 +54,7 @@ from penncloud.store.wire.messages import (
     Missing,
     Moved,
     Mutation,
+    Ok,
     Reply,
     Scan,
     ScanTablet,
@@ -73,6 +75,8 @@ CHECK_INTERVAL_S: Final = 0.1
 DAMAGED_TIMEOUT_S: Final = 3.0
 # Connections for each server and kind of request. The second one is used while the first one is stalled.
 CONNECTIONS: Final = 2
+# Replies after which a request is never sent again.
+_FINAL: Final = frozenset((Value, Missing, Cells, Ok))
 
 
 @define(eq=False)
@@ -82,6 +86,7 @@ class _Attempt:
     target: bytes | int
     address: str
     started_at: float
+    deadline: float
     reply: Deferred[Reply]
     # Why the client has stopped waiting for the reply.
     error: Exception | None = None
@@ -89,9 +94,6 @@ class _Attempt:
     def abandon(self, error: Exception) -> None:
         self.error = error
         self.reply.cancel()
-
-    def time_out(self) -> None:
-        self.abandon(DeferredTimeout())
 
 
 class ClusterTable(ReadMethods, MutationMethods):
@@ -107,6 +109,9 @@ class ClusterTable(ReadMethods, MutationMethods):
         self._watches = Watches(environment, self._locator)
         # A dict as an ordered set.
         self._attempts: dict[_Attempt, None] = {}
+        # One timer for all attempts, which is due at or before their first deadline.
+        self._timeout: Any = None
+        self._timeout_at = math.inf
         self._primary_check = LoopingCall(self._check_primaries)
         self._primary_check.clock = self._reactor
         self._is_stopped = False
@@ -123,6 +128,7 @@ class ClusterTable(ReadMethods, MutationMethods):
         self._is_stopped = True
         if self._primary_check.running:
             self._primary_check.stop()
+        self._time_out_at(math.inf)
         self._watches.stop()
         self._locator.close()
         for connections in self._connections.values():
@@ -224,25 +230,25 @@ class ClusterTable(ReadMethods, MutationMethods):
         if trace_id := tracing.current_id():
             parts = (encode_request(TraceId(trace_id.encode())), *parts)
         timeout_s = _timeout_s(deadline_s)
-        deadline = self._reactor.seconds() + timeout_s
+        now = self._reactor.seconds()
+        deadline = now + timeout_s
         backoff: Backoff | None = None
         damaged_deadline: float | None = None
         reason = "no reply"
         while not self._is_stopped:
-            remaining_s = deadline - self._reactor.seconds()
-            if remaining_s <= 0:
+            if now >= deadline:
                 raise Unavailable(f"{reason} within {timeout_s:g} s")
             pause_s = 0.0
             try:
-                reply = await self._attempt(target, parts, deadline, is_mutation)
+                reply = await self._attempt(target, parts, now, deadline, is_mutation)
             except DeferredTimeout:
+                now = self._reactor.seconds()
                 continue
             except (Disconnected, RpcBusy, Unavailable) as error:
                 reason = str(error)
                 self._locator.invalidate()
             else:
-                reason = _retry_reason(reply)
-                if not reason:
+                if type(reply) in _FINAL or not (reason := _retry_reason(reply)):
                     return reply
                 if isinstance(reply, Busy):
                     pause_s = reply.retry_ms / 1000
@@ -257,35 +263,55 @@ class ClusterTable(ReadMethods, MutationMethods):
             pause_s = max(pause_s, backoff.next_s())
             remaining_s = max(deadline - self._reactor.seconds(), 0)
             await deferLater(self._reactor, min(pause_s, remaining_s))
+            now = self._reactor.seconds()
         raise Unavailable("the client has been stopped")
 
     async def _attempt(
-        self, target: bytes | int, parts: tuple[bytes, ...], deadline: float, is_mutation: bool
+        self,
+        target: bytes | int,
+        parts: tuple[bytes, ...],
+        now: float,
+        deadline: float,
+        is_mutation: bool,
     ) -> Reply:
         """Send a request once. Raises DeferredTimeout, Disconnected, RpcBusy, Unavailable."""
-        reactor = self._reactor
         address = self._locator.last_known_primary(target) if self._locator.is_valid else ""
         if not address:
             locating = Deferred.fromCoroutine(self._locator.primary(target))
-            address = await locating.addTimeout(max(deadline - reactor.seconds(), 0), reactor)
-        if self._is_stopped:
-            raise Unavailable("the client has been stopped")
-        now = reactor.seconds()
+            address = await locating.addTimeout(deadline - now, self._reactor)
+            if self._is_stopped:
+                raise Unavailable("the client has been stopped")
+            now = self._reactor.seconds()
         reply = self._connection(address, target, is_mutation).request(*parts)
-        attempt = _Attempt(target, address, now, reply)
+        attempt = _Attempt(target, address, now, deadline, reply)
         self._attempts[attempt] = None
         if not self._primary_check.running:
             self._primary_check.start(CHECK_INTERVAL_S, now=False)
-        # `addTimeout` would need more processor time.
-        timeout = reactor.callLater(max(deadline - now, 0), attempt.time_out)
+        if deadline < self._timeout_at:
+            self._time_out_at(deadline)
         try:
             return await reply
         except CancelledError as cancelled:
             raise attempt.error or cancelled from None
         finally:
             del self._attempts[attempt]
-            if timeout.active():
-                timeout.cancel()
+
+    def _time_out_at(self, moment: float) -> None:
+        """Move the timer. Infinity stops it."""
+        if self._timeout is not None and self._timeout.active():
+            self._timeout.cancel()
+        self._timeout_at = moment
+        if moment < math.inf:
+            delay_s = max(moment - self._reactor.seconds(), 0)
+            self._timeout = self._reactor.callLater(delay_s, self._time_out)
+
+    def _time_out(self) -> None:
+        now = max(self._timeout_at, self._reactor.seconds())
+        later = [attempt.deadline for attempt in self._attempts if attempt.deadline > now]
+        self._time_out_at(min(later, default=math.inf))
+        for attempt in [attempt for attempt in self._attempts if attempt.deadline <= now]:
+            if attempt in self._attempts:
+                attempt.abandon(DeferredTimeout())
 
     def _connection(self, address: str, target: bytes | int, is_mutation: bool) -> ServerConnection:
         """Return the connection for a request. Concurrent requests of one kind are sent together."""

@@ -58,6 +58,9 @@ class ServerConnection:
         self._in_flight: deque[Deferred[Reply]] = deque()
         self._protocol: _ClientProtocol | None = None
         self._connecting: Deferred[Any] | None = None
+        # Since when a reply is due and the server has sent nothing. The timer is not moved with each reply,
+        # which would take longer than the rest of a request.
+        self._silent_since_s = 0.0
         self._silence_timeout: Any = None
         self._is_closed = False
 
@@ -73,10 +76,9 @@ class ServerConnection:
     @property
     def is_stalled(self) -> bool:
         """Whether a new request would have to wait: the server is silent, or too many are in flight."""
-        if self._silence_timeout is None:
+        if not self._in_flight:
             return False
-        silent_since = self._silence_timeout.getTime() - SILENCE_TIMEOUT_S
-        return bool(self._queue or self._reactor.seconds() - silent_since > STALLED_S)
+        return bool(self._queue or self._reactor.seconds() - self._silent_since_s > STALLED_S)
 
     def request(self, *parts: bytes) -> Deferred[Reply]:
         """Send an encoded request, with its prefixes such as RQID, and fire with its reply.
@@ -89,6 +91,9 @@ class ServerConnection:
         if len(self._queue) >= MAX_QUEUED:
             return fail(RpcBusy(f"{MAX_QUEUED} requests are queued"))
         reply: Deferred[Reply] = Deferred()
+        if self._protocol is not None and not self._queue and len(self._in_flight) < MAX_IN_FLIGHT:
+            self._write(self._protocol, parts, reply)
+            return reply
         self._queue.append((parts, reply))
         if self._protocol is not None:
             self._send()
@@ -100,6 +105,7 @@ class ServerConnection:
     def close(self) -> None:
         """Abort the connection. Requests without a reply fail with Disconnected."""
         self._is_closed = True
+        self._cancel_silence_timeout()
         if self._connecting is not None:
             self._connecting.cancel()
         if self._protocol is not None:
@@ -115,26 +121,35 @@ class ServerConnection:
         self._fail_requests(f"cannot connect: {failure.getErrorMessage()}")
 
     def _send(self) -> None:
-        ready: list[bytes] = []
-        while self._queue and len(self._in_flight) < MAX_IN_FLIGHT:
+        while self._protocol is not None and self._queue and len(self._in_flight) < MAX_IN_FLIGHT:
             parts, reply = self._queue.popleft()
             if not reply.called:  # otherwise it was cancelled
-                ready += parts
-                self._in_flight.append(reply)
-        if ready and self._protocol is not None:
-            self._protocol.transport.writeSequence(ready)
-            if self._silence_timeout is None:
-                self._silence_timeout = self._reactor.callLater(
-                    SILENCE_TIMEOUT_S, self._on_silence_timeout
-                )
+                self._write(self._protocol, parts, reply)
 
-    def _on_silence_timeout(self) -> None:
+    def _write(
+        self, protocol: _ClientProtocol, parts: tuple[bytes, ...], reply: Deferred[Reply]
+    ) -> None:
+        """Pass a request to the transport, which sends all those of a turn of the reactor together."""
+        if not self._in_flight:
+            self._silent_since_s = self._reactor.seconds()
+        self._in_flight.append(reply)
+        if self._silence_timeout is None:
+            self._silence_timeout = self._reactor.callLater(SILENCE_TIMEOUT_S, self._check_silence)
+        protocol.transport.writeSequence(parts)
+
+    def _check_silence(self) -> None:
         self._silence_timeout = None
-        if self._protocol is not None:
+        if self._protocol is None or not self._in_flight:
+            return
+        remaining_s = self._silent_since_s + SILENCE_TIMEOUT_S - self._reactor.seconds()
+        if remaining_s > 0:
+            self._silence_timeout = self._reactor.callLater(remaining_s, self._check_silence)
+        else:
             self._protocol.transport.abortConnection()
 
     def handle(self, messages: list[Reply | Malformed]) -> bool:
         """Handle messages of the server. Return False if it violates the protocol."""
+        self._silent_since_s = self._reactor.seconds()
         for message in messages:
             if isinstance(message, Changed):
                 self._on_change(message)
@@ -143,24 +158,25 @@ class ServerConnection:
             else:
                 # A cancelled Deferred ignores its result.
                 self._in_flight.popleft().callback(message)
-        if self._silence_timeout is not None:
-            if self._in_flight:
-                self._silence_timeout.reset(SILENCE_TIMEOUT_S)
-            else:
-                self._silence_timeout.cancel()
-                self._silence_timeout = None
-        self._send()
+        if self._in_flight:
+            # The callbacks may have taken long, which is not the server's silence.
+            self._silent_since_s = self._reactor.seconds()
+        if self._queue:
+            self._send()
         return True
 
     def handle_connection_lost(self, protocol: _ClientProtocol) -> None:
         if self._protocol is not protocol:
             return  # The TLS handshake failed, which `_connect_failed` handles.
         self._protocol = None
+        self._cancel_silence_timeout()
+        self._on_lost()
+        self._fail_requests("the connection was lost")
+
+    def _cancel_silence_timeout(self) -> None:
         if self._silence_timeout is not None:
             self._silence_timeout.cancel()
             self._silence_timeout = None
-        self._on_lost()
-        self._fail_requests("the connection was lost")
 
     def _fail_requests(self, reason: str) -> None:
         replies = [*self._in_flight, *(reply for _, reply in self._queue)]

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import re
+from binascii import a2b_qp
 from typing import Final
 
-from penncloud.store.wire.limits import MAX_COUNTER
+from penncloud.store.wire.limits import MAX_COL_BYTES, MAX_COUNTER, MAX_ROW_BYTES, MAX_SCAN_CELLS
 
-_UNSAFE: Final = re.compile(rb"[^\x20-\x24\x26-\x3a\x3c-\x7e]")
-_SAFE: Final = _UNSAFE.sub(b"", bytes(range(256)))
-_ESCAPE: Final = re.compile(rb"%([0-9A-Fa-f]{2})?")
+_SAFE: Final = bytes(range(0x20, 0x7F)).translate(None, b"%;")
+_QUOTED: Final = [chr(byte) if byte in _SAFE else f"%{byte:02X}" for byte in range(256)]
+_PERCENT: Final = ord("%")
+_INVALID_ESCAPE: Final = re.compile(rb"%(?![0-9A-Fa-f]{2})")
 _NUMBER: Final = re.compile(rb"[0-9]{1,19}\Z")
 _SIGNED_NUMBER: Final = re.compile(rb"-?[0-9]{1,19}\Z")
 
@@ -22,25 +24,27 @@ def quote(name: bytes) -> bytes:
     """Replace bytes outside printable ASCII, `;` and `%` by `%XX`."""
     if not name.translate(None, _SAFE):  # much faster than a regular expression
         return name
-    return _UNSAFE.sub(lambda match: b"%%%02X" % match.group()[0], name)
+    return name.decode("latin-1").translate(_QUOTED).encode("ascii")
 
 
 def unquote(text: bytes) -> bytes:
     """Return the name whose `quote` is given. Raises InvalidField."""
-    if b"%" not in text:
-        if _UNSAFE.search(text):
-            raise InvalidField("bytes outside printable ASCII must be percent-encoded")
+    unsafe = text.translate(None, _SAFE)
+    if not unsafe:
         return text
-    if _UNSAFE.search(text.replace(b"%", b"")):
+    if unsafe.strip(b"%"):
         raise InvalidField("bytes outside printable ASCII must be percent-encoded")
-    return _ESCAPE.sub(_unescape, text)
+    return unescape(text)
 
 
-def _unescape(match: re.Match[bytes]) -> bytes:
-    digits = match.group(1)
-    if digits is None:
+def unescape(text: bytes) -> bytes:
+    """Do what `unquote` does, for a text that is known to be printable. Raises InvalidField."""
+    if _PERCENT not in text:
+        return text
+    if _INVALID_ESCAPE.search(text):
         raise InvalidField("% must be followed by two hexadecimal digits")
-    return bytes((int(digits, 16),))
+    # Quoted-printable differs only in the escape character, and its decoder is written in C.
+    return a2b_qp(text.replace(b"=", b"=3D").replace(b"%", b"="))
 
 
 def parse_number(text: bytes) -> int:
@@ -55,3 +59,32 @@ def parse_signed_number(text: bytes) -> int:
     if not _SIGNED_NUMBER.match(text) or abs(value := int(text)) > MAX_COUNTER:
         raise InvalidField("expected a decimal number")
     return value
+
+
+def parse_name(text: bytes, limit: int, kind: str, can_be_empty: bool = False) -> bytes:
+    name = unquote(text)
+    if len(name) > limit:
+        raise InvalidField(f"a {kind} can have at most {limit} bytes")
+    if not name and not can_be_empty:
+        raise InvalidField(f"the {kind} is empty")
+    return name
+
+
+def parse_row(text: bytes) -> bytes:
+    return parse_name(text, MAX_ROW_BYTES, "row")
+
+
+def parse_col(text: bytes) -> bytes:
+    return parse_name(text, MAX_COL_BYTES, "column")
+
+
+def parse_bound(text: bytes) -> bytes:
+    """Parse the start or end of a scan, which can be one byte longer than a column."""
+    return parse_name(text, MAX_COL_BYTES + 1, "column", can_be_empty=True)
+
+
+def parse_limit(text: bytes) -> int:
+    limit = parse_number(text)
+    if not 0 < limit <= MAX_SCAN_CELLS:
+        raise InvalidField(f"the limit must be 1 to {MAX_SCAN_CELLS}")
+    return limit

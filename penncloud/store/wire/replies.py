@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from penncloud.store.wire.decoder import Decoder, FramingError, Parser
-from penncloud.store.wire.fast_path import parse_simple_cell, parse_simple_replies
+from penncloud.store.wire.fast_path import parse_simple_cells, parse_simple_replies
 from penncloud.store.wire.fields import parse_number, parse_signed_number, quote, unquote
 from penncloud.store.wire.limits import (
     MAX_GET_CELLS,
@@ -57,10 +57,13 @@ def _encode_mismatch(r: Mismatch) -> bytes:
 
 def _encode_cells(r: Cells) -> bytes:
     lines = [b"+CELLS;%d;%d\r\n" % (len(r.cells), r.more)]
+    row = row_text = b""
     for cell in r.cells:
-        names = quote(cell.row), quote(cell.col)
-        sizes = cell.version, cell.size, len(cell.value)
-        lines.append(b"%b;%b;%d;%d;%d;%b\r\n" % (*names, *sizes, cell.value))
+        if cell.row != row:
+            row, row_text = cell.row, quote(cell.row)
+        value = cell.value
+        fields = row_text, quote(cell.col), cell.version, cell.size, len(value), value
+        lines.append(b"%b;%b;%d;%d;%d;%b\r\n" % fields)
     return b"".join(lines)
 
 
@@ -156,18 +159,17 @@ class ReplyDecoder(Decoder[Reply]):
         count = parse_number(count_text)
         if count > MAX_SCAN_CELLS + MAX_GET_CELLS:
             raise FramingError("LIMIT", f"a reply cannot have {count} cells")
-        cells = []
-        for _ in range(count):
-            simple = parse_simple_cell(self._buffer, self._start)
-            if simple is not None:
-                cell, self._start = simple
-                cells.append(cell)
-                continue
+        cells: list[CellLine] = []
+        while True:
+            # The buffer holds at most a step of the data, so the copy is small.
+            rest = bytes(self._buffer[self._start :])
+            self._start += parse_simple_cells(rest, 0, count - len(cells), cells)
+            if len(cells) == count:
+                return Cells(tuple(cells), more == b"1")
             row, col, version, size, shown = yield from self._read_fields_before_value(5)
             value = yield from self._read_value(shown)
             names = unquote(row), unquote(col)
             cells.append(CellLine(*names, parse_number(version), parse_number(size), value))
-        return Cells(tuple(cells), more == b"1")
 
     def _parse_tablets(self) -> Parser[Tablets]:
         (version, count_text), _ = yield from self._read_fields(0)

@@ -9,23 +9,23 @@ from penncloud.store.wire.decoder import Decoder, FramingError, Parser
 from penncloud.store.wire.fast_path import parse_simple_requests
 from penncloud.store.wire.fields import (
     InvalidField,
+    parse_bound,
+    parse_col,
+    parse_limit,
+    parse_name,
     parse_number,
+    parse_row,
     parse_signed_number,
     quote,
-    unquote,
 )
 from penncloud.store.wire.limits import (
     MAX_CLIENT_BYTES,
-    MAX_COL_BYTES,
     MAX_COUNTER,
     MAX_DISCARD_BYTES,
-    MAX_GET_CELLS,
-    MAX_GET_RANGES,
     MAX_MUTATION_BYTES,
     MAX_MUTATIONS,
     MAX_PREFIX_BYTES,
     MAX_ROW_BYTES,
-    MAX_SCAN_CELLS,
     MAX_TRACE_BYTES,
     MAX_VALUE_BYTES,
 )
@@ -45,7 +45,6 @@ from penncloud.store.wire.messages import (
     Mutate,
     Put,
     PutCell,
-    Range,
     Request,
     RequestId,
     Scan,
@@ -57,6 +56,7 @@ from penncloud.store.wire.messages import (
     Where,
     appends_are_numbered,
 )
+from penncloud.store.wire.read_requests import parse_get_many, parse_scan
 
 # -- encoding ------------------------------------------------------------------------------------
 
@@ -146,35 +146,6 @@ _ENCODERS: dict[type[Any], Callable[[Any], bytes]] = {
 # -- decoding ------------------------------------------------------------------------------------
 
 
-def _name(text: bytes, limit: int, kind: str, can_be_empty: bool = False) -> bytes:
-    name = unquote(text)
-    if len(name) > limit:
-        raise InvalidField(f"a {kind} can have at most {limit} bytes")
-    if not name and not can_be_empty:
-        raise InvalidField(f"the {kind} is empty")
-    return name
-
-
-def _row(text: bytes) -> bytes:
-    return _name(text, MAX_ROW_BYTES, "row")
-
-
-def _col(text: bytes) -> bytes:
-    return _name(text, MAX_COL_BYTES, "column")
-
-
-def _bound(text: bytes) -> bytes:
-    """Parse the start or end of a scan, which can be one byte longer than a column."""
-    return _name(text, MAX_COL_BYTES + 1, "column", can_be_empty=True)
-
-
-def _limit(text: bytes) -> int:
-    limit = parse_number(text)
-    if not 0 < limit <= MAX_SCAN_CELLS:
-        raise InvalidField(f"the limit must be 1 to {MAX_SCAN_CELLS}")
-    return limit
-
-
 def _size(text: bytes) -> int:
     """Parse the size of a value. If it is invalid, the start of the next message is unknown."""
     try:
@@ -183,51 +154,27 @@ def _size(text: bytes) -> int:
         raise FramingError("SIZE", "a size must be a decimal number") from error
 
 
-def _get_many(fields: list[bytes], text: bytes) -> GetMany:
-    count = parse_number(fields[2])
-    if count > MAX_GET_RANGES:
-        raise InvalidField(f"GETM takes up to {MAX_GET_RANGES} ranges")
-    end = 3 * count
-    names = text.split(b";", end + MAX_GET_CELLS)
-    if not end <= len(names) <= end + MAX_GET_CELLS:
-        raise InvalidField(f"GETM takes 3 fields for each range, and up to {MAX_GET_CELLS} columns")
-    ranges = [
-        Range(_bound(names[at]), _bound(names[at + 1]), _limit(names[at + 2]))
-        for at in range(0, end, 3)
-    ]
-    if sum([each.limit for each in ranges]) > MAX_SCAN_CELLS:
-        raise InvalidField(f"the limits of the ranges can add up to {MAX_SCAN_CELLS}")
-    max_value = parse_number(fields[1]) if fields[1] else None
-    return GetMany(_row(fields[0]), tuple(map(_col, names[end:])), max_value, tuple(ranges))
-
-
-def _scan(fields: list[bytes], reverse: bool) -> Scan:
-    max_value = parse_number(fields[4]) if len(fields) == 5 else None
-    bounds = _bound(fields[1]), _bound(fields[2])
-    return Scan(_row(fields[0]), *bounds, _limit(fields[3]), reverse, max_value)
-
-
 def _scan_tablet(fields: list[bytes]) -> ScanTablet:
-    row = _name(fields[1], MAX_ROW_BYTES, "row", can_be_empty=True)
-    numbers = _limit(fields[3]), parse_number(fields[4])
-    return ScanTablet(parse_number(fields[0]), row, _bound(fields[2]), *numbers)
+    row = parse_name(fields[1], MAX_ROW_BYTES, "row", can_be_empty=True)
+    numbers = parse_limit(fields[3]), parse_number(fields[4])
+    return ScanTablet(parse_number(fields[0]), row, parse_bound(fields[2]), *numbers)
 
 
 # Commands without values: possible numbers of fields, and constructor.
 _SIMPLE: dict[bytes, tuple[tuple[int, ...], Callable[[list[bytes]], Request]]] = {
-    b"GET": ((2,), lambda f: Get(_row(f[0]), _col(f[1]))),
-    b"DELE": ((2,), lambda f: Delete(_row(f[0]), _col(f[1]))),
+    b"GET": ((2,), lambda f: Get(parse_row(f[0]), parse_col(f[1]))),
+    b"DELE": ((2,), lambda f: Delete(parse_row(f[0]), parse_col(f[1]))),
     b"RQID": (
         (2,),
-        lambda f: RequestId(_name(f[0], MAX_CLIENT_BYTES, "client"), parse_number(f[1])),
+        lambda f: RequestId(parse_name(f[0], MAX_CLIENT_BYTES, "client"), parse_number(f[1])),
     ),
-    b"TRAC": ((1,), lambda f: TraceId(_name(f[0], MAX_TRACE_BYTES, "trace id"))),
-    b"SCAN": ((4, 5), lambda f: _scan(f, False)),
-    b"SCANR": ((4, 5), lambda f: _scan(f, True)),
+    b"TRAC": ((1,), lambda f: TraceId(parse_name(f[0], MAX_TRACE_BYTES, "trace id"))),
+    b"SCAN": ((4, 5), lambda f: parse_scan(f, False)),
+    b"SCANR": ((4, 5), lambda f: parse_scan(f, True)),
     b"SCANT": ((5,), _scan_tablet),
-    b"WATCH": ((1,), lambda f: Watch(_row(f[0]))),
-    b"UNWATCH": ((1,), lambda f: Unwatch(_row(f[0]))),
-    b"WHERE": ((2,), lambda f: Where(_row(f[0]), _col(f[1]))),
+    b"WATCH": ((1,), lambda f: Watch(parse_row(f[0]))),
+    b"UNWATCH": ((1,), lambda f: Unwatch(parse_row(f[0]))),
+    b"WHERE": ((2,), lambda f: Where(parse_row(f[0]), parse_col(f[1]))),
     b"MAP": ((0,), lambda f: Map()),  # noqa: ARG005
 }
 
@@ -271,14 +218,14 @@ class RequestDecoder(Decoder[Request]):
             raise InvalidField(f"{command.decode()} needs more fields")
         if command == b"CPUT":
             expected, value = yield from self._read_values(_size(fields[2]), _size(fields[3]))
-            return CompareAndPut(_row(fields[0]), _col(fields[1]), expected, value)
+            return CompareAndPut(parse_row(fields[0]), parse_col(fields[1]), expected, value)
         (value,) = yield from self._read_values(_size(fields[-1]))
         if command == b"GETM":
-            return _get_many(fields, value)
+            return parse_get_many(fields, value)
         if command == b"PUTV":
-            return Put(_row(fields[0]), _col(fields[1]), value)
+            return Put(parse_row(fields[0]), parse_col(fields[1]), value)
         version = parse_number(fields[2])
-        return CompareVersionAndPut(_row(fields[0]), _col(fields[1]), version, value)
+        return CompareVersionAndPut(parse_row(fields[0]), parse_col(fields[1]), version, value)
 
     def _read_values(self, *sizes: int) -> Parser[list[bytes]]:
         """Read the values at the end of a line. Values that are too large are skipped."""
@@ -323,7 +270,7 @@ class RequestDecoder(Decoder[Request]):
             raise first_error
         if not appends_are_numbered(operations):
             raise InvalidField("APN needs an ADD to its counter before it")
-        return Mutate(_row(fields[0]), tuple(operations))
+        return Mutate(parse_row(fields[0]), tuple(operations))
 
     def _parse_sub_operation(self) -> Parser[SubOperation]:
         (kind,), ended = yield from self._read_fields(1)
@@ -333,20 +280,20 @@ class RequestDecoder(Decoder[Request]):
                 raise FramingError("FORMAT", f"{kind.decode()} needs more fields")
             (value,) = yield from self._read_values(_size(fields[-1]))
             if kind == b"PUT":
-                return PutCell(_col(fields[0]), value)
+                return PutCell(parse_col(fields[0]), value)
             if kind == b"IFE":
-                return IfValue(_col(fields[0]), value)
-            prefix = _name(fields[0], MAX_PREFIX_BYTES, "prefix", can_be_empty=True)
-            return AppendCell(prefix, value, _col(fields[1]) if kind == b"APN" else None)
+                return IfValue(parse_col(fields[0]), value)
+            prefix = parse_name(fields[0], MAX_PREFIX_BYTES, "prefix", can_be_empty=True)
+            return AppendCell(prefix, value, parse_col(fields[1]) if kind == b"APN" else None)
         fields = yield from self._read_line(ended)
         match kind, fields:
             case b"DEL", [col]:
-                return DeleteCell(_col(col))
+                return DeleteCell(parse_col(col))
             case b"ADD", [col, amount]:
-                return AddToCell(_col(col), parse_signed_number(amount))
+                return AddToCell(parse_col(col), parse_signed_number(amount))
             case b"ADD", [col, amount, maximum]:
                 numbers = parse_signed_number(amount), parse_signed_number(maximum)
-                return AddToCell(_col(col), *numbers)
+                return AddToCell(parse_col(col), *numbers)
             case b"IFV", [col, version]:
-                return IfVersion(_col(col), parse_number(version))
+                return IfVersion(parse_col(col), parse_number(version))
         raise FramingError("COMMAND", "unknown sub-operation of MUTA")

@@ -199,6 +199,29 @@ class RetryTests(_ServerTestCase):
         await raised(Unavailable, table.put(b"r", b"c", b"v", deadline_s=0.1))
         await raised(Unavailable, table.get(b"r", b"c", deadline_s=0.1))
 
+    async def test_each_request_has_its_own_deadline(self) -> None:
+        table = self.serve()
+        await table.get(b"r", b"c")
+        self.server.script = lambda _: SILENT
+        long, second, first = (
+            Deferred.fromCoroutine(raised(Unavailable, table.get(b"r", b"c", deadline_s=seconds)))
+            for seconds in (None, 0.02, 0.01)
+        )
+        self.assertIn("within 0.01 s", str(await first))
+        self.assertIn("within 0.02 s", str(await second))
+        self.assertFalse(long.called)
+        table.stop()
+        await long
+
+    async def test_requests_share_their_timers(self) -> None:
+        table = self.serve()
+        await table.get(b"r", b"c")
+        delays, call_later = [], reactor.callLater
+        self.patch(reactor, "callLater", lambda s, *a: delays.append(s) or call_later(s, *a))
+        for _ in range(50):
+            await table.get(b"r", b"c")
+        self.assertLess(len([delay for delay in delays if delay > 1]), 10)
+
     async def test_no_primary(self) -> None:
         """A request waits until its tablet has a primary."""
         table = self.serve()

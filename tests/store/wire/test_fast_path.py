@@ -10,7 +10,6 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.store.wire import replies
 from penncloud.store.wire.fast_path import (
-    parse_simple_cell,
     parse_simple_replies,
     parse_simple_requests,
 )
@@ -28,8 +27,10 @@ from penncloud.store.wire.messages import (
     AddToCell,
     AppendCell,
     CellLine,
+    Cells,
     DeleteCell,
     Get,
+    GetMany,
     IfValue,
     IfVersion,
     Malformed,
@@ -38,9 +39,11 @@ from penncloud.store.wire.messages import (
     Ok,
     Put,
     PutCell,
+    Range,
     Reply,
     Request,
     RequestId,
+    Scan,
     TraceId,
     Value,
 )
@@ -89,6 +92,18 @@ class FastRequestTests(SynchronousTestCase):
         self.assert_fast(b"RQID;%b;%d\r\n" % (client, MAX_COUNTER), request_id)
         self.assert_fast(b"TRAC;%b\r\n" % (b"t" * MAX_TRACE_BYTES), TraceId(b"t" * MAX_TRACE_BYTES))
 
+    def test_reads_and_escaped_names(self) -> None:
+        name = bytes(range(256)) + b"=41 =\r\n_"
+        for request in (
+            Get(name, name),
+            Put(name, name, b"%41"),
+            GetMany(name, (name, b"c"), 5, (Range(b"", name, 7),)),
+            Scan(name, name, b"", 10),
+            Scan(b"r", b"", b"z", 10, reverse=True, max_value=0),
+            Mutate(name, (AddToCell(name, 1), AppendCell(name, b"%41", name), DeleteCell(name))),
+        ):
+            self.assert_fast(encode_request(request), request)
+
     def test_mutations(self) -> None:
         """Mutations with all kinds of operations use the fast path."""
         operations = (
@@ -111,7 +126,7 @@ class FastRequestTests(SynchronousTestCase):
         for data in (
             b"MUTA;r;0\r\n",
             b"MUTA;r;2\r\nDEL;c\r\n",
-            b"MUTA;r;1\r\nDEL;%3b\r\n",
+            b"MUTA;r;1\r\nDEL;%3\r\n",
             b"MUTA;r;1\r\nDEL;c;d\r\n",
             b"MUTA;r;1\r\nPUT;c;2;vv\r",
             b"MUTA;r;1\r\nPUT;c;1;vv\r\n",
@@ -128,7 +143,11 @@ class FastRequestTests(SynchronousTestCase):
         for data in (
             b"GET;%b;c\r\n" % (b"r" * (MAX_ROW_BYTES + 1)),
             b"GET;r;%b\r\n" % (b"c" * (MAX_COL_BYTES + 1)),
-            b"GET;r%3b;c\r\n",
+            b"GET;r%3;c\r\n",
+            b"GETM;r;;0;2;c\r\n",
+            b"GETM;r;;0;2;c;\r\n",
+            b"SCAN;r;;\r\n",
+            b"SCAN;r;;;0\r\n",
             b"GET;r;c;d\r\n",
             b"GET;;c\r\n",
             b"GET;r;c\n",
@@ -191,6 +210,8 @@ class FastReplyTests(SynchronousTestCase):
         for data, reply in (
             (b"+OK;%d\r\n" % MAX_COUNTER, Ok(MAX_COUNTER)),
             (b"-MISSING\r\n", Missing()),
+            (b"+OK;7;-1;2\r\n", Ok(7, sums=(-1, 2))),
+            (b"+CELLS;0;0\r\n", Cells((), False)),
             (b"+VAL;7;0;\r\n", Value(7, b"")),
             (b"+VAL;7;2;\r\n\r\n", Value(7, b"\r\n")),
             (b"+VAL;%d;%d;%b\r\n" % (MAX_COUNTER, len(value), value), Value(MAX_COUNTER, value)),
@@ -225,21 +246,21 @@ class FastReplyTests(SynchronousTestCase):
 
 class FastCellTests(SynchronousTestCase):
     def test_fast_path(self) -> None:
-        """Complete cells without escapes are decoded with one match."""
-        line = b"r;a b;7;9;3;\r\n;\r\n"
-        found = parse_simple_cell(bytearray(b"x" + line), 1)
-        self.assertEqual(found, (CellLine(b"r", b"a b", 7, 9, b"\r\n;"), 1 + len(line)))
-        for end in range(len(line)):
-            self.assertIsNone(parse_simple_cell(bytearray(line[:end]), 0))
-        for refused in (b"%41;c;1;1;0;\r\n", b"r;c;1;1;0;xx", b"r;c;9%b;1;0;\r\n" % (b"9" * 18)):
-            self.assertIsNone(parse_simple_cell(bytearray(refused), 0))
+        """A page uses the fast path if it is complete and valid."""
+        data = b"+CELLS;2;1\r\nr%3B;a b;7;9;3;\r\n;\r\ns;%00;8;0;0;\r\n"
+        cells = CellLine(b"r;", b"a b", 7, 9, b"\r\n;"), CellLine(b"s", b"\0", 8, 0, b"")
+        self.assertEqual(decode_replies_fast(data), ([Cells(cells, True)], len(data)))
+        for end in range(len(data)):
+            self.assertEqual(decode_replies_fast(data[:end]), ([], 0))
+        for refused in (b"%4;c;1;1;0;\r\n", b"r;c;1;1;0;xx", b"r;c;9%b;1;0;\r\n" % (b"9" * 18)):
+            self.assertEqual(decode_replies_fast(b"+CELLS;1;0\r\n" + refused), ([], 0))
 
     @given(st.lists(st.tuples(_FIELDS, _FIELDS, _FIELDS, _FIELDS), max_size=4), st.integers(0, 80))
     def test_same_result(self, cells: list[tuple[bytes, ...]], split: int) -> None:
         """The fast path does not change what is decoded or refused."""
         data = b"+CELLS;%d;0\r\n" % len(cells)
         data += b"".join(b"%b;%b;%b;1;%b;value12\r\n" % each for each in cells)
-        fast, general = ReplyDecoder(), ReplyDecoder()
+        fast, general = ReplyDecoder(), _GeneralReplyDecoder()
         found = fast.feed(data[:split]) + fast.feed(data[split:])
-        with patch.object(replies, "parse_simple_cell", return_value=None):
+        with patch.object(replies, "parse_simple_cells", return_value=0):
             self.assertEqual(found, general.feed(data[:split]) + general.feed(data[split:]))
