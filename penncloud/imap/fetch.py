@@ -36,7 +36,7 @@ from penncloud.platform.long_bytes import join_pieces, pieces_of
 from penncloud.services.mail import mime
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.headers import parse_headers, select_fields
-from penncloud.services.mail.mailbox_cells import Entry, added_fields
+from penncloud.services.mail.mailbox_cells import Entry, added_fields, message_size
 from penncloud.services.mail.mailbox_reader import MessageFlags
 from penncloud.services.mail.summary import LISTED_FIELDS
 
@@ -262,10 +262,6 @@ class MessageReader:
             while self._kept_bytes > MAX_KEPT_BYTES:
                 self._kept_bytes -= self._indexes.popitem(last=False)[1].size_bytes
         return found
-
-
-def message_size(entry: Entry) -> int:
-    return len(added_fields(entry)) + entry.size
 
 
 @frozen

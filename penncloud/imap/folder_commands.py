@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable
 from contextlib import suppress
 
@@ -11,7 +12,6 @@ from msgspec.structs import replace
 from penncloud.imap.command import Command, Methods
 from penncloud.imap.connection import Connection
 from penncloud.imap.context import ImapContext, find_folder_by_name
-from penncloud.imap.fetch import message_size
 from penncloud.imap.listing import (
     ListedName,
     ListRequest,
@@ -180,17 +180,14 @@ class FolderCommands:
             "HIGHESTMODSEQ": status.modseq,
             "APPENDLIMIT": self._context.max_message_bytes,
         }
-        folder_id = status.folder.id
-        if "SIZE" in items:
-            values["SIZE"] = sum(
-                [message_size(entry) async for _, entry in self.mailbox.entries(folder_id)]
-            )
-        if "DELETED" in items or "DELETED-STORAGE" in items:
+        if not {"SIZE", "DELETED", "DELETED-STORAGE"}.isdisjoint(items):
             listing = await self._context.listings.read(self.mailbox, status)
-            deleted = listing.by_flag.get("\\Deleted", ())
-            sizes = [entry.size async for _, entry in self.mailbox.messages(folder_id, deleted)]
-            values["DELETED"] = len(deleted)
-            values["DELETED-STORAGE"] = _kibibytes(sum(sizes))  # RFC 9208, 4.1.4
+            deleted = listing.with_flag("\\Deleted")
+            values["SIZE"], values["DELETED"] = listing.message_bytes, len(deleted)
+            if "DELETED-STORAGE" in items:  # RFC 9208, 4.1.4
+                messages = self.mailbox.messages(status.folder.id, deleted)
+                size = sum([entry.size async for _, entry in messages])
+                values["DELETED-STORAGE"] = _kibibytes(size)
         if "HIGHESTMODSEQ" in items:
             self._connection.enabled.add("CONDSTORE")  # RFC 7162, 3.1
         if "RECENT" in items:
@@ -203,8 +200,8 @@ class FolderCommands:
             return status.messages
         if status.listed_uid >= status.last_uid:
             return 0
-        recent = self.mailbox.flags(status.folder.id, status.listed_uid + 1)
-        return len([each async for each in recent])
+        uids = (await self._context.listings.read(self.mailbox, status)).uids
+        return len(uids) - bisect_right(uids, status.listed_uid)
 
     # -- quotas -------------------------------------------------------------------------------------
 

@@ -11,7 +11,7 @@ from attrs import define, field
 from penncloud.imap.command import Command, Methods
 from penncloud.imap.connection import Connection, ConnectionLost
 from penncloud.imap.context import ImapContext, find_folder_by_name
-from penncloud.imap.fetch import FetchedMessage, Item, message_size, parse_items
+from penncloud.imap.fetch import FetchedMessage, Item, parse_items
 from penncloud.imap.keywords import (
     check_added_messages,
     check_folder_keywords,
@@ -33,7 +33,7 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.folders import Folder
 from penncloud.services.mail.mailbox import FLAGS_PER_MUTATION
-from penncloud.services.mail.mailbox_cells import SEEN, Entry
+from penncloud.services.mail.mailbox_cells import SEEN, Entry, message_size
 from penncloud.services.mail.mailbox_reader import MessageFlags
 
 DELETED: Final = "\\Deleted"
@@ -44,6 +44,9 @@ _MAX_HELD_BYTES: Final = 64 * 1024
 _MAX_HELD_SECTIONS_BYTES: Final = 4 * _MAX_HELD_BYTES
 
 _WITHOUT_ENTRY: Final = frozenset({"FLAGS", "UID", "MODSEQ"})
+# Items that the listing of a folder has, with their formats.
+_LISTED: Final = {"UID": "UID {1}", "FLAGS": "FLAGS ({2})"}
+_LISTED_PER_WRITE: Final = 100
 
 
 @define
@@ -144,7 +147,7 @@ class MessageCommands:
             number = self.selected.number_of(each.uid)
             if number is None:
                 continue
-            text = f"FLAGS ({self._flags_text(each)})"
+            text = f"FLAGS ({self._flags_text(each.uid, each.flags)})"
             # RFC 7162, 3.1; RFC 9051, 7.5.2
             if with_uid or "CONDSTORE" in self._connection.enabled or self._connection.is_rev2:
                 text = f"UID {each.uid} {text}"
@@ -152,10 +155,10 @@ class MessageCommands:
                 text += f" MODSEQ ({each.modseq})"
             await self._connection.say(f"* {number} FETCH ({text})")
 
-    def _flags_text(self, flags: MessageFlags) -> str:
+    def _flags_text(self, uid: int, flags: frozenset[str]) -> str:
         """\\Recent is a flag for clients of IMAP4rev1, and is not stored."""
-        is_recent = self.selected.is_recent(flags.uid) and not self._connection.is_rev2
-        return " ".join([*sorted(flags.flags), *(["\\Recent"] if is_recent else [])])
+        is_recent = self.selected.is_recent(uid) and not self._connection.is_rev2
+        return " ".join([*sorted(flags), *(["\\Recent"] if is_recent else [])])
 
     async def _expunge(self, command: Command) -> str | None:
         self._check_writable()
@@ -325,7 +328,26 @@ class MessageCommands:
         # A change of flags is reported with the UID (RFC 7162, 3.1.4.1).
         if (command.by_uid or (marks_seen and has_condstore)) and Item("UID") not in items:
             items.insert(0, Item("UID"))
-        await self._send_responses(uids, list({item.name: item for item in items}.values()))
+        by_name = {item.name: item for item in items}
+        if by_name.keys() <= _LISTED.keys() and not self.selected.are_few(uids):
+            await self._send_listed(uids, by_name)
+        else:
+            await self._send_responses(uids, list(by_name.values()))
+
+    async def _send_listed(self, uids: Sequence[int], names: Iterable[str]) -> None:
+        """Send UIDs and flags without reading the messages. Without CONDSTORE, programs poll all of them."""
+        selected, listing = self.selected, await self.selected.listing()
+        line = "* {0} FETCH (" + " ".join(map(_LISTED.__getitem__, names)) + ")\r\n"
+        async for part in paced(self._context.environment, chunks(uids, _LISTED_PER_WRITE)):
+            found = listing.flags_of(part)
+            for flags in dict.fromkeys(found.values()):
+                selected.note_flags(flags)
+            await self._describe_new_flags()
+            lines = (
+                line.format(selected.number_of(uid), uid, self._flags_text(uid, flags))
+                for uid, flags in found.items()
+            )
+            await self._connection.write("".join(lines).encode())
 
     async def _mark_seen(self, uids: Sequence[int]) -> None:
         selected = self.selected
@@ -354,7 +376,7 @@ class MessageCommands:
             message = FetchedMessage(
                 self._context.reader,
                 flags,
-                self._flags_text(flags),
+                self._flags_text(flags.uid, flags.flags),
                 entry,
                 self._connection.is_rev2,
             )

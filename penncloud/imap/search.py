@@ -1,25 +1,27 @@
 """SEARCH: keys and their evaluation.
 
-Reading flags is cheap, reading the list of a mailbox takes longer, and reading messages much longer. So a
-key is evaluated with what is known about a message: it returns None if more has to be read to decide. If
-many messages would have to be read, the search index tells which of them contain a text.
+Only the messages in the scope of the keys are evaluated, see `search_scope`. Keys for UIDs and flags need
+nothing more.
 
-Only the messages in the scope of the keys are evaluated, see `search_scope`.
+Reading an entry is much cheaper than reading a message. So a key is evaluated with what is known about a
+message: it returns None if more has to be read to decide. If many messages would have to be read, the search
+index tells which of them contain a text.
 """
 
 from __future__ import annotations
 
 import operator
 import re
+from array import array
 from calendar import timegm
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import UTC, date, datetime
 from typing import Final
 
 from attrs import define, evolve, field, frozen
 
 from penncloud.imap.connection import ConnectionLost
-from penncloud.imap.fetch import MessageReader, message_size
+from penncloud.imap.fetch import MessageReader
 from penncloud.imap.search_scope import (
     EVERYTHING,
     ChangedAfter,
@@ -28,46 +30,57 @@ from penncloud.imap.search_scope import (
     InField,
     InRanges,
     Narrowing,
+    Outside,
     Received,
     Scope,
     WithFlag,
+    WithText,
 )
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import MAX_DEPTH, Arguments, BadCommand, Ranges, Refused, is_in_ranges
 from penncloud.platform.environment import Environment
+from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.folding import fold
 from penncloud.services.mail import mime
 from penncloud.services.mail.bodies import NoSuchMessage
-from penncloud.services.mail.headers import MAX_HEADER_BYTES, Headers, parse_headers
-from penncloud.services.mail.mailbox_cells import MAX_MS, Entry, added_fields
-from penncloud.services.mail.mailbox_reader import MessageFlags, batches
+from penncloud.services.mail.headers import MAX_HEADER_BYTES, Headers
+from penncloud.services.mail.mailbox_cells import MAX_MS, Entry, added_fields, message_size
+from penncloud.services.mail.mailbox_reader import MessageFlags
 from penncloud.services.mail.search.conditions import all_true, any_true
 from penncloud.services.mail.search.dates import sent_day
 from penncloud.services.mail.search.index import MailIndex, in_batches
-from penncloud.services.mail.search.substrings import IndexedMessages, Text, find_texts
+from penncloud.services.mail.search.substrings import IndexedMessages, Text
 from penncloud.services.mail.search.texts import (
+    ADDRESS_FIELDS,
     MessageTexts,
+    added_headers,
+    addresses,
     field_values,
     header_lines,
     is_indexed_whole,
+    is_not_listed,
     listed_headers,
     read_texts,
 )
 from penncloud.services.mail.summary import LISTED_FIELDS
+from penncloud.services.mail.uid_arrays import Uids, intersection, uid_array
 
 # Keys in one command, without OR.
 _MAX_KEYS: Final = 1000
 # Keys BODY and TEXT, each of which is compared with all words of the index, and with whole messages.
 _MAX_TEXTS: Final = 100
 # Messages whose entries are held at the same time.
-_BATCH: Final = 1000
+_BATCH: Final = 200
 # In smaller folders, reading all messages is faster than reading the index.
 _MAX_WITHOUT_INDEX: Final = 50
 
 _DAY_S: Final = 86_400
 _MAX_DATE_CHARS: Final = 200
-_ADDRESS_FIELDS: Final = ("from", "to", "cc", "bcc")
+# Fields of the index.
+_IN_BODY: Final = ("body",)
+_IN_HEADERS: Final = ("head", "header")
+_IN_PATH: Final = ("path",)
 _SPACES: Final = re.compile(r"\s+")
 _COMPARISONS: Final[dict[str, Callable[[date, date], bool]]] = {
     "BEFORE": operator.lt,
@@ -87,9 +100,8 @@ _FLAG_KEYS: Final = {
 class Candidate:
     """A message that may match, with the data read so far. `listed` are the fields in its entry."""
 
-    number: int
     flags: MessageFlags
-    entry: Entry | None = None
+    entry: Entry
     indexed: IndexedMessages | None = None
     listed: Headers | None = None
     headers: Headers | None = None
@@ -105,39 +117,56 @@ class Candidate:
 
     def headers_with(self, name: str) -> Headers | None:
         """Return a header section with all fields of this name, or None if it has to be read."""
-        if self.headers is not None or self.entry is None or name not in LISTED_FIELDS:
+        if self.headers is not None or name not in LISTED_FIELDS:
             return self.headers
         self.listed = self.listed or listed_headers(self.entry)
         return self.listed
 
+    def contains(self, text: Text) -> bool | None:
+        """Return whether the message contains a text, or None if the index does not tell."""
+        return self.indexed.contains(self.flags.uid, self.entry.id, text) if self.indexed else None
+
 
 @frozen
 class Key:
-    """Tells whether a message matches, or None if more has to be read. All that match are in `scope`."""
+    """Tells whether a message matches, or None if more has to be read.
+
+    All that match are in `scope`. `is_exact`: no others are.
+    """
 
     matches: Callable[[Candidate], bool | None]
     scope: Scope = EVERYTHING
+    is_exact: bool = False
 
 
 @frozen
 class Search:
     """The keys of a SEARCH command, and the texts that they look for, see `IndexedMessages`.
 
-    `field_texts` are those in header fields that entries do not have.
+    `field_texts` are those that are only in header fields. `reads_fields`: entries do not have some of these.
     """
 
     key: Key
     texts: Sequence[Text]
     field_texts: Sequence[Text]
+    reads_fields: bool
     has_modseq: bool  # RFC 7162, 3.1.6
+
+
+@frozen
+class Found:
+    """The messages that match. `modseqs` has their modification sequences if a key asks for any."""
+
+    uids: Uids = field(factory=uid_array)
+    modseqs: array[int] = field(factory=lambda: array("Q"))
 
 
 def parse_search(arguments: Arguments, selected: SelectedFolder) -> Search:
     """Read the keys of a SEARCH command, up to its end. Raises BadCommand, Refused."""
     parser = _Parser(arguments, selected)
-    return Search(
-        parser.all_keys(), parser.texts, parser.field_texts[:_MAX_TEXTS], parser.has_modseq
-    )
+    key = parser.all_keys()
+    field_texts = parser.field_texts[: 2 * _MAX_TEXTS]
+    return Search(key, parser.texts, field_texts, parser.reads_fields, parser.has_modseq)
 
 
 @define
@@ -146,6 +175,7 @@ class _Parser:
     _selected: SelectedFolder
     texts: list[Text] = field(factory=list, init=False)
     field_texts: list[Text] = field(factory=list, init=False)
+    reads_fields: bool = field(default=False, init=False)
     has_modseq: bool = field(default=False, init=False)
     _count: int = field(default=0, init=False)
     _depth: int = field(default=0, init=False)
@@ -269,33 +299,47 @@ class _Parser:
                     raise Refused(
                         f"[LIMIT] A search can have at most {_MAX_TEXTS} keys BODY and TEXT"
                     )
-                self.texts.append((text, name == "TEXT"))
-                return _contains(text, in_headers=name == "TEXT")
+                return self._content_key(text, in_headers=name == "TEXT")
         raise BadCommand(f"unknown search key {name[:50]!r}")
 
-    def _field_key(self, name: str, text: str) -> Key:
-        wanted = _SPACES.sub(" ", fold(text))
-        # Addresses also match without their comments and quotes, which changes the words.
-        if name in _ADDRESS_FIELDS or not is_indexed_whole(name):
+    def _content_key(self, wanted: str, *, in_headers: bool) -> Key:
+        text = Text(wanted, _IN_BODY + _IN_HEADERS if in_headers else _IN_BODY)
+        self.texts.append(text)
+        scopes = [WithText(text)]
+        if in_headers:
+            self.field_texts.append(Text(wanted, _IN_PATH))
+            scopes.append(WithText(self.field_texts[-1]))
+        return Key(_contains(text, in_headers=in_headers), InAny(scopes))
+
+    def _field_key(self, name: str, raw: str) -> Key:
+        wanted = _SPACES.sub(" ", fold(raw))
+        if not is_indexed_whole(name):
             return Key(_has_text(name, wanted, None))
-        if name in LISTED_FIELDS:
-            return Key(_has_text(name, wanted, None), InField(wanted))
-        # The index also has the names of fields.
-        words = f"{name}: {wanted}"
-        self.field_texts.append((words, True))
-        return Key(_has_text(name, wanted, words), InField(wanted or f" {name}:"))
+        is_listed = name in LISTED_FIELDS
+        if _matches_envelope(name, wanted):
+            text, whole = Text(wanted, (name, "address")), ""
+        elif name in (*ADDRESS_FIELDS, "subject"):
+            text, whole = Text(wanted, (name,)), ""
+        else:  # The index also has the names of fields.
+            text, whole = Text(f"{name}: {wanted}", _IN_HEADERS), wanted or f" {name}:"
+        self.field_texts.append(text)
+        self.reads_fields |= not is_listed
+        scope = WithText(text, is_listed)
+        return Key(
+            _has_text(name, wanted, text), InAll([InField(whole), scope]) if whole else scope
+        )
 
 
 def _all(keys: Sequence[Key]) -> Key:
     if len(keys) == 1:
         return keys[0]
-    scope = InAll([key.scope for key in keys])
-    return Key(lambda each: all_true(key.matches(each) for key in keys), scope)
+    scope, is_exact = InAll([key.scope for key in keys]), all(key.is_exact for key in keys)
+    return Key(lambda each: all_true(key.matches(each) for key in keys), scope, is_exact)
 
 
 def _any(keys: Sequence[Key]) -> Key:
-    scope = InAny([key.scope for key in keys])
-    return Key(lambda each: any_true(key.matches(each) for key in keys), scope)
+    scope, is_exact = InAny([key.scope for key in keys]), all(key.is_exact for key in keys)
+    return Key(lambda each: any_true(key.matches(each) for key in keys), scope, is_exact)
 
 
 def _not(key: Key) -> Key:
@@ -303,13 +347,11 @@ def _not(key: Key) -> Key:
         result = key.matches(candidate)
         return None if result is None else not result
 
-    if isinstance(key.scope, WithFlag):
-        return Key(matches, WithFlag(key.scope.flag, not key.scope.is_set))
-    return Key(matches)
+    return Key(matches, Outside(key.scope), is_exact=True) if key.is_exact else Key(matches)
 
 
 def _is_in(uids: Ranges) -> Key:
-    return Key(lambda each: is_in_ranges(each.flags.uid, uids), InRanges(uids))
+    return Key(lambda each: is_in_ranges(each.flags.uid, uids), InRanges(uids), is_exact=True)
 
 
 def _has_flag(flag: str, expected: bool) -> Key:
@@ -319,11 +361,11 @@ def _has_flag(flag: str, expected: bool) -> Key:
         flags = candidate.once("flags", "", lambda: map(str.lower, candidate.flags.flags))
         return (wanted in flags) == expected
 
-    return Key(matches, WithFlag(wanted, expected))
+    return Key(matches, WithFlag(wanted) if expected else Outside(WithFlag(wanted)), is_exact=True)
 
 
 def _with_entry(test: Callable[[Entry], bool], scope: Scope = EVERYTHING) -> Key:
-    return Key(lambda each: None if each.entry is None else test(each.entry), scope)
+    return Key(lambda each: test(each.entry), scope)
 
 
 def _received(name: str, day: date) -> Key:
@@ -350,66 +392,55 @@ def _sent(compare: Callable[[date, date], bool], day: date) -> Key:
     return Key(matches)
 
 
-def _has_text(name: str, wanted: str, words: str | None) -> Callable[[Candidate], bool | None]:
+def _matches_envelope(name: str, wanted: str) -> bool:
+    """Return whether a text also matches addresses without their comments and quotes."""
+    return name in ADDRESS_FIELDS and not wanted.isalnum()
+
+
+def _has_text(name: str, wanted: str, text: Text | None) -> Callable[[Candidate], bool | None]:
     """Return a test for a folded text in a field. An empty text is in each field that exists.
 
-    `words` is one of `Search.field_texts`. The index has all its parts for each message that matches.
+    `text` is one of `Search.field_texts`. The index has all its parts for each message that matches.
     """
+    in_envelope = _matches_envelope(name, wanted)
+    is_literal = name in LISTED_FIELDS and not in_envelope
 
     def matches(candidate: Candidate) -> bool | None:
-        headers, entry, indexed = candidate.headers_with(name), candidate.entry, candidate.indexed
+        if text is not None and candidate.contains(text) is False:
+            return False
+        if is_literal and candidate.headers is None and is_not_listed(candidate.entry, wanted):
+            return False
+        headers = candidate.headers_with(name)
         if headers is None:
-            if words is None or entry is None or indexed is None:
-                return None
-            found = indexed.contains(candidate.flags.uid, entry.id, words, in_headers=True)
-            return False if found is False else None
+            return None
         values = candidate.once("values", name, lambda: field_values(headers, name))
         if any(wanted in value for value in values):
             return True
-        is_address = name in _ADDRESS_FIELDS and not wanted.isalnum()
-        return is_address and any(
+        return in_envelope and any(
             wanted in each
-            for each in candidate.once("addresses", name, lambda: _addresses(headers, name))
+            for each in candidate.once("addresses", name, lambda: addresses(headers, name))
         )
 
     return matches
 
 
-def _addresses(headers: Headers, name: str) -> Iterator[str]:
-    """Yield the addresses as in the envelope, without quotes and comments (RFC 9051, 6.4.4)."""
-    for each in headers.fields:
-        if each[0] == name:
-            for named in evolve(headers, fields=(each,)).addresses(name):
-                yield fold(f"{named.name} <{named.address}>")
+def _contains(text: Text, *, in_headers: bool) -> Callable[[Candidate], bool | None]:
+    wanted, in_path = text.text, Text(text.text, _IN_PATH)
 
-
-def _contains(text: str, *, in_headers: bool) -> Key:
     def matches(candidate: Candidate) -> bool | None:
         entry, texts = candidate.entry, candidate.texts
-        if entry is None:
-            return None
-        if in_headers and any(
-            text in each
-            for each in candidate.once("added", "", lambda: header_lines(_added_headers(entry)))
-        ):
-            return True
-        if texts is not None:
-            return any(text in each for each in texts.bodies) or (
-                in_headers
-                and any(text in each for each in candidate.once("lines", "", texts.header_lines))
-            )
-        if candidate.indexed is None:
-            return None
-        return candidate.indexed.contains(
-            candidate.flags.uid, entry.id, text, in_headers=in_headers
+        if in_headers and candidate.contains(in_path) is not False:
+            added = candidate.once("added", "", lambda: header_lines(added_headers(entry)))
+            if any(wanted in each for each in added):
+                return True
+        if texts is None:
+            return candidate.contains(text)
+        return any(wanted in each for each in texts.bodies) or (
+            in_headers
+            and any(wanted in each for each in candidate.once("lines", "", texts.header_lines))
         )
 
-    return Key(matches)
-
-
-def _added_headers(entry: Entry) -> Headers:
-    """Return the fields that only this copy of a message has. They are not in the index."""
-    return parse_headers(added_fields(entry))[0]
+    return matches
 
 
 @frozen
@@ -422,63 +453,47 @@ class Searcher:
     _selected: SelectedFolder
     _is_client_gone: Callable[[], bool] = lambda: False
 
-    async def find(self, search: Search) -> AsyncIterator[Candidate]:
-        """Yield the messages that match, in their order. Raises ConnectionLost."""
+    async def find(self, search: Search) -> Found:
+        """Raises ConnectionLost."""
         self._check_client()
-        selected, texts = self._selected, [*search.texts, *search.field_texts]
-        uids: set[int] | None = None
-        if not selected.are_few(selected.uids):
-            uids = await Narrowing(self._index, selected).find(search.key.scope)
-        indexed: IndexedMessages | None = None
-        if texts and len(selected.uids if uids is None else uids) > _MAX_WITHOUT_INDEX:
-            indexed = await find_texts(self._index, self._environment, selected.id, texts)
-        undecided: list[Candidate] = []
-        async for flags in (
-            selected.mailbox.flags(selected.id) if uids is None else self._flags(uids)
-        ):
-            number = self._selected.number_of(flags.uid)
-            if number is None:
-                continue
-            candidate = Candidate(number, flags, indexed=indexed)
-            undecided.append(candidate)
-            if len(undecided) == _BATCH:
-                for each in await self._decide(search, undecided):
-                    yield each
-                undecided = []
-        for each in await self._decide(search, undecided):
-            yield each
-
-    async def _flags(self, uids: Iterable[int]) -> AsyncIterator[MessageFlags]:
-        for batch in batches(uids, _BATCH):
-            for each in await self._selected.mailbox.flags_of(self._selected.id, batch):
-                yield each
+        selected, environment = self._selected, self._environment
+        texts = [*search.texts, *search.field_texts]
+        narrowing = Narrowing(environment, self._index, selected, texts)
+        uids = selected.uids
+        if not selected.are_few(uids):
+            uids = await narrowing.narrow(search.key.scope, uids)
+            if search.key.is_exact:  # The client may not know of some deletions.
+                return Found(
+                    await intersection(environment, uids, (await narrowing.listing()).uids)
+                )
+        if (search.texts or search.reads_fields) and len(uids) > _MAX_WITHOUT_INDEX:
+            await narrowing.look_up_texts()
+        found = Found()
+        async for batch in paced(environment, chunks(uids, _BATCH)):
+            messages = selected.mailbox.messages(selected.id, batch)
+            candidates = [Candidate(*each, narrowing.indexed) async for each in messages]
+            for each in await self._decide(search, candidates):
+                found.uids.append(each.flags.uid)
+                if search.has_modseq:
+                    found.modseqs.append(each.flags.modseq)
+        return found
 
     async def _decide(self, search: Search, candidates: list[Candidate]) -> list[Candidate]:
         """Return the messages that match, in their order."""
         self._check_client()
-        key, run_in_thread = search.key, self._environment.run_in_thread
+        run_in_thread = self._environment.run_in_thread
         found: dict[int, bool | None] = {}
-        unknown = await run_in_thread(_evaluate, key, candidates, found)
-        if unknown:
-            uids = [each.flags.uid for each in unknown]
-            messages = self._selected.mailbox.messages(self._selected.id, uids)
-            entries = {flags.uid: entry async for flags, entry in messages}
-            for each in unknown:
-                each.entry = entries.get(each.flags.uid)
-            # A message without an entry has been deleted meanwhile.
-            existing = [each for each in unknown if each.entry is not None]
-            unknown = await run_in_thread(_evaluate, key, existing, found)
+        unknown = await run_in_thread(_evaluate, search.key, candidates, found)
 
         def size_of(candidate: Candidate) -> int:
-            assert candidate.entry is not None
             size = candidate.entry.size
             return size if search.texts else min(size, MAX_HEADER_BYTES)
 
-        for batch in in_batches(unknown, size_of):
+        async for batch in paced(self._environment, in_batches(unknown, size_of)):
             self._check_client()
             contents = await gather(self._read(each, size_of(each)) for each in batch)
             await run_in_thread(_evaluate_contents, search, batch, contents, found)
-        return [each for each in candidates if found[each.number]]
+        return [each for each in candidates if found[each.flags.uid]]
 
     def _check_client(self) -> None:
         if self._is_client_gone():
@@ -486,7 +501,6 @@ class Searcher:
 
     async def _read(self, candidate: Candidate, size: int) -> bytes:
         """Return the beginning of a message as it is stored, without added fields."""
-        assert candidate.entry is not None
         start = len(added_fields(candidate.entry))
         try:
             return await self._reader.read(candidate.entry, start, start + size)
@@ -497,11 +511,11 @@ class Searcher:
 def _evaluate(
     key: Key, candidates: Sequence[Candidate], found: dict[int, bool | None]
 ) -> list[Candidate]:
-    """Put the results into `found`. Return the messages of which more has to be read."""
+    """Put the results into `found`, by UID. Return the messages of which more has to be read."""
     for each in candidates:
-        found[each.number] = key.matches(each)
+        found[each.flags.uid] = key.matches(each)
         each.decoded.clear()
-    return [each for each in candidates if found[each.number] is None]
+    return [each for each in candidates if found[each.flags.uid] is None]
 
 
 def _evaluate_contents(
@@ -511,10 +525,9 @@ def _evaluate_contents(
     found: dict[int, bool | None],
 ) -> None:
     for each, content in zip(candidates, contents, strict=True):
-        assert each.entry is not None
         each.texts = read_texts(content) if search.texts else None
         stored = mime.parse(content).headers if each.texts is None else each.texts.headers
-        each.headers = evolve(stored, fields=_added_headers(each.entry).fields + stored.fields)
-        found[each.number] = search.key.matches(each)
+        each.headers = evolve(stored, fields=added_headers(each.entry).fields + stored.fields)
+        found[each.flags.uid] = search.key.matches(each)
         each.headers = each.texts = None
         each.decoded.clear()

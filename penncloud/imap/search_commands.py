@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import codecs
-from collections.abc import Callable, Sequence
+from array import array
+from collections.abc import Callable, Iterable
 from contextlib import nullcontext
 from typing import Final, TypeVar
 
@@ -12,35 +13,28 @@ from attrs import frozen
 from penncloud.imap.command import Command, Methods
 from penncloud.imap.connection import Connection
 from penncloud.imap.context import ImapContext
-from penncloud.imap.search import Searcher, parse_search
+from penncloud.imap.search import Found, Searcher, parse_search
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.sorting import parse_order, sort_messages
-from penncloud.imap.syntax import Arguments, BadCommand, Refused, format_sequence_set, ranges_of
+from penncloud.imap.syntax import Arguments, BadCommand, Ranges, Refused, ranges_of
 from penncloud.imap.threads import format_threads, thread_fields
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import CHUNK_ITEMS, chunks, paced, paced_list
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.headers import Headers, parse_headers
 from penncloud.services.mail.mailbox_cells import Entry
-from penncloud.services.mail.mailbox_reader import MessageFlags, batches
 from penncloud.services.mail.summary import LISTED_FIELDS
+from penncloud.services.mail.uid_arrays import Uids
 
 _T = TypeVar("_T")
 
 _OPTIONS: Final = ("MIN", "MAX", "ALL", "COUNT", "SAVE")
 # Messages whose header fields are parsed together, and messages that are read at the same time.
-_BATCH: Final = 1000
+_BATCH: Final = 200
 _CONCURRENT_READS: Final = 16
 # Prefixes of the accepted codec names. Python also has codecs that are not character sets.
 _CHARSETS: Final = ("utf-8", "iso", "cp", "euc", "gb", "big5", "shift_jis", "koi8", "tis", "mac")
-
-
-@frozen
-class _Found:
-    """Messages that match. `has_modseq`: a key asks for modification sequences, so the response has one."""
-
-    messages: Sequence[MessageFlags]
-    has_modseq: bool
 
 
 @frozen
@@ -67,17 +61,18 @@ class SearchCommands:
             if "SAVE" in options and not isinstance(error, BadCommand):
                 self._selected.search_result = ()  # RFC 9051, 6.4.4.1
             raise
-        returned = _returned(found.messages, options)
+        returned = _returned(found, options)
         if "SAVE" in options:
-            self._selected.search_result = ranges_of(each.uid for each in returned)
-        numbers = [self._number(command, each.uid) for each in found.messages]
+            self._selected.search_result = await self._ranges(returned.uids, by_uid=True)
         if not options and not self._connection.is_rev2:
+            numbers = (self._number(uid, command.by_uid) for uid in found.uids)
             await self._say_numbers("SEARCH", numbers, found)
         elif options != ["SAVE"]:
             text = f'* ESEARCH (TAG "{command.tag}")' + (" UID" if command.by_uid else "")
-            text += _format_result(numbers, options or ["ALL"])
-            if found.has_modseq and returned:  # RFC 4731, 3.2
-                text += f" MODSEQ {max(each.modseq for each in returned)}"
+            for option in options or ["ALL"]:
+                text += await self._format_result(found.uids, option, command.by_uid)
+            if returned.modseqs:  # RFC 4731, 3.2
+                text += f" MODSEQ {max(returned.modseqs)}"
             await self._connection.say(text)
         if not command.by_uid and await self._selected.has_unreported_deletions():
             return "[EXPUNGEISSUED] Deleted messages were not searched"  # RFC 9051, 7.1
@@ -106,7 +101,7 @@ class SearchCommands:
         threads = await self._context.environment.run_in_thread(format_threads, fields)
         await self._connection.say(f"* THREAD {threads}" if threads else "* THREAD")
 
-    async def _find(self, arguments: Arguments) -> _Found:
+    async def _find(self, arguments: Arguments) -> Found:
         """Read search keys, and return the messages that match."""
         search = parse_search(arguments, self._selected)
         if search.has_modseq:
@@ -119,24 +114,51 @@ class SearchCommands:
             self._selected,
             lambda: self._connection.is_lost,
         )
-        holds_much = search.texts or search.field_texts
+        holds_much = search.texts or search.reads_fields
         async with context.reader.holding(mailbox.name) if holds_much else nullcontext():
-            return _Found([each.flags async for each in searcher.find(search)], search.has_modseq)
+            return await searcher.find(search)
 
-    def _number(self, command: Command, uid: int) -> int:
-        """Return the number by which the response to this command names a message."""
-        return uid if command.by_uid else self._selected.number_of(uid) or 0
+    def _number(self, uid: int, by_uid: bool) -> int:
+        """Return the number by which a response names a message."""
+        return uid if by_uid else self._selected.number_of(uid) or 0
 
-    async def _say_numbers(self, response: str, numbers: list[int], found: _Found) -> None:
-        text = "".join(f" {number}" for number in numbers)
-        if found.has_modseq and found.messages:  # RFC 7162, 3.1.6 and 3.1.9
-            text += f" (MODSEQ {max(each.modseq for each in found.messages)})"
-        await self._connection.say(f"* {response}{text}")
+    async def _ranges(self, uids: Uids, by_uid: bool) -> Ranges:
+        """Return the ranges of the numbers of messages. Long ones take little time."""
+        found: list[tuple[int, int]] = []
+        async for start in paced(self._context.environment, range(0, len(uids), CHUNK_ITEMS)):
+            part = uids[start : start + CHUNK_ITEMS]
+            first, last = self._number(part[0], by_uid), self._number(part[-1], by_uid)
+            ranges = [(first, last)]
+            if last - first >= len(part):
+                ranges = [*ranges_of(self._number(uid, by_uid) for uid in part)]
+            if found and found[-1][1] + 1 == first:
+                ranges[0] = found.pop()[0], ranges[0][1]
+            found += ranges
+        return found
+
+    async def _format_result(self, uids: Uids, option: str, by_uid: bool) -> str:
+        match option:
+            case "COUNT":
+                return f" COUNT {len(uids)}"
+            case "MIN" | "MAX" if uids:
+                return f" {option} {self._number(uids[0 if option == 'MIN' else -1], by_uid)}"
+            case "ALL" if uids:
+                ranges = await self._ranges(uids, by_uid)
+                texts = (str(low) if low == high else f"{low}:{high}" for low, high in ranges)
+                return " ALL " + ",".join(await paced_list(self._context.environment, texts))
+        return ""
+
+    async def _say_numbers(self, response: str, numbers: Iterable[int], found: Found) -> None:
+        parts = paced(self._context.environment, chunks(numbers))
+        text = " ".join([f"* {response}", *[" ".join(map(str, each)) async for each in parts]])
+        if found.modseqs:  # RFC 7162, 3.1.6 and 3.1.9
+            text += f" (MODSEQ {max(found.modseqs)})"
+        await self._connection.say(text)
 
     async def _describe(
         self,
         command: Command,
-        found: _Found,
+        found: Found,
         describe: Callable[[Entry, Headers], _T],
         *,
         needs_header: bool,
@@ -151,9 +173,9 @@ class SearchCommands:
 
         selected, run_in_thread = self._selected, self._context.environment.run_in_thread
         described: dict[int, _T] = {}
-        for uids in batches((each.uid for each in found.messages), _BATCH):
+        async for uids in paced(self._context.environment, chunks(found.uids, _BATCH)):
             messages = [
-                (self._number(command, flags.uid), entry)
+                (self._number(flags.uid, command.by_uid), entry)
                 async for flags, entry in selected.mailbox.messages(selected.id, uids)
             ]
             listed = [each for each in messages if each[1].fields or not needs_header]
@@ -199,26 +221,13 @@ def _parse_options(arguments: Arguments) -> list[str]:
     return options
 
 
-def _returned(messages: Sequence[MessageFlags], options: list[str]) -> Sequence[MessageFlags]:
+def _returned(found: Found, options: list[str]) -> Found:
     """Return which of the found messages count as the result (RFC 5182, 2.4; RFC 4731, 3.2)."""
     if not {"MIN", "MAX"} & set(options) or {"ALL", "COUNT"} & set(options):
-        return messages
-    return [
-        *(messages[:1] if "MIN" in options else []),
-        *(messages[-1:] if "MAX" in options else []),
-    ]
+        return found
 
+    def ends(values: array[int]) -> array[int]:
+        first = values[: "MIN" in options]
+        return first + values[max(len(first), len(values) - 1) :] if "MAX" in options else first
 
-def _format_result(numbers: list[int], options: list[str]) -> str:
-    text = ""
-    for option in options:
-        match option:
-            case "COUNT":
-                text += f" COUNT {len(numbers)}"
-            case "MIN" if numbers:
-                text += f" MIN {numbers[0]}"
-            case "MAX" if numbers:
-                text += f" MAX {numbers[-1]}"
-            case "ALL" if numbers:
-                text += f" ALL {format_sequence_set(numbers)}"
-    return text
+    return Found(ends(found.uids), ends(found.modseqs))

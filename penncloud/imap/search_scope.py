@@ -1,26 +1,39 @@
 """Narrows a search down to the messages that can match, so that the others are not read.
 
-A scope may contain messages that do not match: the keys are evaluated for each message in it.
+Scopes of UIDs and flags are exact. The others may contain messages that do not match.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
-from collections import defaultdict
 from collections.abc import Collection, Sequence
-from itertools import chain
 from typing import Final
 
 from attrs import define, field, frozen
 
 from penncloud.imap.selected import SelectedFolder
 from penncloud.imap.syntax import Ranges
+from penncloud.platform.environment import Environment
+from penncloud.platform.long_work import paced
+from penncloud.services.mail.listings import Listing
 from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.search.field_lookups import find_in_field
 from penncloud.services.mail.search.index import MailIndex
+from penncloud.services.mail.search.places import find_uids
+from penncloud.services.mail.search.substrings import IndexedMessages, Text, find_texts
+from penncloud.services.mail.uid_arrays import (
+    Uids,
+    difference,
+    intersection,
+    sorted_uids,
+    uid_array,
+    union,
+    within,
+)
 
 # Looking up a text in the index takes about as long as reading the entries of this many messages.
 _LOOKUP_COST: Final = 500
+# The same for finding the UID of a message that the index has found.
+_UID_COST: Final = 3
 
 
 @frozen
@@ -31,7 +44,6 @@ class InRanges:
 @frozen
 class WithFlag:
     flag: str  # in lower case
-    is_set: bool
 
 
 @frozen
@@ -49,9 +61,24 @@ class Received:
 
 @frozen
 class InField:
-    """A header field contains a folded text."""
+    """A header field contains a folded text, which may have whole words."""
 
     text: str
+
+
+@frozen
+class WithText:
+    """Messages with one of the texts of the search. `is_listed`: their entries would tell, too."""
+
+    text: Text
+    is_listed: bool = False
+
+
+@frozen
+class Outside:
+    """The messages that are not in an exact scope."""
+
+    scope: Scope
 
 
 @frozen
@@ -64,70 +91,90 @@ class InAny:
     scopes: Sequence[Scope]
 
 
-Scope = InRanges | WithFlag | ChangedAfter | Received | InField | InAll | InAny
+_Stored = ChangedAfter | Received | InField | WithText
+Scope = InRanges | WithFlag | Outside | InAll | InAny | _Stored
 EVERYTHING: Final = InAll(())
 
-_CHEAPEST_FIRST: Final = (InRanges, WithFlag, ChangedAfter, InAll, InAny, InField, Received)
+_CHEAPEST_FIRST: Final = (
+    *(InRanges, WithFlag, Outside, ChangedAfter),
+    *(InAll, InAny, InField, WithText, Received),
+)
 
 
 @define
 class Narrowing:
     """Finds the messages in the scope of one search.
 
-    However many keys the search has, this does not take much longer than reading the whole folder.
+    However many keys the search has, this does not read much more than the whole folder.
     """
 
+    _environment: Environment
     _index: MailIndex
     _selected: SelectedFolder
+    _texts: Sequence[Text]  # that have not been looked up
+    indexed: IndexedMessages | None = field(default=None, init=False)
     # In messages.
     _spent: int = field(default=0, init=False)
-    _by_flag: dict[WithFlag, list[Sequence[int]]] | None = field(default=None, init=False)
+    _listing: Listing | None = field(default=None, init=False)
 
-    async def find(self, scope: Scope) -> set[int] | None:
-        """Return the UIDs in a scope, or None if all have to be read. The client may not know some."""
-        return await self._uids(scope, len(self._selected.uids) // 2)
+    async def listing(self) -> Listing:
+        self._listing = self._listing or await self._selected.listing()
+        return self._listing
 
-    async def _uids(self, scope: Scope, at_most: int) -> set[int] | None:
-        if self._spent > len(self._selected.uids):
-            return None
-        match scope:
-            case InAll(scopes):
-                return await self._in_all(scopes, at_most)
-            case InAny(scopes):
-                return await self._in_any(scopes, at_most)
-        parts = await self._look_up(scope, at_most)
-        if parts is None or (count := sum(map(len, parts))) > at_most:
-            return None
-        self._spent += count
-        return set(chain(*parts))
+    async def look_up_texts(self) -> IndexedMessages | None:
+        """Set and return `indexed`. All texts are looked up at once."""
+        if texts := self._texts:
+            self._texts = ()
+            self.indexed = await find_texts(
+                self._index, self._environment, self._selected.id, texts
+            )
+        return self.indexed
 
-    async def _in_all(self, scopes: Sequence[Scope], at_most: int) -> set[int] | None:
-        found: set[int] | None = None
-        for scope in sorted(scopes, key=lambda each: _CHEAPEST_FIRST.index(type(each))):
-            if (uids := await self._uids(scope, at_most)) is not None:
-                found = uids if found is None else found & uids
-                if self._selected.are_few(found):
-                    break
-                at_most = min(at_most, len(found))
-        return found
-
-    async def _in_any(self, scopes: Sequence[Scope], at_most: int) -> set[int] | None:
-        found: set[int] = set()
-        for scope in scopes:
-            if (uids := await self._uids(scope, at_most)) is None:
-                return None
-            found |= uids
-        return found
-
-    async def _look_up(self, scope: Scope, at_most: int) -> Sequence[Collection[int]] | None:
-        """Return the UIDs in a simple scope, in parts."""
-        mailbox, folder_id = self._selected.mailbox, self._selected.id
-        found: Collection[int] | None = None
+    async def narrow(self, scope: Scope, uids: Uids) -> Uids:
+        """Return those of the messages that are in a scope."""
+        environment = self._environment
         match scope:
             case InRanges(ranges):
-                return self._in_ranges(ranges, at_most)
-            case WithFlag(flag, is_set) if is_set != (flag == SEEN.lower()):
-                return (await self._flags()).get(scope, [])
+                return within(uids, ranges)
+            case WithFlag(flag):
+                return await self._with_flag(flag, uids)
+            case Outside(Outside(inner)):
+                return await self.narrow(inner, uids)
+            case Outside(WithFlag(flag)) if flag == SEEN.lower():
+                return await intersection(environment, uids, (await self.listing()).unread)
+            case Outside(inner):
+                return await difference(environment, uids, await self.narrow(inner, uids))
+            case InAll(scopes):
+                ordered = sorted(scopes, key=lambda each: _CHEAPEST_FIRST.index(type(each)))
+                async for each in paced(environment, ordered):
+                    uids = await self.narrow(each, uids)
+                return uids
+            case InAny(scopes):
+                found = uid_array()
+                async for each in paced(environment, scopes):
+                    if len(found) < len(uids):
+                        found = await union(environment, found, await self.narrow(each, uids))
+                return found
+        if self._selected.are_few(uids) or self._spent > len(self._selected.uids):
+            return uids
+        return await self._look_up(scope, uids)
+
+    async def _with_flag(self, flag: str, uids: Uids) -> Uids:
+        listing, environment = await self.listing(), self._environment
+        if flag == SEEN.lower():
+            return await difference(environment, uids, listing.unread)
+        found = uid_array()
+        for spelling in [each for each in listing.by_flag if each.lower() == flag]:
+            found = await union(environment, listing.by_flag[spelling], found)
+        return await intersection(environment, uids, found)
+
+    async def _look_up(self, scope: _Stored, uids: Uids) -> Uids:
+        """Narrow with reads from the store, if they take less time than reading the messages."""
+        mailbox, folder_id = self._selected.mailbox, self._selected.id
+        environment, at_most = self._environment, len(uids) // 2
+        found: Collection[int] | None = None
+        not_indexed: Ranges = ()
+        match scope:
             case ChangedAfter(modseq):
                 self._spent += at_most
                 found = await mailbox.changed_since(folder_id, modseq, at_most)
@@ -137,23 +184,17 @@ class Narrowing:
             case InField(text):
                 self._spent += _LOOKUP_COST
                 if hits := await find_in_field(self._index, mailbox, folder_id, text):
-                    unknown = self._in_ranges(hits.not_indexed, at_most)
-                    return None if unknown is None else [hits.uids, *unknown]
-        return None if found is None else [found]
-
-    def _in_ranges(self, ranges: Ranges, at_most: int) -> list[Sequence[int]] | None:
-        self._spent += len(ranges)
-        uids = self._selected.uids
-        slices = [(bisect_left(uids, low), bisect_right(uids, high)) for low, high in ranges]
-        if sum(stop - start for start, stop in slices) > at_most:
-            return None
-        return [uids[start:stop] for start, stop in slices]
-
-    async def _flags(self) -> dict[WithFlag, list[Sequence[int]]]:
-        """Return the UIDs for each spelling of a flag."""
-        if self._by_flag is None:
-            listing = await self._selected.listing()
-            self._by_flag = defaultdict(list, {WithFlag(SEEN.lower(), False): [listing.unread]})
-            for flag, uids in listing.by_flag.items():
-                self._by_flag[WithFlag(flag.lower(), True)].append(uids)
-        return self._by_flag
+                    found, not_indexed = hits.uids, hits.not_indexed
+            case WithText(text, is_listed) if not is_listed or len(uids) > _LOOKUP_COST:
+                indexed = await self.look_up_texts()
+                if indexed and (matches := indexed.matches.get(text)):
+                    not_indexed = indexed.not_indexed
+                    cost = (len(matches.certain) + len(matches.possible)) * _UID_COST
+                    if cost <= len(uids):
+                        self._spent += cost
+                        ids = matches.certain | matches.possible
+                        found = await find_uids(mailbox, folder_id, ids)
+        if found is None:
+            return uids
+        known = await intersection(environment, uids, await sorted_uids(environment, found))
+        return await union(environment, known, within(uids, not_indexed))

@@ -25,6 +25,7 @@ from penncloud.services.mail.folders import NoSuchFolder
 from penncloud.services.mail.listings import Listing, Listings
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_reader import FolderStatus, MessageFlags
+from penncloud.services.mail.uid_arrays import contains, within
 
 # Reading this many messages is not slower than finding out which of them are needed.
 _FEW: Final = 50
@@ -173,13 +174,7 @@ class SelectedFolder:
 
     def find(self, messages: MessageSet, *, are_uids: bool) -> Sequence[int]:
         """Return the UIDs of the existing messages of a set, in ascending order."""
-        return self._within(self.uid_ranges(messages, are_uids=are_uids))
-
-    def _within(self, ranges: Ranges) -> array[int]:
-        found = array("I")
-        for low, high in ranges:
-            found += self.uids[bisect_left(self.uids, low) : bisect_right(self.uids, high)]
-        return found
+        return within(self.uids, self.uid_ranges(messages, are_uids=are_uids))
 
     async def _filter(self, is_wanted: Callable[[int], object], uids: Iterable[int]) -> list[int]:
         return await paced_filter(self.mailbox.row.environment, is_wanted, uids)
@@ -199,19 +194,19 @@ class SelectedFolder:
     async def with_flag(self, uids: Sequence[int], flag: str) -> list[int]:
         """Return those of the messages that have a flag other than \\Seen. `uids` is sorted."""
         if not self.are_few(uids):
-            flagged = (await self.listing()).by_flag.get(flag, ())
-            uids = await self._filter(partial(_contains, uids), flagged)
+            flagged = (await self.listing()).with_flag(flag)
+            uids = await self._filter(partial(contains, uids), flagged)
         found = self.mailbox.stream_flags(self.id, uids)
         return [each.uid async for each in found if flag in each.flags]
 
     async def changed_since(self, modseq: int, ranges: Ranges) -> list[MessageFlags]:
         """Return those of the messages that were added or changed after a modification sequence."""
-        uids: Sequence[int] = self._within(ranges)
+        uids: Sequence[int] = within(self.uids, ranges)
         if not self.are_few(uids):
             # If many have changed, reading all is faster.
             changed = await self.mailbox.changed_since(self.id, modseq, len(uids) // 4)
             if changed is not None:
-                uids = await self._filter(partial(_contains, uids), changed)
+                uids = await self._filter(partial(contains, uids), changed)
         found = self.mailbox.stream_flags(self.id, uids)
         return [each async for each in found if each.modseq > modseq]
 
@@ -278,8 +273,3 @@ class SelectedFolder:
         self._known_modseqs.clear()
         self._reported_version = changes.modseq
         return Updates(deleted, len(self.uids) if new else None, news)
-
-
-def _contains(uids: Sequence[int], uid: int) -> bool:
-    index = bisect_left(uids, uid)
-    return index < len(uids) and uids[index] == uid

@@ -9,11 +9,10 @@ from typing import Any, Final
 
 from attrs import frozen
 
-from penncloud.imap.fetch import message_size
 from penncloud.imap.structure import envelope_addresses
 from penncloud.imap.syntax import Arguments, BadCommand
 from penncloud.services.mail.headers import Headers, parse_date
-from penncloud.services.mail.mailbox_cells import Entry
+from penncloud.services.mail.mailbox_cells import Entry, message_size
 
 # Characters of a subject that are compared.
 _MAX_SUBJECT_CHARS: Final = 1000

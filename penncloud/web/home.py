@@ -23,7 +23,7 @@ def mount(app: Application, context: WebContext) -> None:
         return context.page(
             request,
             "home.html",
-            mails=await mailbox.unread(_SHOWN) if inbox.unread else [],
+            mails=await mailbox.unread(min(inbox.unread, _SHOWN)) if inbox.unread else [],
             unread=inbox.unread,
             files=[
                 describe(entry, folder.names)

@@ -6,10 +6,14 @@ from collections import Counter
 from datetime import UTC, datetime
 
 from penncloud.imap import search, search_scope, selected
-from penncloud.services.mail import listings
+from penncloud.services.mail import listings, uid_arrays
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.listings import Listings
-from penncloud.services.mail.mailbox_cells import SEEN
+from penncloud.services.mail.mailbox_cells import SEEN, message_size
 from penncloud.services.mail.mailbox_cleanup import clean_up
+from penncloud.services.mail.search import segments
+from penncloud.services.mail.search.query import parse_query
+from penncloud.services.mail.summary import summarize
 from tests.harness.memory_table import MemoryTable
 from tests.imap.world import SessionTestCase
 
@@ -20,7 +24,7 @@ SIZES = {"alice": 70, "bob": 210}
 def numbered(number):
     return (
         f"Message-ID: <m{number}.x@example.org>\r\nX-Ticket: t{number}z\r\n"
-        f"Subject: about s{number} today\r\n\r\ntext\r\n"
+        f"From: <u{number}u@example.org>\r\nSubject: about s{number}s today\r\n\r\ntext w{number}w\r\n"
     ).encode()
 
 
@@ -42,18 +46,18 @@ class CostCase(SessionTestCase):
         reads = Counter()
 
         def counting(method, cells_of):
-            async def read(table, row, *args, **kwargs):
-                result = await method(table, row, *args, **kwargs)
-                if row.startswith((b"mail", b"message/", b"blob/")):
+            async def read(table, target, *args, **kwargs):
+                result = await method(table, target, *args, **kwargs)
+                if getattr(target, "row", target).startswith((b"mail", b"message/", b"blob/")):
                     reads.update(requests=1, cells=cells_of(result))
                 return result
 
             return read
 
         self.patch(MemoryTable, "get", counting(MemoryTable.get, bool))
-        many = counting(MemoryTable._read_cells, lambda page: len(page.cells))
-        self.patch(MemoryTable, "_read_cells", many)
-        self.patch(MemoryTable, "scan", counting(MemoryTable.scan, lambda page: len(page.cells)))
+        for name in ("_read_cells", "scan"):
+            method = getattr(MemoryTable, name)
+            self.patch(MemoryTable, name, counting(method, lambda page: len(page.cells)))
         return reads
 
 
@@ -80,10 +84,13 @@ class CountTests(CostCase):
             "now": (await box.folder("inbox")).modseq,
             "new": size + 1,
             "day": self.day(1),
+            "last": size,
+            "size": sum([message_size(entry) async for _, entry in box.entries("inbox")]),
         }
 
     async def test_reads_do_not_grow_with_the_folder(self):
         commands = {
+            "STATUS INBOX (SIZE)": "SIZE {size}",
             "STATUS INBOX (MESSAGES UNSEEN RECENT UIDNEXT HIGHESTMODSEQ)": "UNSEEN 2 RECENT 1 ",
             'LIST "" * RETURN (STATUS (MESSAGES UNSEEN))': "UNSEEN 2",
             "SELECT INBOX (QRESYNC ({validity} {old}))": r"\(EARLIER\) 5\n.*UID 3 .*\n.*UID {new} ",
@@ -103,10 +110,24 @@ class CountTests(CostCase):
             "UID SEARCH HEADER Message-ID <m7.x@example.org>": "SEARCH 7$",
             "UID SEARCH HEADER Message-ID <m0.x@example.org>": "SEARCH {new}$",  # not indexed
             'UID SEARCH HEADER X-Missing ""': "SEARCH$",
+            "UID SEARCH SUBJECT 7tomorrow": "SEARCH$",
+            'UID SEARCH SUBJECT "t s7s tod"': "SEARCH 7$",
+            "UID SEARCH OR FROM u7u@exam TO u7u@exam": "SEARCH 7$",
+            "UID SEARCH BODY w7w": "SEARCH 7$",
+            "UID SEARCH TEXT w0w": "SEARCH {new}$",
+            "UID SORT (DATE) UTF-8 UNSEEN": "SORT 3 {new}$",
+            "SEARCH RETURN (MIN MAX COUNT) UNDELETED": "MIN 1 MAX {last} COUNT {last}$",
+            "UID SEARCH RETURN (ALL) SEEN": "ALL 1:2,4,6:{last}$",
+            "UID SEARCH ALL": "SEARCH 1 2 3 4 6 .* {new}$",
+            "FETCH 1:* (UID)": r"UID 4\)\n.* 5 FETCH \(UID 6",
+            "UID STORE 8 +FLAGS (\\Answered)": "Answered",
+            "UID MOVE 9 Archive": "VANISHED 9",
             "APPEND INBOX (fresh) {{1+}}\r\nx": "EXISTS",
             "EXPUNGE": "^$",
             "CLOSE": "^$",
         }
+        self.patch(search_scope, "_LOOKUP_COST", 10)
+        self.patch(segments, "_BLOCK_BYTES", 10**6)  # A further block of words is a further cell.
         reads, costs = self.count_reads(), {command: [] for command in commands}
         for name, size in SIZES.items():
             client, values = await self.prepare(name, size)
@@ -116,6 +137,35 @@ class CountTests(CostCase):
                 self.assertRegex("\n".join(lines), expected.format(**values), command)
                 costs[command].append((reads["requests"], reads["cells"]))
         self.assertEqual({key: each for key, each in costs.items() if each[0] != each[1]}, {})
+
+    async def first_select(self, name):
+        """Return the response of a server that has not seen the folder yet, and its reads."""
+        self.patch(listings, "MAX_KEPT_BYTES", 0)
+        client, reads = await self.world.client(name), self.count_reads()
+        await self.send(client, "EXAMINE INBOX")  # drops what the server has kept
+        reads.clear()
+        return await self.send(client, "EXAMINE INBOX"), dict(reads)
+
+    async def test_first_select_reads_the_stored_listing(self):
+        costs = []
+        for name, size in SIZES.items():
+            await self.prepare(name, size)
+            lines, reads = await self.first_select(name)
+            self.assertIn(f"* {size} EXISTS", lines)
+            costs.append(reads)
+        self.assertEqual(*costs)
+
+    async def test_stored_listing_of_an_unchanged_folder_outlives_the_log(self):
+        await self.prepare("bob", 70)
+        box = self.world.mailbox()
+        await box.move("inbox", [1], "archive")
+        for _ in range(2):
+            await box.change_flags("archive", [1], frozenset({SEEN}).symmetric_difference)
+            await self.world.mail.run_jobs(31 * DAY_S)
+        await box.delete("inbox", [2])
+        lines, reads = await self.first_select("bob")
+        self.assertIn("* 68 EXISTS", lines)
+        self.assertLess(reads["cells"], 30)
 
     async def test_search_in_any_field_reads_only_messages_with_the_text(self):
         reads, requests = self.count_reads(), []
@@ -144,30 +194,51 @@ class CountTests(CostCase):
         self.assertEqual(was_read, [True, False, True, False, True])
 
 
+async def read_whole_folder(_, mailbox, status):
+    return await listings._add_new(mailbox, status, listings.Listing(), 0)
+
+
 class EquivalenceTests(CostCase):
     """With the log, listings and the index, the answers are the same as by reading all messages."""
 
     FLAGS = (SEEN, "\\Deleted", "\\Flagged", "$Work", "$work")
-    PARTS = ("a", "ab", "Ab1", "x" * 70, "é", "日本", ".", "@", "-", "+", "=", " ", "<", ">")
+    PARTS = (
+        "a",
+        "ab",
+        "Ab1",
+        "x" * 70,
+        "é",
+        "日本",
+        ".",
+        "@",
+        "-",
+        "+",
+        "=",
+        " ",
+        "<",
+        ">",
+        '"',
+        "(a)",
+    )
 
     async def setUp(self):
         await super().setUp()
         self.box, self.values, self.modseqs = self.world.mailbox(), [], [0]
         self.patch(search_scope, "_LOOKUP_COST", 0)
+        self.patch(search_scope, "_UID_COST", 0)
+        self.patch(uid_arrays, "_PART_UIDS", 10)
         self.read = Listings.read
 
     def use_shortcuts(self, is_on):
         self.patch(selected, "_FEW", 0 if is_on else 10**6)
         self.patch(search, "_MAX_WITHOUT_INDEX", 0 if is_on else 10**6)
-        self.patch(
-            Listings, "read", self.read if is_on else lambda _, *args: self.read(Listings(), *args)
-        )
+        self.patch(Listings, "read", self.read if is_on else read_whole_folder)
 
     async def deliver(self, chance):
         def text():
             return "".join(chance.choices(self.PARTS, k=chance.randint(1, 4)))
 
-        name = chance.choice(("Message-ID", "Subject", "X-Ticket", "X-Seal", "To"))
+        name = chance.choice(("Message-ID", "Subject", "X-Ticket", "X-Seal", "To", "From"))
         value = f"{text()}<{text()}{chance.randrange(30)}@{text()}>{text()}"
         self.values.append((name, value))
         await self.world.deliver(f"{name}: {value}\r\n\r\n{text()}\r\n".encode())
@@ -206,7 +277,8 @@ class EquivalenceTests(CostCase):
         name, value = chance.choice(self.values)
         text = value[chance.randrange(4) : len(value) - chance.randrange(4)]
         text = chance.choice((text, text, text.upper(), ""))
-        return f"HEADER {name} {{{len(text.encode())}+}}\r\n{text}"
+        key = chance.choice((f"HEADER {name}", f"HEADER {name}", "TEXT", "BODY"))
+        return f"{key} {{{len(text.encode())}+}}\r\n{text}"
 
     def key(self, chance):
         match chance.randrange(12):
@@ -257,7 +329,10 @@ class EquivalenceTests(CostCase):
             await compare(
                 f"FETCH {self.numbers(chance)} FLAGS (CHANGEDSINCE {self.modseq(chance)})"
             )
-            await compare("STATUS INBOX (DELETED RECENT)")
+            await compare(f"FETCH {self.numbers(chance)} (UID)")
+            await compare(f"SEARCH RETURN (MIN MAX COUNT ALL) {self.key(chance)}")
+            self.patch(listings, "MAX_KEPT_BYTES", chance.choice((0, 10**6)))
+            await compare("STATUS INBOX (DELETED RECENT SIZE)")
             await compare(f"UID FETCH 1:* FLAGS (CHANGEDSINCE {self.modseq(chance)} VANISHED)")
             for _ in range(4):
                 await compare(f"UID SEARCH {self.key(chance)}")
@@ -268,6 +343,70 @@ class EquivalenceTests(CostCase):
         self.assertEqual(re.findall(r"\[UNSEEN (\d+)", answer), unread[:1])
         keywords = {flag for each in flags for flag in each if flag.startswith("$")}
         self.assertEqual(set(re.findall(r"\$\w+", re.search(r"\* FLAGS .*", answer)[0])), keywords)
+
+    async def test_flags_from_the_listing(self):
+        chance = random.Random(5)
+        for _ in range(20):
+            await self.deliver(chance)
+        client = await self.world.client()
+        await self.send(client, "SELECT INBOX")
+        for _ in range(10):
+            for _ in range(3):
+                await self.change(chance)
+            await self.send(client, "NOOP")
+            await self.box.delete("inbox", [chance.randint(1, 20)])
+            items = chance.choice(("FLAGS", "(FLAGS UID)", "(UID FLAGS)"))
+            command, answers = f"FETCH {self.numbers(chance)} {items}", []
+            for is_on in (True, False):
+                self.use_shortcuts(is_on)
+                answers.append(await self.send(client, command))
+            self.assertEqual(*answers)
+
+    async def test_size_after_a_deletion_by_an_old_server(self):
+        for number in range(3):
+            await self.world.deliver(numbered(number))
+        await self.index()
+        await self.box.delete("inbox", [1])
+        table, row = self.world.mail.table, self.box.row.key
+        async for cell in self.box.row.cells(b"change/"):
+            await table.put(row, cell.col, re.sub(rb',"sizes":.*]', b"", cell.value))
+        size = sum([message_size(entry) async for _, entry in self.box.entries("inbox")])
+        answer = await self.send(await self.world.client(), "STATUS INBOX (SIZE)")
+        self.assertEqual(answer, [f'* STATUS "INBOX" (SIZE {size})'])
+
+    async def test_damaged_listing_is_ignored(self):
+        await self.world.deliver(numbered(1))
+        await self.index()
+        for column in (b"listing", b"listing/inbox"):
+            await self.world.mail.table.put(b"mail-index/bob", column, b"damaged")
+        self.assertIn("* 1 EXISTS", await self.send(await self.world.client(), "SELECT INBOX"))
+
+    async def test_each_copy_is_found_by_its_own_return_path(self):
+        self.use_shortcuts(True)
+        for number in range(3):
+            await self.world.deliver(numbered(number), return_path="first@y.org")
+        await self.index()
+        entry = (await self.box.get("inbox", 1)).entry
+        copy = NewEntry("again", entry.id, summarize(numbered(0), entry.size), "second@y.org")
+        await self.box.additions.add("inbox", copy)
+        await self.index()
+        client = await self.world.client()
+        await self.send(client, "SELECT INBOX")
+        for text, expected in {"irst@y": "1 2 3", "econd@y": "4", "w0w": "1 4"}.items():
+            self.assertEqual(
+                await self.send(client, f"SEARCH TEXT {text}"), [f"* SEARCH {expected}"]
+            )
+        found = await self.world.mail.mail.search(self.box).search(parse_query("-nothing"))
+        self.assertEqual(len(found.messages), 3)
+
+    async def test_address_is_found_without_its_quotes_and_comments(self):
+        self.use_shortcuts(True)
+        await self.world.deliver(b'From: Jo"an"na <ad(x)a@example.org>\r\n\r\n')
+        await self.world.deliver(numbered(1))
+        await self.index()
+        client = await self.world.client()
+        await self.send(client, "SELECT INBOX")
+        self.assertEqual(await self.send(client, "SEARCH FROM ada@example"), ["* SEARCH 1"])
 
     async def test_expunge_deletes_what_is_marked_now(self):
         self.use_shortcuts(True)

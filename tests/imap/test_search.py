@@ -239,7 +239,7 @@ class ContentTests(SearchCase):
         reader = MessageReader(world.environment, world.bodies)
         parsed = parse_search(Arguments(keys.encode() if isinstance(keys, str) else keys), selected)
         searcher = Searcher(world.environment, reader, self.index, selected)
-        return [each.flags.uid async for each in searcher.find(parsed)]
+        return list((await searcher.find(parsed)).uids)
 
     async def check(self, cases: dict[str, list[int]]) -> None:
         await self.index.update()

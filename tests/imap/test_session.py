@@ -441,7 +441,7 @@ class MessageTests(SessionTestCase):
         table = self.world.mail.table
         await self.world.deliver(HELLO)
         # The list of folders can be read, but not the new message.
-        self.patch(MailboxReader, "flags", _unavailable)
+        self.patch(MailboxReader, "messages_after", _unavailable)
         self.assertIn("NO [UNAVAILABLE]", (await client.command("SELECT INBOX"))[-1])
         self.assertEqual(table.watched_rows(), [])
         self.assertEqual((await client.command("FETCH 1 FLAGS"))[-1][:4], "BAD ")

@@ -11,7 +11,7 @@ from twisted.internet.defer import Deferred
 
 from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.mailbox_cleanup import clean_up
-from penncloud.services.mail.search import index, searcher, segments
+from penncloud.services.mail.search import index, places, searcher, segments
 from penncloud.services.mail.search.query import BadQuery, parse_query
 from penncloud.store.table import Conflict, Page, Unavailable
 from tests.services.mail_world import MailWorld
@@ -234,6 +234,26 @@ class MailSearchTests(SearchCase):
         await self.index.update()
         self.assertEqual(await self.find("anna"), ["new", "old"])
 
+    async def test_index_with_another_format_is_built_again(self) -> None:
+        await self.deliver(message("one"))
+        await self.index.update()
+        self.patch(index, "_FORMAT", index._FORMAT + 1)
+        self.assertEqual((await self.index.read_state())[1].segments, [])
+        self.assertEqual(await self.find("anna"), ["one"])
+
+    async def test_places_of_messages_near_and_far_from_each_other(self) -> None:
+        self.patch(places, "SINGLE_LOOKUPS", 5)
+        await self.deliver_many(40)
+        await self.box.copy("inbox", range(1, 41, 3), "archive")
+        expected: dict[str, list[tuple[str, int]]] = {}
+        for folder_id in ("archive", "inbox"):
+            async for uid, entry in self.box.entries(folder_id):
+                expected.setdefault(entry.id, []).append((folder_id, uid))
+        ids = sorted(expected)
+        for wanted in (ids, ids[::6], ids[:7] + ids[-1:], ids[:2], []):
+            found = await places.find_places(self.box, {*wanted, "0", "z"})
+            self.assertEqual(found, {each: expected[each] for each in wanted})
+
     # -- segments --------------------------------------------------------------------------------
 
     def use_small_cells(self) -> None:
@@ -249,7 +269,7 @@ class MailSearchTests(SearchCase):
         for n in range(40):
             await self.deliver(message(f"number {n}", f"word{n % 3}"))
             await self.index.update()
-        ids = {col.split(b"/")[1] for col in self.world.table.columns(INDEX) if b"/" in col}
+        ids = {col.split(b"/")[1] for col in self.world.table.columns(INDEX) if b"segment/" in col}
         self.assertLessEqual(len(ids), 8)
         self.assertEqual(len(await self.find("number")), 40)
         expected = [f"number {n}" for n in reversed(range(40)) if n % 3 == 1]
@@ -339,7 +359,7 @@ class MailSearchTests(SearchCase):
         await self.index.update()
         state = self.world.table.rows()[INDEX][b"2-state"][1]
         for column in self.world.table.columns(INDEX):
-            self.assertIn(column.split(b"/")[1] if b"/" in column else b"", state)
+            self.assertIn(column.split(b"/")[1] if b"segment/" in column else b"", state)
 
     async def test_segment_that_the_cleanup_has_deleted(self) -> None:
         """A slow indexer cannot publish a segment that the cleanup has deleted."""
@@ -356,3 +376,4 @@ class LargeMailboxTests(MailSearchTests):
     def setUp(self) -> None:
         super().setUp()
         self.patch(searcher, "_FEW", -1)
+        self.patch(searcher, "isqrt", lambda _: -1)

@@ -92,12 +92,15 @@ _ROWS: Final = (
     _MAILBOX,
     RowKind(
         "mail-index/{owner}",
-        "The search index of a mailbox, which can be created again from the messages.",
+        "The search index and the listings of a mailbox, which can be created again from the messages.",
         {
             "2-state": "the published segments and the indexed messages, `IndexState` as JSON",
             "2-segment/ID/documents/NUMBER": "up to 1,000 messages of a segment, from NUMBER on",
             "2-segment/ID/terms/TERM": "a block of terms from TERM on, each with its messages",
-            "flags": "UIDs of the unread, starred and answered messages of each folder",
+            "2-segment/ID/words/TERM": "the terms of that block without their messages",
+            "listing": "the modification sequence of each folder when the listings were last stored",
+            "listing/FOLDER": "the UIDs, flags and total size of a folder's messages",
+            "flags": "version 0.3: UIDs of the unread, starred and answered messages",
             "state": "version 0.3: like `2-state`, with other terms",
             "segment/ID/PART": "version 0.3: like `2-segment`, with other terms",
         },

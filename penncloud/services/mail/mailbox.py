@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from typing import Final
 
@@ -31,6 +31,7 @@ from penncloud.services.mail.mailbox_cells import (
     decode_message,
     delete_message,
     flags_of,
+    message_size,
     mid_column,
     released_column,
     uid_of,
@@ -115,7 +116,7 @@ class Mailbox(MailboxReader):
             *add_to_used(new_entry.summary.size - freed),
         ]
         if deleted:
-            operations.append(_log(Change(folder_id, self.row.now(), deleted=list(deleted))))
+            operations.append(self._log_removal(folder_id, deleted))
         try:
             result = await self.row.change(operations)
         except Conflict:
@@ -216,7 +217,7 @@ class Mailbox(MailboxReader):
         cells = await self._selected(folder_id, uids)
         now = self.row.now()
         moved_by = (operation, folder_id) if operation else None
-        size = 0
+        moved: dict[int, Entry] = {}
         for cell in cells:
             flags, entry = decode_message(cell)
             if is_copy:
@@ -227,16 +228,16 @@ class Mailbox(MailboxReader):
             operations += add_message(target, moved_entry, flags)
             if JUNK in (folder_id, target) and target not in (folder_id, TRASH):
                 operations.append(self.training.put(entry.id, is_spam=target == JUNK))
-            size += entry.size
+            moved[uid_of(cell)] = entry
         if not cells:
             return {}
-        moved, unread = list(map(uid_of, cells)), _unread(cells)
+        unread = _unread(cells)
         operations += change_counters(target, len(cells), unread)
         if is_copy:
-            operations += add_to_used(size)
+            operations += add_to_used(sum(entry.size for entry in moved.values()))
         else:
             operations += change_counters(folder_id, -len(cells), -unread)
-            operations.append(_log(Change(folder_id, now, deleted=moved, operation=operation)))
+            operations.append(self._log_removal(folder_id, moved, operation))
         sums = (await self.row.change(operations)).sums
         return dict(zip(moved, sums, strict=False))
 
@@ -258,7 +259,7 @@ class Mailbox(MailboxReader):
         operations += await stop_threading(self.row, folder_id, deleted)
         operations += change_counters(folder_id, -len(deleted), -_unread(cells))
         operations += add_to_used(-sum(entry.size for entry in deleted.values()))
-        operations.append(_log(Change(folder_id, self.row.now(), deleted=list(deleted))))
+        operations.append(self._log_removal(folder_id, deleted))
         await self.row.change(operations)
         return deleted
 
@@ -285,6 +286,12 @@ class Mailbox(MailboxReader):
             operations += delete_message(folder_id, cell, entry)
             operations.append(PutCell(released_column(entry.id, entry.reference), b""))
         return deleted, operations
+
+    def _log_removal(
+        self, folder_id: str, entries: Mapping[int, Entry], operation: str = ""
+    ) -> AppendCell:
+        sizes = list(map(message_size, entries.values()))
+        return _log(Change(folder_id, self.row.now(), [], list(entries), operation, sizes))
 
 
 def _log(change: Change) -> AppendCell:

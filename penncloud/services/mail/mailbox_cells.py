@@ -87,7 +87,8 @@ class ThreadedMessage(msgspec.Struct, frozen=True):
 class Change(msgspec.Struct, frozen=True):
     """UIDs of messages in a folder whose flags have changed, and of messages that were deleted or moved.
 
-    `operation` is the id of a `BulkChange`, which can be undone.
+    `operation` is the id of a `BulkChange`, which can be undone. `sizes` has the `message_size` of each
+    deleted message; servers of 0.3 leave it out.
     """
 
     folder: str
@@ -95,10 +96,21 @@ class Change(msgspec.Struct, frozen=True):
     changed: list[int] = []
     deleted: list[int] = []
     operation: str = ""
+    sizes: list[int] = []
 
 
 def mailbox_row(owner: str) -> bytes:
     return MAILBOX_ROWS + owner.encode()
+
+
+def index_row(owner: str) -> bytes:
+    """Return the row with all that can be computed again from a mailbox."""
+    return b"mail-index/" + owner.encode()
+
+
+def message_size(entry: Entry) -> int:
+    """Return the size of a message as it is read."""
+    return len(added_fields(entry)) + entry.size
 
 
 def added_fields(entry: Entry) -> bytes:

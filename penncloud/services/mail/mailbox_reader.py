@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Final
 
 import msgspec
-from attrs import frozen
+from attrs import field, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import chunks, paced
-from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.folders import INBOX, Folder, find_folder
 from penncloud.services.mail.mailbox_cells import (
     CHANGE,
@@ -53,8 +52,8 @@ _FLAGS_BYTES: Final = 100
 FIRST_FLAGS_PAGE: Final = 20
 # Unread messages are searched among the newest ones.
 _PAGES_SEARCHED_FOR_UNREAD: Final = 10
-# If a smaller share of a range of UIDs is needed, cells are read one by one.
-_SPARSE: Final = 1 / 10
+# If a smaller share of a range of UIDs is needed, only their cells are read.
+_SPARSE: Final = 1 / 2
 
 
 @frozen
@@ -118,13 +117,14 @@ class MailboxMessage:
 class Changes:
     """Changes of a folder after a modification sequence, up to `modseq`.
 
-    `is_complete` is false if a part of the changes is no longer known.
+    `is_complete` is false if a part of the changes is no longer known. `sizes`: see `Change`.
     """
 
     changed: frozenset[int]
     deleted: frozenset[int]
     modseq: int
     is_complete: bool
+    sizes: Mapping[int, int] = field(factory=dict)
 
 
 class NoSuchEntry(PennCloudError):
@@ -336,11 +336,6 @@ class MailboxReader:
                 return None
         return found
 
-    async def copies(self, folder_id: str, message_id: str) -> list[int]:
-        """Return the UIDs in a folder of the message with this id in `bodies`."""
-        cells = self.row.cells(at_prefix(message_id))
-        return [uid_of(cell) async for cell in cells if _folder_of(cell) == folder_id]
-
     async def flags_of(self, folder_id: str, uids: Iterable[int]) -> list[MessageFlags]:
         """Return the flags of those of the messages that exist, in the order of their UIDs."""
         return [each async for each in self.stream_flags(folder_id, uids)]
@@ -372,6 +367,14 @@ class MailboxReader:
                 flags, entry = decode_message(cell)
                 yield MessageFlags(uid_of(cell), flags, cell.version), entry
 
+    async def messages_after(
+        self, folder_id: str, uid: int
+    ) -> AsyncIterator[tuple[MessageFlags, Entry]]:
+        """Yield flags and entries of the messages with greater UIDs, in their order."""
+        async for cell in self._cells(folder_id, uid + 1, MAX_UID):
+            flags, entry = decode_message(cell)
+            yield MessageFlags(uid_of(cell), flags, cell.version), entry
+
     def _cells(
         self, folder_id: str, first: int, last: int, max_value: int | None = None
     ) -> AsyncIterator[Cell]:
@@ -385,7 +388,8 @@ class MailboxReader:
         if not uids:
             return []
         if len(uids) < (uids[-1] - uids[0]) * _SPARSE:
-            cells = await gather(self.row.get(message_column(folder_id, uid)) for uid in uids)
+            columns = [message_column(folder_id, uid) for uid in uids]
+            cells = await self._table.get_many(self.row.key, columns, max_value=max_value)
             return [cell for cell in cells if cell is not None]
         wanted = frozenset(uids)
         found = self._cells(folder_id, uids[0], uids[-1], max_value)
@@ -428,6 +432,7 @@ class MailboxReader:
         """
         changed: set[int] = set()
         deleted: set[int] = set()
+        sizes: dict[int, int] = {}
         latest, count = since, 0
         async for cell in scan_all(
             self._table, self.row.key, CHANGE, start=appended_column(CHANGE, since + 1)
@@ -440,6 +445,7 @@ class MailboxReader:
             if change.folder == folder_id:
                 changed.update(change.changed)
                 deleted.update(change.deleted)
+                sizes.update(zip(change.deleted, change.sizes, strict=False))
         # Read this last, because the cleanup may delete changes during the scan.
         start = await self.row.get(CHANGE_START)
         last_deleted = 0 if start is None else int(start.value)
@@ -448,6 +454,7 @@ class MailboxReader:
             frozenset(deleted),
             modseq=max(latest, last_deleted),
             is_complete=last_deleted <= since,
+            sizes=sizes,
         )
 
     async def changes_by(self, operation: str, since: int) -> list[tuple[int, Change]]:

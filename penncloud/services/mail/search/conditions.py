@@ -6,7 +6,7 @@ A condition is evaluated with what is known about a message so far. The result i
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
-from typing import Final, Literal
+from typing import Any, Final, Literal
 
 from attrs import define, frozen
 
@@ -61,7 +61,7 @@ class InFolder:
 
 @frozen
 class InState:
-    """The message is in a state of `flags.STATES`."""
+    """The message is in a state of `flags.read_flags`."""
 
     state: str
 
@@ -138,6 +138,35 @@ class Hits:
 
     certain: Set[int]
     possible: Set[int]
+
+
+class Everything(Set[int]):
+    """The numbers of all messages in a segment. Most conditions never make them one by one."""
+
+    def __init__(self, count: int) -> None:
+        self._numbers = range(count)
+
+    def __contains__(self, number: object) -> bool:
+        return number in self._numbers
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._numbers)
+
+    def __len__(self) -> int:
+        return len(self._numbers)
+
+    def __and__(self, other: Set[Any]) -> Set[int]:
+        return other
+
+    def __or__(self, other: Set[Any]) -> Set[Any]:
+        return self
+
+    def __sub__(self, other: Set[Any]) -> Set[int]:
+        if other is self:
+            return frozenset()
+        return set(self._numbers).difference(other) if other else self
+
+    __rand__, __ror__ = __and__, __or__
 
 
 def lookup_of(condition: Indexed) -> Lookup:

@@ -19,7 +19,8 @@ from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.search.index import MailIndex
-from penncloud.services.mail.search.segments import DOCUMENTS_PER_CELL, Segment, unpack
+from penncloud.services.mail.search.places import find_uids
+from penncloud.services.mail.search.segments import Segment, unpack
 from penncloud.services.mail.search.terms import HAS_MORE, only
 from penncloud.services.mail.search.words import MAX_WORD_CHARS, indexed_words
 from penncloud.store.table import Conflict
@@ -29,7 +30,7 @@ _IN_BRACKETS: Final = re.compile(r"<([!-;=?-~]{1,1000})>")
 # Further words are looked up until a segment has only few messages with all of them.
 _MAX_WORDS: Final = 4
 _FEW_HITS: Final = 4
-# Each message takes a read.
+# With more, the words are too frequent to tell much.
 _MAX_HITS: Final = 100
 
 
@@ -57,12 +58,13 @@ async def find_in_field(
     numbers = await gather(_find(index, environment, each, words) for each in state.segments)
     if sum(map(len, numbers)) > _MAX_HITS:
         return None
-    ids = await gather(_ids(index, *each) for each in zip(state.segments, numbers, strict=True))
+    ids = await gather(map(index.segments.ids, state.segments, numbers))
     # If a segment was merged meanwhile, some of its terms may have been missing.
     if not set(state.segments) <= set((await index.read_state())[1].segments):
         raise Conflict(0, None)
-    uids = await gather(mailbox.copies(folder_id, each) for each in set(chain(*ids)))
-    return FieldHits(list(chain(*uids)), [(0, progress.first - 1), (progress.last + 1, MAX_UID)])
+    distinct = {id_ for each in ids for id_ in each.values()}
+    uids = await find_uids(mailbox, folder_id, distinct)
+    return FieldHits(uids, [(0, progress.first - 1), (progress.last + 1, MAX_UID)])
 
 
 def _whole_words(text: str) -> list[str]:
@@ -96,11 +98,3 @@ def _numbers(blocks: set[bytes], terms: Sequence[str]) -> set[int]:
         for term in postings.keys() & terms:
             found.update(accumulate(msgspec.msgpack.decode(postings[term], type=list[int])))
     return found
-
-
-async def _ids(index: MailIndex, segment: Segment, numbers: set[int]) -> list[str]:
-    ids: list[str] = []
-    for start in {number - number % DOCUMENTS_PER_CELL for number in numbers}:
-        documents = await index.segments.documents(segment, start)
-        ids += [id_ for number, (_, id_) in enumerate(documents, start) if number in numbers]
-    return ids

@@ -14,19 +14,21 @@ segments that are never published are deleted by a later update.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import chain
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
+from itertools import chain, groupby
 from typing import Final, TypeVar
 
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.mail.bodies import Bodies
+from penncloud.services.mail.listings import delete_listings, store_listings
 from penncloud.services.mail.mailbox_cells import (
     Entry,
-    at_prefix,
     decode_message,
+    index_row,
     message_column,
     message_prefix,
     uid_of,
@@ -35,21 +37,22 @@ from penncloud.services.mail.mailbox_reader import (
     FolderStatus,
     MailboxReader,
 )
-from penncloud.services.mail.search.flags import read_flags
+from penncloud.services.mail.search.places import SINGLE_LOOKUPS, find_places
 from penncloud.services.mail.search.segments import (
+    ONLY_PATH,
     SEGMENTS,
     Document,
     Postings,
     Segment,
     SegmentReader,
     SegmentWriter,
-    decode_terms,
     encode_documents,
     encode_terms,
     merge_terms,
     segment_prefix,
+    unpack,
 )
-from penncloud.services.mail.search.terms import TermRange, terms_of
+from penncloud.services.mail.search.terms import TermRange, id_term, path_terms, terms_of
 from penncloud.store.table import (
     Conflict,
     DeleteCell,
@@ -57,7 +60,6 @@ from penncloud.store.table import (
     PutCell,
     delete_all,
     prefix_stop,
-    scan_all,
 )
 
 # Messages that are added at once, and segments that one update adds.
@@ -82,12 +84,15 @@ _MAX_GARBAGE: Final = 1.25
 # Unpublished segments are deleted after this time.
 _ABANDONED_S: Final = 3600.0
 
-# If more messages are looked up, reading a range of cells is faster.
-_SINGLE_LOOKUPS: Final = 200
-_MAX_COPIES: Final = 20
+# Characters of a term `id` that tell its time to some days, and ranges of such terms that are looked up.
+_DAYS_CHARS: Final = len("id:") + 4
+_MAX_ID_RANGES: Final = 8
 
+# An index with another number counts as empty, so it is built again.
+_FORMAT: Final = 1
 _STATE: Final = b"2-state"
 _OLD_STATE: Final = b"state"
+_OLD_FLAGS: Final = b"flags"
 _OLD_SEGMENTS: Final = b"segment/"
 
 _T = TypeVar("_T")
@@ -108,6 +113,7 @@ class Progress(msgspec.Struct, frozen=True):
 class IndexState(msgspec.Struct, frozen=True):
     segments: list[Segment] = []
     folders: dict[str, Progress] = {}
+    format: int = 0
 
 
 class MailIndex:
@@ -118,15 +124,16 @@ class MailIndex:
         self._environment = mailbox.row.environment
         self._mailbox = mailbox
         self._bodies = bodies
-        self.row = b"mail-index/" + mailbox.name.encode()
-        self.segments = SegmentReader(self._table, self.row)
+        self.row = index_row(mailbox.name)
+        self.segments = SegmentReader(self._table, self._environment, self.row)
 
     async def read_state(self) -> tuple[int, IndexState]:
         """Return the version of the state, and the state."""
         cell = await self._table.get(self.row, _STATE)
         if cell is None:
             return 0, IndexState()
-        return cell.version, msgspec.json.decode(cell.value, type=IndexState)
+        state = msgspec.json.decode(cell.value, type=IndexState)
+        return cell.version, state if state.format == _FORMAT else IndexState()
 
     async def progress(self, state: IndexState, folder_id: str) -> Progress:
         """Return which messages of a folder are in the index. Raises NoSuchFolder."""
@@ -161,10 +168,9 @@ class MailIndex:
         )
         if progress == state.folders:
             return has_more
-        for known in await self._known(state, entries):
-            del entries[known]
+        documents = _new_documents(entries.values(), await self._known(state, entries))
         writer = SegmentWriter(self._table, self.row)
-        segments = [*state.segments, *await self._write(writer, entries.values())]
+        segments = [*state.segments, *await self._write(writer, documents)]
         try:
             await writer.publish(*_put_state(version, IndexState(segments, progress)))
         except Conflict:
@@ -184,7 +190,7 @@ class MailIndex:
         if last >= status.last_uid or len(entries) >= at_most:
             return
         async for uid, entry in self._mailbox.entries(folder_id, last + 1, status.last_uid):
-            entries[entry.id] = entry
+            entries[id_term(entry)] = entry
             last = uid
             if len(entries) >= at_most:
                 break
@@ -211,40 +217,48 @@ class MailIndex:
             limit=count,
             reverse=True,
         )
-        entries.update((entry.id, entry) for _, entry in map(decode_message, page.cells))
+        entries.update((id_term(entry), entry) for _, entry in map(decode_message, page.cells))
         first = uid_of(page.cells[-1]) if page.more else 1
         progress[folder_id] = msgspec.structs.replace(progress[folder_id], first=first)
 
-    async def _known(self, state: IndexState, ids: Collection[str]) -> set[str]:
-        """Return those of the messages that are in the index, because they were moved or copied."""
-        if not ids:
-            return set()
-        terms = TermRange(f"id:{min(ids)}", f"id:{max(ids)}\0")
-        blocks = await gather(self.segments.read_terms(each, terms) for each in state.segments)
+    async def _known(self, state: IndexState, id_terms: Collection[str]) -> set[str]:
+        """Return terms `id` of the index, among them all for these messages. They were moved or copied."""
+        # Ids begin with their time. One range from an old message to a new one would be most of the index.
+        groups = [[*each] for _, each in groupby(sorted(id_terms), lambda term: term[:_DAYS_CHARS])]
+        if len(groups) > _MAX_ID_RANGES:
+            groups = [[groups[0][0], groups[-1][-1]]]
+        ranges = [TermRange(each[0].split()[0], each[-1].split()[0] + "!") for each in groups]
+        found = await gather(self.segments.read_ranges(each, ranges) for each in state.segments)
+        ids = {each.split()[0] for each in id_terms}
 
         def find() -> set[str]:
-            known = {term for each in blocks for term, _ in decode_terms(each, terms)}
-            return {each for each in ids if f"id:{each}" in known}
+            blocks = {block for each in found for block in chain(*each.values())}
+            terms = chain.from_iterable(unpack(each, dict[str, msgspec.Raw]) for each in blocks)
+            return {each for each in terms if each.partition(" ")[0] in ids}
 
         return await self._environment.run_in_thread(find)
 
-    async def _write(self, writer: SegmentWriter, entries: Iterable[Entry]) -> list[Segment]:
+    async def _write(
+        self, writer: SegmentWriter, new: Mapping[Document, list[Entry]]
+    ) -> list[Segment]:
         """Write segments with these messages: one, unless they have very many words."""
-        ordered = sorted(entries, key=document_of, reverse=True)
+        ordered = sorted(new, reverse=True)
         segments: list[Segment] = []
         documents: list[Document] = []
-        postings: Postings = {}
+        postings: Postings = defaultdict(list)
         run_in_thread = self._environment.run_in_thread
-        for batch in in_batches(ordered, lambda entry: entry.size):
-            messages = await gather(self.read(each.id) for each in batch)
-            await run_in_thread(_add_terms, postings, len(documents), batch, messages)
-            documents += map(document_of, batch)
+        batches = in_batches(ordered, lambda each: new[each][0].size)
+        async for batch in paced(self._environment, batches):
+            messages = await gather(self.read(id_) for _, id_ in batch)
+            terms = map(_terms, batch, map(new.__getitem__, batch), messages)
+            await run_in_thread(_add_terms, postings, len(documents), terms)
+            documents += batch
             if len(postings) > _MAX_NEW_TERMS or batch[-1] is ordered[-1]:
                 segment = Segment(self._new_id(), len(documents))
                 await writer.add(encode_documents(segment.id, documents))
                 await writer.add(await run_in_thread(encode_terms, segment.id, postings))
                 segments.append(segment)
-                documents, postings = [], {}
+                documents, postings = [], defaultdict(list)
         return segments
 
     async def read(self, message_id: str) -> bytes:
@@ -263,13 +277,16 @@ class MailIndex:
     # -- maintenance -----------------------------------------------------------------------------
 
     async def update(self) -> bool:
-        """Add some messages, merge segments, and delete what is unused. Return whether more are to add."""
+        """Store the listings, add some messages, merge segments, and delete what is unused.
+
+        Return whether more messages are to add.
+        """
+        await store_listings(self._mailbox)
         for _ in range(_SEGMENTS_PER_UPDATE):
             has_more = await self.add_new(_NEW_PER_SEGMENT)
             await self._merge_small()
             if not has_more:
                 break
-        await read_flags(self.row, self._mailbox, await self._mailbox.folders())
         await self._remove_deleted_messages()
         await self._delete_abandoned()
         return has_more
@@ -281,7 +298,8 @@ class MailIndex:
         await self._delete_segments(old.segments)
         while await self.add_new(_NEW_PER_SEGMENT):
             await self._merge_small()
-        await read_flags(self.row, self._mailbox, await self._mailbox.folders())
+        await delete_listings(self._mailbox)
+        await store_listings(self._mailbox)
         _, state = await self.read_state()
         return sum(each.documents for each in state.segments)
 
@@ -338,8 +356,8 @@ class MailIndex:
         existing = set(await find_places(self._mailbox, ids))
         # Look up the others one by one, because the scan may have missed messages that were just moved.
         missing = [each for each in ids if each not in existing]
-        for start in range(0, len(missing), _SINGLE_LOOKUPS):
-            existing.update(await find_places(self._mailbox, missing[start:][:_SINGLE_LOOKUPS]))
+        for start in range(0, len(missing), SINGLE_LOOKUPS):
+            existing.update(await find_places(self._mailbox, missing[start:][:SINGLE_LOOKUPS]))
         return existing
 
     @retry_on_conflict
@@ -387,6 +405,7 @@ class MailIndex:
     async def delete_old_version(self) -> None:
         """Delete the index of version 1, when no server of 0.3 is left."""
         await self._table.delete(self.row, _OLD_STATE)
+        await self._table.delete(self.row, _OLD_FLAGS)
         await delete_all(self._table, self.row, _OLD_SEGMENTS, prefix_stop(_OLD_SEGMENTS))
 
 
@@ -405,39 +424,36 @@ def in_batches(messages: Iterable[_T], size_of: Callable[[_T], int]) -> Iterator
         yield batch
 
 
-async def find_places(
-    mailbox: MailboxReader, ids: Collection[str]
-) -> Mapping[str, list[tuple[str, int]]]:
-    """Return the folders and UIDs of those of the messages that are in a user's mailbox."""
-    table, row = mailbox.row.table, mailbox.row.key
-    if len(ids) > _SINGLE_LOOKUPS:
-        start, stop = at_prefix(min(ids)), prefix_stop(at_prefix(max(ids)))
-        cells = [cell async for cell in scan_all(table, row, start=start, stop=stop)]
-    else:
-        pages = await gather(
-            table.scan(row, each, prefix_stop(each), limit=_MAX_COPIES)
-            for each in map(at_prefix, ids)
-        )
-        cells = [cell for page in pages for cell in page.cells]
-    found: dict[str, list[tuple[str, int]]] = defaultdict(list)
-    for cell in cells:
-        _, id_, _, folder_id, uid = cell.col.decode().split("/")
-        if id_ in ids:
-            found[id_].append((folder_id, int(uid, 16)))
-    return found
-
-
 def document_of(entry: Entry) -> Document:
     return int(entry.date), entry.id
 
 
-def _add_terms(
-    postings: Postings, start: int, entries: Sequence[Entry], messages: Sequence[bytes]
-) -> None:
+def _new_documents(entries: Iterable[Entry], known: Set[str]) -> dict[Document, list[Entry]]:
+    """Return the copies of each message that has to be added. `known` has the `id_term` of indexed ones."""
+    known_ids = {each.removeprefix("id:").split()[0] for each in known}
+    by_id: dict[str, list[Entry]] = defaultdict(list)
+    for entry in entries:
+        if entry.id not in known_ids or (
+            entry.return_path is not None and id_term(entry) not in known
+        ):
+            by_id[entry.id].append(entry)
+    return {
+        (ONLY_PATH, id_) if id_ in known_ids else document_of(copies[0]): copies
+        for id_, copies in by_id.items()
+    }
+
+
+def _terms(document: Document, copies: Sequence[Entry], message: bytes) -> set[str]:
+    first = path_terms(copies[0]) if document[0] == ONLY_PATH else terms_of(copies[0], message)
+    first.update(*map(path_terms, copies[1:]))
+    return first
+
+
+def _add_terms(postings: Postings, start: int, messages: Iterable[set[str]]) -> None:
     """Add the terms of messages, whose numbers begin with `start`."""
-    for number, (entry, message) in enumerate(zip(entries, messages, strict=True), start):
-        for term in terms_of(entry, message):
-            postings.setdefault(term, []).append(number)
+    for number, terms in enumerate(messages, start):
+        for term in terms:
+            postings[term].append(number)
 
 
 def _progress(state: IndexState, status: FolderStatus) -> Progress:
@@ -452,7 +468,8 @@ def _progress(state: IndexState, status: FolderStatus) -> Progress:
 
 
 def _put_state(version: int, state: IndexState) -> tuple[IfVersion, PutCell]:
-    return IfVersion(_STATE, version), PutCell(_STATE, msgspec.json.encode(state))
+    value = msgspec.json.encode(msgspec.structs.replace(state, format=_FORMAT))
+    return IfVersion(_STATE, version), PutCell(_STATE, value)
 
 
 def _segments_to_merge(segments: Sequence[Segment]) -> list[Segment]:

@@ -8,21 +8,25 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from itertools import chain
+from math import isqrt
 from typing import Final
 
 from attrs import define, field, frozen
 
+from penncloud.platform.long_work import Pace
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.folding import fold
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import DRAFTS, JUNK, SEPARATOR, TRASH
+from penncloud.services.mail.mailbox_cells import Entry
 from penncloud.services.mail.mailbox_reader import FolderStatus, MailboxMessage, MailboxReader
 from penncloud.services.mail.search.conditions import (
     Condition,
     Contains,
+    Everything,
     Facts,
     Hits,
     Indexed,
@@ -36,16 +40,19 @@ from penncloud.services.mail.search.conditions import (
     simple_conditions,
 )
 from penncloud.services.mail.search.flags import FolderFlags, read_flags
-from penncloud.services.mail.search.index import MailIndex, find_places, in_batches
+from penncloud.services.mail.search.index import MailIndex, document_of, in_batches
+from penncloud.services.mail.search.places import find_places
 from penncloud.services.mail.search.query import BadQuery, Query
 from penncloud.services.mail.search.segments import (
     DOCUMENTS_PER_CELL,
+    ONLY_PATH,
     Document,
     Segment,
     decode_terms,
 )
 from penncloud.services.mail.search.terms import HAS_MORE, TermRange, only
 from penncloud.services.mail.search.texts import read_texts
+from penncloud.services.mail.uid_arrays import contains
 from penncloud.store.table import Conflict
 
 # If so few messages have the right folder and flags, only they are examined.
@@ -99,18 +106,14 @@ class MailSearch:
         folders = await self._mailbox.folders()
         flags: Mapping[str, FolderFlags] = {}
         if any(isinstance(each, InState) for each, _ in simple_conditions(condition)):
-            flags = await read_flags(self._index.row, self._mailbox, folders)
+            flags = await read_flags(self._mailbox, folders)
         selection = _select(condition, folders, flags)
-        matches = await gather(self._look_up(each, condition) for each in state.segments)
-        few = await self._few_ids(condition, selection)
         page = _Page(condition, selection, limit)
         batch: list[_Candidate] = []
         batch_size = limit + 1
-        async with aclosing(self._newest_first(matches if few != set() else [])) as candidates:
+        async with aclosing(self._newest_first(state.segments, page)) as candidates:
             async for each in candidates:
-                if (before is None or each.document < before) and (
-                    few is None or each.document[1] in few
-                ):
+                if before is None or each.document < before:
                     batch.append(each)
                 if len(batch) == batch_size:
                     await self._examine(batch, page)
@@ -140,12 +143,28 @@ class MailSearch:
         blocks = await self._index.segments.read_ranges(segment, ranges)
         return await self._environment.run_in_thread(_match, segment, condition, lookups, blocks)
 
-    async def _newest_first(self, matches: Sequence[_Matches]) -> AsyncGenerator[_Candidate, None]:
+    async def _newest_first(
+        self, segments: Sequence[Segment], page: _Page
+    ) -> AsyncGenerator[_Candidate, None]:
+        """Yield the messages that may match."""
+        condition, pace = page.condition, Pace(self._environment)
+        needs_index = any(isinstance(each, Indexed) for each, _ in simple_conditions(condition))
+        # With this many, reading them takes as long as finding a page of them among all messages.
+        balance = 0 if needs_index else isqrt(page.limit * sum(each.documents for each in segments))
+        few = await self._few(condition, page.selection, max(_FEW, balance))
+        if few is not None and not (few and needs_index):
+            for document in sorted(few.values(), reverse=True):
+                yield _Candidate(document, 0, {})
+            return
+        matches = await gather(self._look_up(each, condition) for each in segments)
         streams = [self._candidates(each) for each in matches if each.numbers]
         newest = dict(zip(streams, await gather(map(_first, streams)), strict=True))
         while newest:
+            await pace.step()
             stream = max(newest, key=lambda each: newest[each].document)
-            yield newest[stream]
+            date, id_ = newest[stream].document
+            if date != ONLY_PATH and (few is None or id_ in few):
+                yield newest[stream]
             try:
                 newest[stream] = await anext(stream)
             except StopAsyncIteration:
@@ -161,18 +180,22 @@ class MailSearch:
 
     # -- the mailbox -----------------------------------------------------------------------------
 
-    async def _few_ids(self, condition: Condition, selection: _Selection) -> set[str] | None:
-        """Return the ids of the messages in a folder or state that is required, or None if there are many."""
+    async def _few(
+        self, condition: Condition, selection: _Selection, at_most: int
+    ) -> dict[str, Document] | None:
+        """Return the messages in a folder or state that is required by id, or None if there are many."""
+        mailbox = self._mailbox
         for each in required(condition):
             if isinstance(each, InState):
-                uids = {id_: selection.flags[id_].uids[each.state] for id_ in selection.searched}
-                if sum(map(len, uids.values())) <= _FEW:
-                    return {found.entry.id for found in await self._read_entries(uids)}
+                uids = {id_: selection.flags[id_][each.state] for id_ in selection.searched}
+                if sum(map(len, uids.values())) <= at_most:
+                    return _by_id(found.entry for found in await self._read_entries(uids))
             elif isinstance(each, InFolder):
                 folders = selection.named[each.name]
-                if sum(status.messages for status in folders.values()) <= _FEW:
-                    pages = await gather(self._mailbox.page(id_, limit=_FEW) for id_ in folders)
-                    return {found.entry.id for page, _ in pages for found in page}
+                if sum(status.messages for status in folders.values()) <= at_most:
+                    return _by_id(
+                        [entry for id_ in folders async for _, entry in mailbox.entries(id_)]
+                    )
         return None
 
     async def _examine(self, batch: Sequence[_Candidate], page: _Page) -> None:
@@ -268,8 +291,8 @@ class _Selection:
         names = [name for name, ids in self.named.items() if any(id_ in ids for id_, _ in places)]
         found = {}
         for folder_id, uid in sorted(places, key=lambda each: each[0] not in self.preferred):
-            uids = self.flags[folder_id].uids if self.flags else {}
-            states = [state for state in uids if uid in uids[state]]
+            uids = self.flags[folder_id] if self.flags else {}
+            states = [state for state in uids if contains(uids[state], uid)]
             found[folder_id, uid] = Facts(candidate.number, candidate.hits, names, states)
         return found
 
@@ -308,8 +331,14 @@ def _match(
         found = set.intersection(*groups)
         incomplete = numbers[only(HAS_MORE)] if isinstance(each, Contains) else set()
         hits[each] = Hits(found if lookup.is_exact else set(), found | incomplete)
-    possible = combine(condition, hits, set(range(segment.documents))).possible
-    return _Matches(segment, sorted(possible), hits)
+    everything = Everything(segment.documents)
+    possible = combine(condition, hits, everything).possible
+    ordered = range(segment.documents) if possible is everything else sorted(possible)
+    return _Matches(segment, ordered, hits)
+
+
+def _by_id(entries: Iterable[Entry]) -> dict[str, Document]:
+    return {each.id: document_of(each) for each in entries}
 
 
 def _add_entries(

@@ -2,21 +2,26 @@
 
 A segment covers some messages and is never changed. Its messages are numbered from 0, newest first.
 Numbers are stored as differences, which mostly take one byte. All values are compressed MessagePack.
+
+Terms are stored in blocks. Each block has a second cell with only its terms, for searches within words.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import accumulate, chain
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from itertools import accumulate, chain, groupby
 from operator import sub
 from typing import Any, Final
 
 import msgspec
 import zstandard
 
+from penncloud.platform.environment import Environment
+from penncloud.platform.long_work import Pace
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.search.terms import TermRange
 from penncloud.store.table import (
+    Cell,
     Conflict,
     IfVersion,
     PutCell,
@@ -34,10 +39,14 @@ _BLOCK_BYTES: Final = 48 * 1024
 # Cells and bytes that one mutation writes.
 _CELLS_PER_WRITE: Final = 200
 _BYTES_PER_WRITE: Final = 1024 * 1024
+_TERMS: Final = b"terms/"
+_WORDS: Final = b"words/"
 
 # Date in Unix seconds, and id of the message.
 Document = tuple[int, str]
 Postings = dict[str, list[int]]
+# The date of a document that only adds the Return-Path of another copy of a message.
+ONLY_PATH: Final = -(2**62)
 
 
 class Segment(msgspec.Struct, frozen=True):
@@ -67,7 +76,9 @@ def encode_terms(segment_id: str, postings: Mapping[str, list[int]]) -> list[Put
 
     def finish() -> None:
         if block:
-            cells.append(PutCell(_terms_column(segment_id, next(iter(block))), pack(block)))
+            prefix, first = segment_prefix(segment_id), next(iter(block)).encode()
+            cells.append(PutCell(prefix + _TERMS + first, pack(block)))
+            cells.append(PutCell(prefix + _WORDS + first, pack("\n".join(block).encode())))
 
     for term in sorted(postings):
         numbers = postings[term]
@@ -112,8 +123,9 @@ def merge_terms(
 class SegmentReader:
     """Reads the segments of one index. A deleted segment has no terms, and reading its messages fails."""
 
-    def __init__(self, table: Table, row: bytes) -> None:
+    def __init__(self, table: Table, environment: Environment, row: bytes) -> None:
         self._table = table
+        self._environment = environment
         self._row = row
 
     async def documents(self, segment: Segment, start: int) -> list[Document]:
@@ -129,16 +141,43 @@ class SegmentReader:
         starts = range(0, segment.documents, DOCUMENTS_PER_CELL)
         return list(chain(*await gather(self.documents(segment, start) for start in starts)))
 
+    async def ids(self, segment: Segment, numbers: Set[int]) -> dict[int, str]:
+        """Return the ids of some messages by number. Raises Conflict if the segment is deleted."""
+        ids: dict[int, str] = {}
+        for cell, wanted in groupby(sorted(numbers), lambda number: number // DOCUMENTS_PER_CELL):
+            documents = await self.documents(segment, cell * DOCUMENTS_PER_CELL)
+            ids.update((number, documents[number % DOCUMENTS_PER_CELL][1]) for number in wanted)
+        return ids
+
     async def read_terms(self, segment: Segment, terms: TermRange) -> list[bytes]:
         """Return the blocks that contain the terms of a range. One term takes one read."""
-        prefix = segment_prefix(segment.id) + b"terms/"
+        cells = await self._cells(segment_prefix(segment.id) + _TERMS, terms)
+        return [cell.value for cell in cells]
+
+    async def read_with_words(
+        self, segment: Segment, words: Mapping[TermRange, Collection[str]]
+    ) -> list[bytes]:
+        """Return the blocks in which a term of a range may contain one of the words for this range."""
+        prefix = segment_prefix(segment.id)
+        ranges = await gather(self._cells(prefix + _WORDS, each) for each in words)
+        pace, columns = Pace(self._environment), set()
+        for cells, searched in zip(ranges, words.values(), strict=True):
+            for cell in cells:
+                terms = unpack(cell.value, bytes)
+                if any(each.encode() in terms for each in searched):
+                    columns.add(prefix + _TERMS + cell.col.removeprefix(prefix + _WORDS))
+                await pace.step()
+        return [each.value for each in await self._table.get_many(self._row, [*columns]) if each]
+
+    async def _cells(self, prefix: bytes, terms: TermRange) -> list[Cell]:
+        """Return the cells for a range of terms. Their columns end with their first term."""
         start, stop = after(prefix + terms.start.encode()), prefix + terms.stop.encode()
-        first = await self._table.scan(self._row, prefix, start, limit=1, reverse=True)
-        blocks = [cell.value for cell in first.cells]
+        cells = [*(await self._table.scan(self._row, prefix, start, limit=1, reverse=True)).cells]
         if start < stop:
-            found = scan_all(self._table, self._row, start=start, stop=stop)
-            blocks += [cell.value async for cell in found]
-        return blocks
+            cells += [
+                each async for each in scan_all(self._table, self._row, start=start, stop=stop)
+            ]
+        return cells
 
     async def read_ranges(
         self, segment: Segment, ranges: Collection[TermRange]
@@ -149,7 +188,7 @@ class SegmentReader:
 
     async def next_block(self, segment: Segment, start: str, count: int) -> str | None:
         """Return the first term of the block that is `count` blocks after `start`, or None at the end."""
-        prefix = segment_prefix(segment.id) + b"terms/"
+        prefix = segment_prefix(segment.id) + _TERMS
         page = await self._table.scan(
             self._row, after(prefix + start.encode()), prefix_stop(prefix), limit=count, max_value=1
         )
@@ -187,10 +226,6 @@ class SegmentWriter:
 
 def _documents_column(segment_id: str, start: int) -> bytes:
     return segment_prefix(segment_id) + b"documents/%08d" % start
-
-
-def _terms_column(segment_id: str, term: str) -> bytes:
-    return segment_prefix(segment_id) + b"terms/" + term.encode()
 
 
 def pack(value: object) -> bytes:

@@ -1,35 +1,40 @@
 """Finds messages that contain a text anywhere, also within words, as IMAP clients expect (RFC 9051, 6.4.4).
 
-The index has whole words. So all of its words are compared with the text, which takes longer than looking up
-one word, but much less time than reading the messages.
+The index has whole words. So the text is searched in the lists of all words of some fields, which are much
+shorter than the messages, and only the blocks with such a word are read.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from itertools import accumulate
-from typing import Final
+from collections.abc import Collection, Iterable, Mapping, Sequence, Set
+from itertools import accumulate, chain
+from typing import Final, NamedTuple
 
 import msgspec
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.segments import Segment, unpack
 from penncloud.services.mail.search.terms import HAS_MORE, beginning_with, only
 from penncloud.services.mail.search.words import MAX_PART_CHARS, searched_words
 from penncloud.store.table import Conflict
 
-# A folded text, and whether it may also be in the header sections.
-Text = tuple[str, bool]
-
-_BODY: Final = ("body",)
-_EVERYWHERE: Final = ("body", "head", "header")
 # Words of one text that are looked up. Reading the messages tells the rest.
 _MAX_WORDS: Final = 8
+# Checking one message takes about as long as decoding this many bytes of numbers.
+_BYTES_PER_CHECK: Final = 2000
 _decode_numbers: Final = msgspec.msgpack.Decoder(list[int]).decode
+
+
+class Text(NamedTuple):
+    """A folded text, and the fields of the index in which it may be, see `terms`."""
+
+    text: str
+    fields: tuple[str, ...]
 
 
 @frozen
@@ -48,9 +53,13 @@ class IndexedMessages:
     last: int
     matches: Mapping[Text, Matches]
 
-    def contains(self, uid: int, message_id: str, text: str, *, in_headers: bool) -> bool | None:
+    @property
+    def not_indexed(self) -> list[tuple[int, int]]:
+        return [(0, self.first - 1), (self.last + 1, MAX_UID)]
+
+    def contains(self, uid: int, message_id: str, text: Text) -> bool | None:
         """Return whether a message contains a text, or None if it has to be read."""
-        matches = self.matches.get((text, in_headers))
+        matches = self.matches.get(text)
         if matches is None or not self.first <= uid <= self.last or message_id in matches.possible:
             return None
         return message_id in matches.certain
@@ -63,19 +72,15 @@ async def find_texts(
     """Look up texts in the index. Return None if it cannot tell anything about the folder."""
     _, state = await index.read_state()
     progress = await index.progress(state, folder_id)
-    words = {each: _parts(each[0]) for each in texts if each[0].strip()}
+    words = {each: _parts(each.text) for each in texts if each.text.strip()}
     if progress.first > progress.last or not words:
         return None
-    found = await gather(_find(index, environment, each, words) for each in state.segments)
+    matches = {text: Matches(set(), set()) for text in words}
+    await gather(_find(index, environment, each, words, matches) for each in state.segments)
     # If a segment was merged meanwhile, some of its terms may have been missing.
     _, new_state = await index.read_state()
     if not set(state.segments) <= set(new_state.segments):
         raise Conflict(0, None)
-    matches = {text: Matches(set(), set()) for text in words}
-    for each in found:
-        for text, (certain, possible) in each.items():
-            matches[text].certain.update(certain)
-            matches[text].possible.update(possible)
     return IndexedMessages(progress.first, progress.last, matches)
 
 
@@ -86,49 +91,68 @@ def _parts(text: str) -> list[str]:
 
 
 async def _find(
-    index: MailIndex, environment: Environment, segment: Segment, words: Mapping[Text, list[str]]
-) -> dict[Text, tuple[list[str], list[str]]]:
-    """Return the ids of the messages in a segment that contain each text, and of others that may."""
-    fields = _EVERYWHERE if any(in_headers for _, in_headers in words) else _BODY
-    ranges = {only(HAS_MORE), *(beginning_with(f"{each}:") for each in fields)}
-    blocks = {
-        block
-        for each in (await index.segments.read_ranges(segment, ranges)).values()
-        for block in each
-    }
-    numbers = await environment.run_in_thread(_find_numbers, blocks, words)
-    if not any(certain or possible for certain, possible in numbers.values()):
-        return {}
-    ids = [id_ for _, id_ in await index.segments.all_documents(segment)]
-    return {
-        text: ([ids[each] for each in certain], [ids[each] for each in possible])
-        for text, (certain, possible) in numbers.items()
-    }
+    index: MailIndex,
+    environment: Environment,
+    segment: Segment,
+    words: Mapping[Text, list[str]],
+    matches: Mapping[Text, Matches],
+) -> None:
+    """Add the messages of a segment to `matches`."""
+    by_field: dict[str, set[str]] = defaultdict(set)
+    for text, parts in words.items():
+        for field in text.fields:
+            by_field[field].update(parts)
+    searched = {beginning_with(f"{field}:"): parts for field, parts in by_field.items()}
+    blocks = await index.segments.read_with_words(segment, {**searched, only(HAS_MORE): {HAS_MORE}})
+    if not blocks:
+        return
+    numbers = await environment.run_in_thread(_find_numbers, blocks, by_field, words)
+    ids = await index.segments.ids(segment, set[int]().union(*chain(*numbers.values())))
+    for text, (certain, possible) in numbers.items():
+        matches[text].certain.update(map(ids.__getitem__, certain))
+        matches[text].possible.update(map(ids.__getitem__, possible))
 
 
 def _find_numbers(
-    blocks: Iterable[bytes], words: Mapping[Text, Collection[str]]
+    blocks: Iterable[bytes], by_field: Mapping[str, Set[str]], words: Mapping[Text, Collection[str]]
 ) -> dict[Text, tuple[set[int], set[int]]]:
-    searched = {word for each in words.values() for word in each}
-    found: dict[tuple[str, str], set[int]] = defaultdict(set)  # by field and word
+    """Return the numbers of the messages that contain each text, and of others that may."""
+    searched = set[str]().union(*by_field.values())
+    found: dict[tuple[str, str], list[bytes]] = defaultdict(list)  # by field and word
     incomplete: set[int] = set()
     for block in blocks:
         # Most terms do not match, so their numbers are not decoded.
         terms = unpack(block, dict[str, msgspec.Raw])
         if HAS_MORE in terms:
-            incomplete.update(accumulate(_decode_numbers(terms[HAS_MORE])))
+            incomplete = _numbers([terms[HAS_MORE]])
         for word in searched:
             for term in [each for each in terms if word in each]:
                 field, _, value = term.partition(":")
-                if word in value:
-                    found[field, word].update(accumulate(_decode_numbers(terms[term])))
+                if word in value and word in by_field.get(field, ()):
+                    found[field, word].append(bytes(terms[term]))
     numbers = {}
-    for (text, in_headers), parts in words.items():
-        fields = _EVERYWHERE if in_headers else _BODY
-        matching = set.intersection(
-            *(set[int]().union(*(found[field, word] for field in fields)) for word in parts)
+    for text, parts in words.items():
+        matching = _with_all(
+            [each for field in text.fields for each in found[field, word]] for word in parts
         )
         # With several words, their order and the characters between them matter.
-        certain = matching if text in parts else set()
-        numbers[text, in_headers] = certain, (matching | incomplete) - certain
+        certain = matching if text.text in parts else set()
+        numbers[text] = certain, (matching | incomplete) - certain
     return numbers
+
+
+def _with_all(words: Iterable[Sequence[bytes]]) -> set[int]:
+    """Return the messages that may have all words. Each has the encoded numbers of its terms."""
+    rarest, *others = sorted(words, key=lambda terms: sum(map(len, terms)))
+    found = _numbers(rarest)
+    for terms in others:
+        if len(found) * _BYTES_PER_CHECK >= sum(map(len, terms)):
+            found &= _numbers(terms)
+    return found
+
+
+def _numbers(terms: Iterable[bytes]) -> set[int]:
+    found: set[int] = set()
+    for each in terms:
+        found.update(accumulate(_decode_numbers(each)))
+    return found

@@ -6,27 +6,39 @@ A term is a field and a word (see `words`), such as `subject:invoice`. The field
     from, to, cc, bcc, subject, filename
     head                    all fields of the previous line together
     header                  the rest of the header sections, with the names of the fields
+    address                 further words of from, to, cc and bcc once comments and quotes are removed
+    path                    the field Return-Path, which copies of a message need not share
     day                     when the message was received, in days since 1970
     size                    number of binary digits of its size
     has                     `has:attachment`, and `has:more` if the index lacks words of the message
-    id                      id of the message in `bodies`
+    id                      id of the message in `bodies`, and a digest of its Return-Path
 """
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterator, Mapping
 from typing import Final
 
 from attrs import frozen
 
 from penncloud.services.mail.headers import MAX_FIELDS
-from penncloud.services.mail.mailbox_cells import Entry
-from penncloud.services.mail.search.texts import BODY, FILENAME, MessageTexts, read_texts
+from penncloud.services.mail.mailbox_cells import Entry, added_fields
+from penncloud.services.mail.search.texts import (
+    ADDRESS_FIELDS,
+    BODY,
+    FILENAME,
+    MessageTexts,
+    added_headers,
+    addresses,
+    header_lines,
+    read_texts,
+)
 from penncloud.services.mail.search.words import indexed_words
 
 # Names for `MessageTexts.values`, and their fields in the index.
 HEAD_FIELDS: Final[Mapping[str, str]] = {
-    **{name: f"{name}:" for name in ("from", "to", "cc", "bcc", "subject")},
+    **{name: f"{name}:" for name in (*ADDRESS_FIELDS, "subject")},
     FILENAME: "filename:",
 }
 HAS_ATTACHMENT: Final = "has:attachment"
@@ -62,30 +74,46 @@ def size_term(size_bytes: float) -> str:
     return f"size:{int(size_bytes).bit_length():03}"
 
 
+def id_term(entry: Entry) -> str:
+    digest = hashlib.sha256(added_fields(entry)).hexdigest()[:16]
+    return f"id:{entry.id} {'' if entry.return_path is None else digest}"
+
+
+def path_terms(entry: Entry) -> set[str]:
+    """Return the terms in which copies of a message can differ."""
+    portions = indexed_words(" ".join(header_lines(added_headers(entry))))
+    return {id_term(entry), *(f"path:{word}" for words in portions for word in words)}
+
+
 def terms_of(entry: Entry, message: bytes) -> set[str]:
     """Return the terms of a message. `message` can be empty."""
     texts = read_texts(message)
-    found = {f"id:{entry.id}", day_term(entry.date), size_term(entry.size)}
+    found = path_terms(entry) | {day_term(entry.date), size_term(entry.size)}
     if texts.has_attachments:
         found.add(HAS_ATTACHMENT)
     if not message or len(texts.headers.fields) >= MAX_FIELDS:
         found.add(HAS_MORE)  # Its entry may have fields that are missing here.
-    for field, word in _words(texts):
-        found.add(field + word)
+    for field, words in _words(texts):
+        found.update([field + word for word in words])
         if len(found) > _MAX_TERMS:
             return found | {HAS_MORE}
     return found
 
 
-def _words(texts: MessageTexts) -> Iterator[tuple[str, str]]:
+def _words(texts: MessageTexts) -> Iterator[tuple[str, set[str]]]:
     head: set[str] = set()
     for name, field in HEAD_FIELDS.items():
-        for words in indexed_words(" ".join(texts.values(name))):
-            head |= words
-            yield from ((field, word) for word in words)
-    yield from (("head:", word) for word in head)
+        if not (values := texts.values(name)):
+            continue
+        own = set[str]().union(*indexed_words(" ".join(values)))
+        head |= own
+        yield field, own
+        if name in ADDRESS_FIELDS:
+            for words in indexed_words(" ".join(addresses(texts.headers, name))):
+                yield "address:", words - own
+    yield "head:", head
     for words in indexed_words(" ".join(texts.header_lines())):
-        yield from (("header:", word) for word in words - head)
+        yield "header:", words - head
     for text in texts.values(BODY):
         for words in indexed_words(text):
-            yield from (("body:", word) for word in words)
+            yield "body:", words

@@ -6,17 +6,18 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.services.base.charsets import limits_guesses
 from penncloud.services.base.folding import fold
 from penncloud.services.mail import contents
 from penncloud.services.mail.headers import Headers, decode_text, parse_headers
-from penncloud.services.mail.mailbox_cells import Entry
+from penncloud.services.mail.mailbox_cells import Entry, added_fields
 
 # Stand for the text and the names of attachments where names of header fields are expected.
 BODY: Final = ":body"
 FILENAME: Final = ":filename"
+ADDRESS_FIELDS: Final = ("from", "to", "cc", "bcc")
 
 # Parts of a long field that are within the limits of `decode_text`.
 _VALUE_PART: Final = re.compile(rb"(?s).{1,8000}\Z|.{1,8000},\s|.{1,8000}\s|.{1,30000}")
@@ -78,6 +79,27 @@ def listed_headers(entry: Entry) -> Headers | None:
         return None  # They may be in the character set of the text.
     headers, _ = parse_headers(entry.fields.encode())
     return headers if headers.fields else None
+
+
+def is_not_listed(entry: Entry, text: str) -> bool:
+    """Return true only if none of the `LISTED_FIELDS` has a folded text. This is faster than parsing them."""
+    if not entry.fields or _NOT_PLAIN.search(entry.fields.encode()):
+        return False
+    fields = entry.fields.lower()
+    return not all(word in fields for word in text.split())
+
+
+def added_headers(entry: Entry) -> Headers:
+    """Return the fields that only this copy of a message has."""
+    return parse_headers(added_fields(entry))[0]
+
+
+def addresses(headers: Headers, name: str) -> Iterator[str]:
+    """Yield the folded addresses as in the envelope, without quotes and comments (RFC 9051, 6.4.4)."""
+    for each in headers.fields:
+        if each[0] == name:
+            for named in evolve(headers, fields=(each,)).addresses(name):
+                yield fold(f"{named.name} <{named.address}>")
 
 
 @limits_guesses

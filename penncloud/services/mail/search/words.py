@@ -15,7 +15,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from functools import cached_property
-from itertools import pairwise
+from itertools import filterfalse, pairwise
 from typing import Final
 
 import regex
@@ -56,16 +56,14 @@ def indexed_words(text: str) -> Iterator[set[str]]:
     """Yield what the index has of a folded text, in portions."""
     for piece in pieces(text):
         chunks = set(piece.split())
-        with_at = " ".join(each for each in chunks if "@" in each)
-        found = set(_ADDRESS.findall(with_at, overlapped=True))
-        for chunk in chunks:
-            if not chunk.isascii():
-                for run in _RUN.findall(chunk):
-                    found.update(_split(run, with_single=True))
-            elif chunk.isalnum():
-                found.add(chunk)
-            else:
-                found.update(_ASCII_RUN.findall(chunk))
+        found = set(filter(str.isalnum, filter(str.isascii, chunks)))
+        others = chunks - found
+        found.update(_ASCII_RUN.findall(" ".join(filter(str.isascii, others))))
+        for run in _RUN.findall(" ".join(filterfalse(str.isascii, others))):
+            found.update(_split(run, with_single=True))
+        if "@" in piece:
+            with_at = " ".join(each for each in others if "@" in each)
+            found.update(_ADDRESS.findall(with_at, overlapped=True))
         for word in [each for each in found if len(each) > MAX_WORD_CHARS]:
             found.remove(word)
             found.add(word[:MAX_WORD_CHARS])
