@@ -3,7 +3,8 @@
 `python -m bench.mail [--messages N]` starts a local cluster and, as references, Postfix and Dovecot (run it
 as root, after `apt install postfix dovecot-imapd`). `smtp-source`, which is part of Postfix, sends messages
 of 4 kB to one user of each. Then a client reads the header fields of 1,000 messages, as mail programs do
-for their list, and searches.
+for their list, and searches. It begins `--pause` seconds after the last delivery, in which a job of
+PennCloud indexes the messages. Dovecot has its default settings, without an index of texts.
 
 Postfix has delivered a message when it is in the Maildir. PennCloud has delivered it when it answers the
 sender. `--only-delivery` stops there, and also prints the processor time of our servers. With
@@ -117,6 +118,12 @@ def main() -> None:
     )
     parser.add_argument("--messages", type=int, default=3000, help="default: 3000")
     parser.add_argument("--pages", type=int, default=1000, help="inbox pages (default: 1000)")
+    parser.add_argument(
+        "--pause",
+        type=float,
+        default=5.0,
+        help="seconds from the last delivery to the reading, for both (default: 5)",
+    )
     parser.add_argument("--only-delivery", action="store_true", help="do not read the mail")
     parser.add_argument(
         "--mailboxes",
@@ -135,13 +142,16 @@ def main() -> None:
             _compare_delivery(path, arguments.messages, arguments.mailboxes)
             return
         rows = [("", "PennCloud", "Postfix, Dovecot")]
-        ours = _measure_penncloud(path / "cluster", arguments.messages, arguments.pages)
-        theirs = _measure_references(path, arguments.messages)
+        ours = _measure_penncloud(
+            path / "cluster", arguments.messages, arguments.pages, arguments.pause
+        )
+        theirs = _measure_references(path, arguments.messages, arguments.pause)
         for label, one, other in zip(_LABELS, ours[:-1], theirs, strict=True):
             rows.append((label, f"{one:,.0f}", f"{other:,.0f}"))
         rows.append(("inbox pages per second of processor time", f"{ours[-1]:,.0f}", ""))
     for row in rows:
         print("| " + " | ".join(row) + " |")
+    print(f"The reading began {arguments.pause:g} s after the last delivery.")
 
 
 _LABELS = (
@@ -149,6 +159,7 @@ _LABELS = (
     "header fields of 1,000 messages, ms",
     "search in subjects, ms",
     "search in texts, ms",
+    "search in texts that finds all, ms",
 )
 
 
@@ -185,10 +196,10 @@ def _penncloud(directory: Path, users: Sequence[str] = ("ada",)) -> Iterator[Clu
         cluster.kill_all()
 
 
-def _measure_penncloud(directory: Path, messages: int, pages: int) -> list[float]:
+def _measure_penncloud(directory: Path, messages: int, pages: int, pause_s: float) -> list[float]:
     with _penncloud(directory) as document:
         delivery = _seconds(lambda: _smtp_source(document.smtp[0].port, messages))
-        reading = _read(document.imap[0].port, messages)
+        reading = _read(document.imap[0].port, messages, pause_s)
         page_rate = _inbox_pages(document, pages)
     return [messages / delivery, *reading, page_rate]
 
@@ -210,13 +221,13 @@ def _inbox_pages(document: ClusterFile, pages: int) -> float:
     return pages / (usage(document).cpu_s["http"] - before)
 
 
-def _measure_references(path: Path, messages: int) -> list[float]:
+def _measure_references(path: Path, messages: int, pause_s: float) -> list[float]:
     for program in ("postfix", "dovecot"):
         if shutil.which(program) is None:
             raise SystemExit(f"{program} is not installed")
     delivery = _deliver_with_postfix(path, messages)
     with _dovecot(path) as port:
-        reading = _read(port, messages)
+        reading = _read(port, messages, pause_s)
     return [messages / delivery, *reading]
 
 
@@ -255,8 +266,9 @@ def _seconds(work: Callable[[], object]) -> float:
     return time.monotonic() - started
 
 
-def _read(port: int, messages: int) -> list[float]:
+def _read(port: int, messages: int, pause_s: float) -> list[float]:
     """Return the times for reading header fields and for searching, in milliseconds."""
+    time.sleep(pause_s)
     with imaplib.IMAP4("127.0.0.1", port) as client:
         client.login("ada", PASSWORD)
         client.select("INBOX", readonly=True)
@@ -267,6 +279,7 @@ def _read(port: int, messages: int) -> list[float]:
             lambda: client.fetch(f"1:{min(messages, 1000)}", fields),
             lambda: client.search(None, "SUBJECT", "nothing"),
             lambda: client.search(None, "BODY", "nothing"),
+            lambda: client.search(None, "BODY", "xxx"),
         ]
         return [1000 * _seconds(step) for step in steps]
 
