@@ -78,10 +78,10 @@ def _measure(arguments: argparse.Namespace, tablets: int) -> dict[str, tuple[flo
             if arguments.megabytes:
                 _upload(arguments.base_port, arguments.megabytes)
             time.sleep(arguments.settle)
-            servers = _pids(data)
-            before, began = _usage(servers), time.monotonic()
+            servers = server_pids(data)
+            before, began = server_usage(servers), time.monotonic()
             time.sleep(arguments.seconds)
-            after, elapsed_s = _usage(servers), time.monotonic() - began
+            after, elapsed_s = server_usage(servers), time.monotonic() - began
         finally:
             _penncloud(data, "down")
     return {
@@ -114,7 +114,7 @@ def _wait_until_complete(data: Path, tablets: int) -> None:
     raise SystemExit(f"the cluster does not complete its {tablets} tablets")
 
 
-def _pids(data: Path) -> dict[str, int]:
+def server_pids(data: Path) -> dict[str, int]:
     """Return the process ids of the agent and of all servers by name."""
     cluster = json.loads((data / "cluster.json").read_text("utf-8"))
     servers = {"agent": cluster["agent"]["pid"]}
@@ -124,7 +124,7 @@ def _pids(data: Path) -> dict[str, int]:
     return servers
 
 
-def _usage(servers: dict[str, int]) -> dict[str, Usage]:
+def server_usage(servers: dict[str, int]) -> dict[str, Usage]:
     """Return the resource usage of each server, including descendants that are not servers."""
     children = defaultdict(list)
     cpu_s = {}

@@ -5,6 +5,7 @@ Names and contents follow from numbers, so that a benchmark can check the answer
 
 from __future__ import annotations
 
+import base64
 import random
 from collections.abc import Iterable
 from email.utils import formatdate
@@ -41,8 +42,8 @@ def subject(number: int) -> str:
     return f"order{number}x"
 
 
-def message(owner: str, number: int, date: float) -> bytes:
-    """Return a message of about 1 kB. The frequencies of its words follow Zipf's law."""
+def message(owner: str, number: int, date: float, attached: bytes = b"") -> bytes:
+    """Return a message with about 1 kB besides its attachment. The frequencies of words follow Zipf's law."""
     words, weights = _vocabulary()
     generator = random.Random(number)
     text = generator.choices(words, cum_weights=weights, k=_WORDS_PER_MESSAGE)
@@ -53,11 +54,14 @@ def message(owner: str, number: int, date: float) -> bytes:
         f"Subject: {subject(number)} {' '.join(text[:4])}",
         f"Date: {formatdate(date)}",
         f"Message-ID: <{number}.{owner}@example.org>",
-        "",
-        *(" ".join(text[start : start + 10]) for start in range(0, len(text), 10)),
-        "",
     ]
-    return "\r\n".join(lines).encode()
+    body = ["", *(" ".join(text[start : start + 10]) for start in range(0, len(text), 10))]
+    if attached:
+        lines += ["MIME-Version: 1.0", "Content-Type: multipart/mixed; boundary=part"]
+        body = ["", "--part", *body, "--part", "Content-Type: application/octet-stream"]
+        body += ["Content-Transfer-Encoding: base64", ""]
+        body += [*base64.encodebytes(attached).decode().split(), "--part--"]
+    return "\r\n".join([*lines, *body, ""]).encode()
 
 
 @cache

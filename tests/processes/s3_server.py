@@ -63,6 +63,7 @@ class S3Server:
             stderr=(directory / "log").open("wb"),
             preexec_fn=lambda: end_with_parent(parent),  # noqa: PLW1509 - takes no locks
         )
+        self.pid = process.pid
 
         def stop() -> None:
             process.kill()

@@ -1,0 +1,288 @@
+"""The programs of a user. Each raises WrongAnswer if the cloud does not answer with the user's data."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import hashlib
+import json
+import re
+import time
+from collections.abc import Callable, Mapping
+from contextlib import closing
+from typing import Final
+from urllib.parse import urlencode
+
+from bench.day import history
+
+HOST: Final = "127.0.0.1"
+_LINE_BYTES: Final = 1024 * 1024
+_ETAG: Final = b'<d:propfind xmlns:d="DAV:"><d:prop><d:getetag/></d:prop></d:propfind>'
+_LISTING: Final = (
+    b'<d:propfind xmlns:d="DAV:" xmlns:oc="http://owncloud.org/ns"><d:prop><d:resourcetype/>'
+    b"<d:getlastmodified/><d:getcontentlength/><d:getetag/><oc:size/><oc:id/><oc:fileid/>"
+    b"<oc:permissions/><oc:checksums/><oc:share-types/></d:prop></d:propfind>"
+)
+
+_Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+
+
+class WrongAnswer(Exception):
+    """The cloud has refused a request, or its answer is not the expected one."""
+
+
+def find(pattern: bytes, answer: bytes) -> bytes:
+    """Return the last group of a pattern in an answer, or the whole match. Raises WrongAnswer."""
+    match = re.search(pattern, answer)
+    if match is None:
+        raise WrongAnswer(f"expected {pattern!r} in {answer[-200:]!r}")
+    return match[match.lastindex or 0]
+
+
+# -- HTTP --------------------------------------------------------------------------------------------
+
+
+class HttpClient:
+    """Keeps its connections open, and opens another one while they are busy."""
+
+    def __init__(self, port: int, headers: Mapping[str, str]) -> None:
+        self._port = port
+        self.headers = {"Host": f"localhost:{port}", **headers}
+        self._cookies: dict[bytes, bytes] = {}
+        self._idle: list[_Streams] = []
+
+    async def request(
+        self,
+        method: str,
+        path: str,
+        body: bytes = b"",
+        headers: Mapping[str, str] | None = None,
+        *,
+        status: int = 200,
+        on_chunk: Callable[[bytes], None] | None = None,
+    ) -> bytes:
+        """Return the body of the response. With `on_chunk`, that function gets it while it arrives."""
+        fields = {**self.headers, **(headers or {}), "Content-Length": str(len(body))}
+        fields["Cookie"] = b"; ".join(map(b"=".join, self._cookies.items())).decode()
+        lines = [f"{method} {path} HTTP/1.1", *map(": ".join, fields.items()), "", ""]
+        reader, writer = await self._connection()
+        try:
+            writer.write("\r\n".join(lines).encode() + body)
+            head = await reader.readuntil(b"\r\n\r\n")
+            if not head.startswith(b"HTTP/1.1 %d" % status):
+                raise WrongAnswer(f"{method} {path}: {head.splitlines()[0]!r}")
+            chunks: list[bytes] = []
+            if length := re.search(rb"(?i)\ncontent-length: (\d+)", head):
+                chunks.append(await reader.readexactly(int(length[1])))
+            else:
+                while chunk := (await reader.readexactly(await _chunk_size(reader) + 2))[:-2]:
+                    (on_chunk or chunks.append)(chunk)
+        except BaseException:
+            writer.close()
+            raise
+        self._cookies.update(re.findall(rb"(?i)\nset-cookie: ([^=]+)=([^;\r]*)", head))
+        self._idle.append((reader, writer))
+        return b"".join(chunks)
+
+    async def _connection(self) -> _Streams:
+        while self._idle:
+            reader, writer = self._idle.pop()
+            if not reader.at_eof():
+                return reader, writer
+            writer.close()
+        return await asyncio.open_connection(HOST, self._port, limit=_LINE_BYTES)
+
+    def close(self) -> None:
+        while self._idle:
+            self._idle.pop()[1].close()
+
+
+async def _chunk_size(reader: asyncio.StreamReader) -> int:
+    return int(await reader.readuntil(b"\r\n"), 16)
+
+
+class SyncClient(HttpClient):
+    """Sends the requests of Nextcloud's desktop client, with an app password."""
+
+    def __init__(self, port: int, name: str) -> None:
+        login = base64.b64encode(f"{name}:{history.APP_PASSWORD}".encode()).decode()
+        agent = "Mozilla/5.0 (Linux) mirall/3.17.0"
+        super().__init__(port, {"Authorization": f"Basic {login}", "User-Agent": agent})
+        self._name = name
+        self._root = f"/remote.php/dav/files/{name}/"
+        self._etag = b""
+        self._uploaded: list[str] = []  # since the last poll began
+        self._latest: tuple[str, bytes] | None = None  # path and digest
+
+    async def connect(self) -> None:
+        find(rb'"installed": ?true', await self.request("GET", "/status.php"))
+        for path, expected in (("capabilities", "chunking"), ("user", self._name)):
+            address, headers = f"/ocs/v1.php/cloud/{path}?format=json", {"OCS-APIREQUEST": "true"}
+            find(expected.encode(), await self.request("GET", address, b"", headers))
+        await self.poll()
+
+    async def poll(self) -> list[str]:
+        """Ask for the ETag of the main folder. Return the paths of the uploads that have changed it."""
+        uploaded, self._uploaded = self._uploaded, []
+        before = self._etag
+        etag = find(rb"getetag>([^<]+)<", await self._propfind("", _ETAG, depth=0))
+        if uploaded and etag == before:
+            raise WrongAnswer("an upload has not changed the ETag")
+        self._etag = etag
+        return uploaded
+
+    async def discover(self, path: str) -> None:
+        """List each folder on the way to a changed file."""
+        names = path.split("/")
+        for depth, name in enumerate(names):
+            listing = await self._propfind("/".join(names[:depth]), _LISTING, depth=1)
+            find(re.escape(name).encode() + b"/?</", listing)
+
+    async def upload(self, path: str, content: bytes) -> None:
+        digest = hashlib.sha1(content, usedforsecurity=False)
+        headers = {"X-OC-Mtime": str(int(time.time())), "OC-Checksum": f"SHA1:{digest.hexdigest()}"}
+        before = self._etag
+        await self.request("PUT", self._root + path, content, headers, status=201)
+        # A poll at the same time may have seen it already.
+        if self._etag == before:
+            self._uploaded.append(path)
+        self._latest = path, digest.digest()
+
+    async def download(self, number: int) -> None:
+        """Download the latest upload that was not yet downloaded, or else this file of the history."""
+        old = hashlib.sha1(history.file_content(number), usedforsecurity=False).digest()
+        path, digest = self._latest or ("/".join(history.file_path(number)), old)
+        self._latest = None
+        content = await self.request("GET", self._root + path)
+        if hashlib.sha1(content, usedforsecurity=False).digest() != digest:
+            raise WrongAnswer(f"{path} has another content")
+
+    async def _propfind(self, path: str, body: bytes, depth: int) -> bytes:
+        headers = {"Depth": str(depth), "Content-Type": "application/xml"}
+        return await self.request("PROPFIND", self._root + path, body, headers, status=207)
+
+
+class Browser(HttpClient):
+    """Loads pages, whose scripts and style sheets it has in its cache."""
+
+    def __init__(self, port: int, name: str) -> None:
+        super().__init__(port, {"Accept": "text/html", "Accept-Encoding": "identity"})
+        self._name = name
+        self._awaited: dict[bytes, asyncio.Event] = {}
+
+    async def log_in(self) -> None:
+        token = rb'<meta name="csrf" content="([^"]+)">'
+        csrf = await self.page("/login", token)
+        form = urlencode({"csrf": csrf, "name": self._name, "password": history.PASSWORD})
+        headers = {"Content-Type": "application/x-www-form-urlencoded"}
+        await self.request("POST", "/login", form.encode(), headers, status=303)
+        self.headers["X-CSRF-Token"] = (await self.page("/", token)).decode()
+
+    async def page(self, path: str, pattern: bytes) -> bytes:
+        """Load a page, and return what `find` finds in it."""
+        return find(pattern, await self.request("GET", path))
+
+    async def listen(self) -> None:
+        """Receive live updates until the task is cancelled."""
+
+        def received(chunk: bytes) -> None:
+            for text, event in self._awaited.items():
+                if text in chunk:
+                    event.set()
+
+        await self.request("GET", "/events?topics=chat,mail", on_chunk=received)
+        raise WrongAnswer("the stream of events has ended")
+
+    async def chat(self, token: str) -> None:
+        """Post a message, and wait until it comes back as a live update."""
+        arrived = self._awaited[token.encode()] = asyncio.Event()
+        body = json.dumps({"id": token, "text": f"Lunch at noon? {token}"}).encode()
+        await self.request("POST", "/chat/messages", body, {"Content-Type": "application/json"})
+        await arrived.wait()
+        del self._awaited[token.encode()]
+
+
+# -- mail --------------------------------------------------------------------------------------------
+
+
+async def deliver(port: int, name: str, message: bytes) -> None:
+    """Deliver a message as another mail server does, in a connection of its own."""
+    reader, writer = await asyncio.open_connection(HOST, port)
+    with closing(writer):
+        for sent, code in (
+            (b"", b"220"),
+            (b"EHLO mail.example.org\r\n", b"250"),
+            (b"MAIL FROM:<sender@example.org>\r\n", b"250"),
+            (b"RCPT TO:<%s@penncloud>\r\n" % name.encode(), b"250"),
+            (b"DATA\r\n", b"354"),
+            (message + b".\r\n", b"250"),
+            (b"QUIT\r\n", b"221"),
+        ):
+            writer.write(sent)
+            while (line := await reader.readuntil(b"\n"))[3:4] == b"-":
+                pass
+            find(b"^" + code, line)
+
+
+class MailProgram:
+    """An IMAP connection to an inbox from which nothing is deleted, so that numbers and UIDs are equal."""
+
+    def __init__(self, streams: _Streams) -> None:
+        self._reader, self._writer = streams
+        self.messages = 0
+
+    @classmethod
+    async def open(cls, port: int, name: str, password: str, at_least: int) -> MailProgram:
+        """Log in, open the inbox, and ask for changed flags. Raises ConnectionError after `BYE`."""
+        program = cls(await asyncio.open_connection(HOST, port, limit=_LINE_BYTES))
+        try:
+            find(rb"^\* OK", await program._line())
+            await program.command(f'LOGIN {name} "{password}"')
+            selected = await program.command("SELECT INBOX (CONDSTORE)")
+            if program.messages < at_least:
+                raise WrongAnswer(f"{name} has only {program.messages} of {at_least} messages")
+            modseq = int(find(rb"HIGHESTMODSEQ (\d+)", selected))
+            await program.command(f"UID FETCH 1:* (FLAGS) (CHANGEDSINCE {modseq})")
+        except BaseException:
+            program.close()
+            raise
+        return program
+
+    async def command(self, text: str) -> bytes:
+        """Return the untagged responses of a command."""
+        self._writer.write(f"a {text}\r\n".encode())
+        return await self._responses()
+
+    async def idle(self, seconds: float) -> None:
+        """Wait in IDLE until there is a new message, or the time has passed."""
+        before = self.messages
+        self._writer.write(b"a IDLE\r\n")
+        find(rb"^\+", await self._line())
+        try:
+            async with asyncio.timeout(seconds):
+                while self.messages == before:
+                    await self._line()
+        except TimeoutError:
+            pass
+        self._writer.write(b"DONE\r\n")
+        await self._responses()
+
+    async def _responses(self) -> bytes:
+        parts = []
+        while not (line := await self._line()).startswith(b"a "):
+            parts.append(line)
+            if literal := re.search(rb"\{(\d+)\}\r\n$", line):
+                parts.append(await self._reader.readexactly(int(literal[1])))
+        find(b"^a OK", line)
+        return b"".join(parts)
+
+    async def _line(self) -> bytes:
+        line = await self._reader.readline()
+        if not line or line.startswith(b"* BYE"):
+            raise ConnectionError(f"the IMAP server has closed the connection: {line!r}")
+        if exists := re.match(rb"\* (\d+) EXISTS", line):
+            self.messages = int(exists[1])
+        return line
+
+    def close(self) -> None:
+        self._writer.close()

@@ -1,0 +1,201 @@
+"""The three ways to run a cloud, each with years of data in a directory that can be used again.
+
+DIR/image           the cells, see `image`
+DIR/SETUP/seeded    the data directories after loading it
+DIR/SETUP/running   a copy of them, so that each run begins with the same data
+"""
+
+from __future__ import annotations
+
+import json
+import multiprocessing
+import os
+import shutil
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Final, cast
+
+from attrs import frozen
+from twisted.names import dns
+
+from bench.day import image
+from bench.idle import server_pids
+from penncloud.cli._cluster import with_table
+from penncloud.cli._main import parser as commands
+from penncloud.deploy.configuration import read_topology
+from penncloud.platform.environment import Environment
+from penncloud.store.client.store_table import StoreTable
+from penncloud.store.table import Table
+from tests.processes.cluster import RunningCluster, free_ports
+
+SETUPS: Final = ("single", "cluster", "postgres")
+_PORTS: Final = 30
+_START_S: Final = 600
+_SETTLE_S: Final = 3600
+# Work in several steps, such as a migration, is due again within this time.
+_SOON: Final = timedelta(seconds=20)
+
+
+@frozen
+class Servers:
+    """A running cloud. `pids` are by role, and include the database and the S3 server."""
+
+    cluster: RunningCluster
+    web_port: int
+    imap_port: int
+    smtp_port: int
+    pids: dict[str, int]
+
+
+def in_child(work: Callable[[], object]) -> None:
+    """Call a function in a process of its own, which can run a reactor and then returns its memory."""
+    child = multiprocessing.get_context("fork").Process(target=work, daemon=True)
+    child.start()
+    child.join()
+    if child.exitcode:
+        raise SystemExit(child.exitcode)
+
+
+def seed(setup: str, directory: Path, cells: Path) -> None:
+    """Load an image into a new cloud, and keep its data when the servers have nothing left to do."""
+    running = directory / "running"
+    shutil.rmtree(running, ignore_errors=True)
+    running.mkdir(parents=True)
+    with _start(setup, running) as servers:
+        data = f"--data={servers.cluster.layout.root}"
+
+        async def load(table: Table, _: Environment) -> int:
+            await image.load(cells, cast(StoreTable, table))
+            return 0
+
+        def run() -> None:
+            raise SystemExit(with_table(commands("job").parse_args(["job", "list", data]), load))
+
+        in_child(run)
+    with _start(setup, running) as servers:
+        _wait_until_settled(servers.cluster)
+    running.rename(directory / "seeded")
+
+
+@contextmanager
+def start_seeded(setup: str, directory: Path) -> Iterator[Servers]:
+    """Run a cloud on a copy of the data that `seed` has kept."""
+    running = directory / "running"
+    shutil.rmtree(running, ignore_errors=True)
+    # Unlike `shutil`, it keeps the owner of the database's files.
+    subprocess.run(["cp", "-a", directory / "seeded", running], check=True)
+    subprocess.run(["sync", "--file-system", running], check=True)
+    with _start(setup, running) as servers:
+        _wait_until_settled(servers.cluster)
+        yield servers
+
+
+@contextmanager
+def _start(setup: str, directory: Path) -> Iterator[Servers]:
+    with ExitStack() as stack:
+        options = [f"--set=smtp.resolver=127.0.0.1:{stack.enter_context(_name_server())}"]
+        pids = {}
+        if setup == "single":
+            options.append("--single")
+        elif setup == "postgres":
+            url, pids["PostgreSQL"] = stack.enter_context(_postgres(directory / "postgres"))
+            bucket, pids["SeaweedFS"] = _bucket()
+            options += [f"--set=store.url={url}", f"--set=store.blobs={bucket}"]
+        cluster = RunningCluster(str(directory / "cloud"))
+        stack.callback(cluster.kill_all)
+        first = free_ports(_PORTS)
+        options += [f"--base-port={first}", f"--smtp-port={first + _PORTS - 1}"]
+        # `RunningCluster.start` has settings for tests.
+        up = ["up", "--detach", f"--data={cluster.layout.root}", f"--timeout={_START_S}"]
+        cluster.command([*up, *options], timeout_s=2 * _START_S)
+        ours = server_pids(cluster.layout.root)
+        pids |= {"penncloud": ours["agent"]} if setup == "single" else ours
+        topology = read_topology(cluster.layout)
+        assert topology is not None
+        balancer = topology.of("lb")[0]
+        yield Servers(cluster, balancer.port, balancer.imap_port, topology.of("smtp")[0].port, pids)
+        cluster.stop()
+
+
+def _wait_until_settled(cluster: RunningCluster) -> None:
+    """Wait until no tablet is split or moved, and no job is due."""
+    deadline = time.monotonic() + _SETTLE_S
+    while time.monotonic() < deadline:
+        status = cluster.status
+        if status["balanced"] and all(tablet["state"] == "ok" for tablet in status["tablets"]):
+            jobs = json.loads(cluster.penncloud("job", "list", "--json").stdout)["jobs"]
+            if failing := [job for job in jobs if job["failures"]]:
+                raise SystemExit(f"a job fails: {failing[0]}")
+            soon = datetime.now(UTC) + _SOON
+            if all(not job["server"] and datetime.fromisoformat(job["due"]) > soon for job in jobs):
+                return
+        time.sleep(5)
+    raise SystemExit("the cloud does not finish its background work")
+
+
+@contextmanager
+def _name_server() -> Iterator[int]:
+    """Yield the port of a DNS server that knows no names, so that checks of senders stay on this machine."""
+
+    def serve() -> None:
+        while (query := server.recvfrom(4096))[0]:
+            message = dns.Message()
+            message.fromStr(query[0])
+            message.answer, message.recAv, message.rCode, message.additional = 1, 1, dns.ENAME, []
+            server.sendto(message.toStr(), query[1])
+
+    with socket.socket(type=socket.SOCK_DGRAM) as server:
+        server.bind(("127.0.0.1", 0))
+        thread = threading.Thread(target=serve, daemon=True)
+        thread.start()
+        try:
+            yield server.getsockname()[1]
+        finally:
+            server.sendto(b"", server.getsockname())
+            thread.join()
+
+
+@contextmanager
+def _postgres(directory: Path) -> Iterator[tuple[str, int]]:
+    """Yield URL and pid of a database. Unlike that of the tests, it is durable and keeps its data."""
+    from tests.processes.postgres import BINARIES, MISSING
+
+    if MISSING:
+        raise SystemExit(MISSING)
+    # PostgreSQL refuses to run as root.
+    user = "postgres" if os.geteuid() == 0 else None
+
+    def run(program: str, *options: str) -> None:
+        command = [str(BINARIES[0] / program), f"--pgdata={directory}", *options]
+        subprocess.run(command, check=True, stdout=subprocess.DEVNULL, cwd=directory, user=user)
+
+    if not directory.exists():
+        directory.mkdir()
+        if user:
+            shutil.chown(directory, user)
+        run("initdb", "--auth=trust", "--username=postgres")
+    port = free_ports(1)
+    addresses = f"-p {port} -c listen_addresses=127.0.0.1 -c unix_socket_directories="
+    run("pg_ctl", "start", f"--log={directory}/log", f"--options={addresses}")
+    try:
+        pid = int((directory / "postmaster.pid").read_text("ascii").split()[0])
+        yield f"postgresql://postgres@127.0.0.1:{port}/postgres", pid
+    finally:
+        run("pg_ctl", "stop", f"--timeout={_START_S}")
+
+
+def _bucket() -> tuple[str, int]:
+    """Return the URL of a new bucket, and the pid of its server. The seeded contents are too small for it."""
+    from tests.processes.s3_server import MISSING, VARIABLES, shared_server
+
+    if MISSING:
+        raise SystemExit(MISSING)
+    os.environ.update(VARIABLES)
+    server = shared_server()
+    return server.create_bucket(f"day-{os.urandom(4).hex()}"), server.pid

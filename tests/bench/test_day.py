@@ -1,0 +1,37 @@
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from tests.long import long_test
+from tests.processes import postgres, s3_server
+from tests.processes.cluster import program_environment
+
+
+@long_test
+class DayTests(SynchronousTestCase):
+    def check(self, setup):
+        sizes = ["--users=4", "--messages=60", "--files=250"]
+        times = ["--arrival=0.1", "--seconds=2", "--speed=100"]
+        done = subprocess.run(
+            [sys.executable, "-m", "bench.day", f"--setups={setup}", *sizes, *times],
+            env=program_environment(),
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        work = done.stdout.partition(f"## {setup}: work")[2]
+        for kind in ("sync client polls", "delivery until the idle program has it, large", "total"):
+            self.assertRegex(work, rf"\| {re.escape(kind)} \| [\d.]*[1-9]")
+
+    def test_single(self):
+        self.check("single")
+
+    def test_postgres_with_s3(self):
+        self.check("postgres")
+
+    test_postgres_with_s3.skip = postgres.MISSING or s3_server.MISSING or None
