@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from datetime import UTC, datetime
+from itertools import repeat
 from pathlib import Path
 from typing import Final
 
@@ -25,6 +26,7 @@ from tests.processes.user import User
 
 OWNER: Final = "ada"
 _ATTACHMENT_BYTES: Final = 18_000_000
+_LARGE_FILE_MB: Final = 200
 # More commands would fill the buffers of the connection, because the client reads only afterwards.
 _PIPELINED: Final = 20_000
 _JOBS_INTERVAL_S: Final = 5.0
@@ -137,8 +139,18 @@ class Work:
         self._download("search for file names", user, "/file/search?q=note")
         self._download("zip download", user, f"/file/zip?folder={ROOT}")
 
+    def transfer(self) -> None:
+        user, piece, size = self._browser(), random.Random(1).randbytes(1_000_000), _LARGE_FILE_MB
+        with self.measure(f"upload of {size} MB"):
+            user.upload_stream("film", size * len(piece), repeat(piece, size))
+        self._download(f"download of {size} MB", user, "/files/film")
+        self._dav().run("DELETE", "film")
+        user.post_form("/file/trash/empty", {})
+
     def copy(self) -> None:
-        dav, user, project = self._dav(), self._browser(), history.file_path(0)[0]
+        # The load balancer would not wait so long for the response.
+        dav = Dav(self.cluster.document.http[0].port, OWNER)
+        user, project = self._browser(), history.file_path(0)[0]
         with self.measure("COPY of a folder"):
             dav.run("COPY", f"{project}/", destination="/dav/copy/")
         with self.measure("delete it, and empty the trash"):
@@ -180,6 +192,7 @@ GROUPS: Final = {
         Work.backup,
         Work.store,
         Work.message,
+        Work.transfer,
         Work.move,
         Work.copy,
         Work.mbox,
