@@ -3,7 +3,7 @@
 `python -m bench.webdav [--megabytes N]` starts a local cluster and rclone's server (`apt install rclone`).
 The clients are the same for both: rclone copies a large file and 1,000 small ones. A program with eight
 connections uploads 10,000 tiny files, and lists them. It is needed because rclone sends at most 100 requests
-per second, and three for each file.
+per second, and three for each file. `--only-tiny` runs only these uploads.
 
 rclone's server writes to one disk without waiting for it. PennCloud answers an upload when three storage
 servers have it on their disks.
@@ -43,11 +43,12 @@ SMALL_BYTES: Final = 10_000
 LISTINGS: Final = 5
 CONNECTIONS: Final = 8
 PASSWORD: Final = "correct horse battery"
-_LABELS: Final = (
+_RATE_LABEL: Final = f"files uploaded per second with {CONNECTIONS} connections"
+_LABELS: Final[tuple[str, ...]] = (
     "upload of a large file, MB/s",
     "download of a large file, MB/s",
     "upload of {files.small_count:,} files of 10 kB with rclone, s",
-    f"files uploaded per second with {CONNECTIONS} connections",
+    _RATE_LABEL,
     "PROPFIND of {files.listed_count:,} files, ms",
 )
 
@@ -67,25 +68,30 @@ def main() -> None:
         default=1000,
         help="number of small files (default: 1000); ten times as many are listed",
     )
+    parser.add_argument("--only-tiny", action="store_true", help="only upload the tiny files")
     arguments = parser.parse_args()
+    labels, measure = _LABELS, _measure
+    if arguments.only_tiny:
+        labels, measure = (_RATE_LABEL,), _measure_rate
     # Clean up after SIGTERM too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     with tempfile.TemporaryDirectory(prefix="penncloud-bench-") as name:
         files = TestFiles(
             Path(name), arguments.megabytes * MB, arguments.files, 10 * arguments.files
         )
-        files.create()
+        if not arguments.only_tiny:
+            files.create()
         with _rclone_server(files.path / "served") as url:
-            theirs = _measure(Client(url, files))
+            theirs = measure(Client(url, files))
         cluster = RunningCluster(str(files.path / "cluster"))
         try:
             cluster.start()
             User(cluster.url, "ada").sign_up(PASSWORD)
-            ours = _measure(Client(f"{cluster.url}dav/", files))
+            ours = measure(Client(f"{cluster.url}dav/", files))
         finally:
             cluster.kill_all()
     print("| | PennCloud | rclone serve webdav |\n|---|---|---|")
-    for label, one, other in zip(_LABELS, ours, theirs, strict=True):
+    for label, one, other in zip(labels, ours, theirs, strict=True):
         print(f"| {label.format(files=files)} | {one:,.3g} | {other:,.3g} |")
 
 
@@ -181,10 +187,14 @@ def _measure(client: Client) -> list[float]:
     upload = client.upload("large")
     download = client.download("large")
     small = client.upload("small")
-    rate = client.files.listed_count / client.create_listed_files()
+    [rate] = _measure_rate(client)
     listing = statistics.median(client.list_files() for _ in range(LISTINGS))
     megabytes = client.files.large_bytes / MB
     return [megabytes / upload, megabytes / download, small, rate, 1000 * listing]
+
+
+def _measure_rate(client: Client) -> list[float]:
+    return [client.files.listed_count / client.create_listed_files()]
 
 
 def _seconds(work: Callable[[], object]) -> float:
