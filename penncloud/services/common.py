@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from copy import copy
 from typing import TypeVar
 
 from argon2 import PasswordHasher
@@ -96,6 +97,13 @@ class Common:
                 table, self.accounts, self.authenticator, self.groups, self.invitations, self.grants
             ),
         ]
+
+    def through(self, table: Table) -> Common:
+        """Return the same services, of which `table`, `grants` and `quotas` use a view of the table."""
+        view = copy(self)
+        view.table = table
+        view.grants, view.quotas = self.grants.through(table), self.quotas.through(table)
+        return view
 
     def feature(self, kind: type[_F]) -> _F:
         """Return the feature of this class."""

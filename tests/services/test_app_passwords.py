@@ -89,10 +89,10 @@ class AppPasswordTests(TestCase):
         self.assertEqual(self.table.version, version + 1)
         # Programs may use two addresses in turn, one with IPv4 and one with IPv6.
         for address in ("2001:db8::1", ADDRESS, "2001:db8::1"):
-            self.assertTrue(await self.passwords.verify("anna", password, address))
+            self.assertTrue((await self.passwords.verify("anna", password, address))[1])
         self.assertEqual(self.table.version, version + 1)
         self.now += 60
-        self.assertTrue(await self.passwords.verify("anna", password, "2001:db8::1"))
+        self.assertTrue((await self.passwords.verify("anna", password, "2001:db8::1"))[1])
         self.assertEqual((await self.passwords.all("anna"))[0].address, "2001:db8::1")
 
     async def test_disabled_account(self) -> None:

@@ -84,7 +84,7 @@ class CleanupJobTests(FilesCase):
         self.assertEqual((self.kinds(), self.world.table.chunk_rows()), (set(), []))
 
     def test_marks_expire(self):
-        self.run_now(self.home.create_file(ROOT, "a.txt", b""))
+        self.run_now(self.home.create_file(ROOT, "a.txt", b"", upload_id="first"))
         self.assertIn("uploaded", self.kinds())
         self.run_jobs()
         self.run_now(self.home.rename(Item(ROOT, "a.txt"), "a.txt~"))

@@ -104,7 +104,7 @@ class Pages(FilesCase):
             Deferred.fromCoroutine(self.client.put(f"{number}", data))
             for number in range(MAX_BODIES_PER_ACCOUNT)
         ]
-        while len(self.table.held) < 2 * MAX_BODIES_PER_ACCOUNT:
+        while len(self.table.held) < MAX_BODIES_PER_ACCOUNT:
             await deferLater(reactor, 0, lambda: None)
         self.assertEqual((await self.client.put("one more", data)).status, 503)
         self.assertEqual((await Client(other).put("f", data)).status, 201)

@@ -34,6 +34,7 @@ import contextlib
 import math
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from copy import copy
 from io import BytesIO
 from typing import Final
 
@@ -143,7 +144,7 @@ class InlineBlob:
 
     def publish_operations(self) -> list[SubOperation]:
         """Return operations for the mutation that stores the reference in the owner's row."""
-        column = _CONTENT + self.ref.id.encode()
+        column = inline_column(self.ref.id)
         return [PutCell(column, self._content)] if self._content else []
 
     async def check_not_expired(self) -> None:
@@ -283,10 +284,16 @@ class Blobs:
     """All blobs of the store."""
 
     def __init__(self, table: Table, environment: Environment) -> None:
-        self._table = table
+        self._table = self._view = table
         self._slots = DeferredSemaphore(_CONCURRENT_WRITES)
         self._now = environment.now
         self._entropy = environment.entropy
+
+    def through(self, table: Table) -> Blobs:
+        """Return the same blobs, which are read through a view of the table. Writers bypass that."""
+        view = copy(self)
+        view._view = table
+        return view
 
     async def create(self, owner: bytes) -> BlobWriter:
         """Return the writer of a new blob. `owner` is the row that will refer to it."""
@@ -306,7 +313,7 @@ class Blobs:
         """
         if not ref.row:
             return ref, []
-        cell = await self._table.get(ref.row.encode(), _CONTENT + ref.id.encode())
+        cell = await self._table.get(ref.row.encode(), inline_column(ref.id))
         adopted = msgspec.structs.replace(ref, row=owner.decode())
         return adopted, [] if cell is None else [PutCell(cell.col, cell.value)]
 
@@ -365,7 +372,7 @@ class Blobs:
 
     async def _read_chunk(self, ref: BlobRef, number: int) -> bytes:
         if ref.row:
-            cell = await self._table.get(ref.row.encode(), _CONTENT + ref.id.encode())
+            cell = await self._view.get(ref.row.encode(), inline_column(ref.id))
         else:
             cell = await self._table.get(_chunk_row(ref.id, number), BLOB_COLUMN)
         expected = min(ref.chunk_bytes, ref.size - number * ref.chunk_bytes)
@@ -444,7 +451,7 @@ class Blobs:
             stop = min(garbage.chunks, start + _DELETIONS_PER_RECORD)
             await _delete_chunks(self._table, blob_id, start, stop)
         if not garbage.chunks:
-            await self._table.delete(owner, _CONTENT + blob_id.encode())
+            await self._table.delete(owner, inline_column(blob_id))
         await delete_all(self._table, PREVIEW_ROWS + blob_id.encode(), b"", b"")
         return await self._table.delete(owner, cell.col)
 
@@ -477,10 +484,15 @@ def _chunks_between(
 def chunk_cells(ref: BlobRef) -> Iterator[tuple[bytes, bytes, int]]:
     """Yield row, column and size of each chunk. Those of a joined blob contain the list of its parts."""
     if ref.row and ref.size:
-        yield ref.row.encode(), _CONTENT + ref.id.encode(), ref.size
+        yield ref.row.encode(), inline_column(ref.id), ref.size
     for number in range(ref.chunks):
         remaining = (ref.parts_bytes or ref.size) - number * ref.chunk_bytes
         yield _chunk_row(ref.id, number), BLOB_COLUMN, min(ref.chunk_bytes, remaining)
+
+
+def inline_column(blob_id: str) -> bytes:
+    """Return the column of its owner that has the content of an inline blob."""
+    return _CONTENT + blob_id.encode()
 
 
 def _chunk_row(blob_id: str, number: int) -> bytes:

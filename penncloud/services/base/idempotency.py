@@ -12,7 +12,6 @@ from typing import Final
 
 from attrs import frozen
 
-from penncloud.services.base.concurrency import gather
 from penncloud.store.table import (
     Cell,
     DeleteCell,
@@ -55,10 +54,8 @@ class IdempotencyMarks:
 
     async def find(self, operation_id: str) -> Cell | None:
         """Return the mark of an operation, or None."""
-        days = days_with_marks(self._now())
-        marks = await gather(
-            self._table.get(self._row, self._column(day, operation_id)) for day in days
-        )
+        columns = [self._column(day, operation_id) for day in days_with_marks(self._now())]
+        marks = await self._table.get_many(self._row, columns)
         return next((mark for mark in marks if mark is not None), None)
 
     def put(self, operation_id: str, value: bytes) -> list[SubOperation]:

@@ -22,7 +22,7 @@ from penncloud.store.table import Table
 
 MAX_LOCKS: Final = 500
 MAX_TIMEOUT_S: Final = 3600
-_LOCKS: Final = b"locks"
+LOCKS: Final = b"locks"
 
 Path = tuple[str, ...]
 
@@ -152,7 +152,7 @@ class Locks:
 
     async def _read(self, *, with_expired: bool = False) -> tuple[list[Lock], int]:
         """Return the locks that have not expired, and the version of their cell."""
-        cell = await self._table.get(self._row, _LOCKS)
+        cell = await self._table.get(self._row, LOCKS)
         if cell is None:
             return [], 0
         now = self._now()
@@ -162,7 +162,7 @@ class Locks:
     async def _write(self, locks: Sequence[Lock], version: int) -> None:
         if not self._can_edit:
             raise ReadOnlyLocks("this is shared with you to view, but not to change")
-        await self._table.put_if_version(self._row, _LOCKS, version, msgspec.json.encode(locks))
+        await self._table.put_if_version(self._row, LOCKS, version, msgspec.json.encode(locks))
 
 
 def is_below(path: Path, folder: Path) -> bool:

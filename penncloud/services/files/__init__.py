@@ -5,7 +5,9 @@ One owner's tree
 - `folder_sizes`, `index`, `tree`: how a tree is stored, and reading it
 - `versions`, `trash`: earlier contents of files, and deleted files and folders
 - `space`: whether a file fits into the quota, and making room for it
-- `aside`, `uploads`, `saving`: storing files, also when a program saves one in several steps
+- `aside`: files that a program has set aside while it saves them
+- `path_hints`, `paths`: reading a path with one request
+- `combined_saves`, `uploads`, `saving`: storing files, also when a program saves one in several steps
 - `file_tree`: all other changes
 - `copying`, `favourites`, `name_search`, `shares`
 - `restored_folders`: joining a restored folder with the entries that were restored before it

@@ -63,14 +63,14 @@ class Aside:
 def mark_aside(old: Entry, renamed: Entry, actor: str, now: float) -> list[SubOperation]:
     """Return operations that record that a file has got a temporary name."""
     mark = _Mark(old.id, renamed.folder, renamed.name, actor, now)
-    return [PutCell(_column(old.folder, old.name), msgspec.json.encode(mark)), put_tree(now)]
+    return [PutCell(mark_column(old.folder, old.name), msgspec.json.encode(mark)), put_tree(now)]
 
 
 async def find_aside(
     tree: Tree, folder_id: str, name: str, actor: str, time: float
 ) -> Aside | None:
     """Return the file with this name that `actor` set aside just before `time`, if it is still there."""
-    cell = await tree.table.get(tree.row, _column(folder_id, name))
+    cell = await tree.table.get(tree.row, mark_column(folder_id, name))
     if cell is None:
         return None
     mark = msgspec.json.decode(cell.value, type=_Mark)
@@ -98,5 +98,5 @@ async def delete_old_marks(tree: Tree, now: float) -> float | None:
     return min(expiries, default=None)
 
 
-def _column(folder_id: str, name: str) -> bytes:
+def mark_column(folder_id: str, name: str) -> bytes:
     return _MARKS + f"{folder_id}/{name}".encode()

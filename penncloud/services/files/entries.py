@@ -22,6 +22,8 @@ MAX_PROPERTIES_BYTES: Final = 16 * 1024
 MAX_NAME_BYTES: Final = 255
 # The property of WebDAV that marks a favourite.
 FAVOURITE: Final = "{http://owncloud.org/ns}favorite"
+# The categories Cc and Cs of Unicode.
+_CONTROLS: Final = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 # Direction overrides could display "gpj.exe" as "exe.jpg".
 _DIRECTION_OVERRIDES: Final = re.compile("[\u202a-\u202e\u2066-\u2069]")
 
@@ -209,7 +211,7 @@ def clean_name(text: str) -> str:
         raise BadName(f"“{name}” is not allowed as a name")
     if "/" in name:
         raise BadName("a name cannot contain “/”")
-    if any(unicodedata.category(character) in {"Cc", "Cs"} for character in name):
+    if _CONTROLS.search(name):
         raise BadName("a name cannot contain control characters")
     if _DIRECTION_OVERRIDES.search(name):
         raise BadName("a name cannot contain characters that change the text direction")

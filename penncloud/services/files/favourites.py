@@ -16,7 +16,7 @@ from penncloud.services.files.file_tree import FileTree, Item
 from penncloud.services.files.index import is_starred
 from penncloud.store.table import prefix_stop, scan_all
 
-_PREFIX: Final = b"favourite/"
+FAVOURITES: Final = b"favourite/"
 # Up to so many favourites are read with one scan. Further ones are looked up for each entry.
 _SCANNED: Final = 1000
 
@@ -38,7 +38,7 @@ class Favourites:
     @property
     def ids(self) -> list[str]:
         """The ids of the marks that have been read."""
-        return sorted(column.removeprefix(_PREFIX).decode() for column in self._marked)
+        return sorted(column.removeprefix(FAVOURITES).decode() for column in self._marked)
 
     def includes(self, entry: Entry) -> bool:
         """Return whether an entry is a favourite. Call `load` or `load_all` first."""
@@ -48,18 +48,18 @@ class Favourites:
         """Read the marks of some entries."""
         table, row = self._tree.table, self._tree.row
         if not self._read_until:
-            page = await table.scan(row, _PREFIX, prefix_stop(_PREFIX), limit=_SCANNED)
+            page = await table.scan(row, FAVOURITES, prefix_stop(FAVOURITES), limit=_SCANNED)
             self._marked.update(cell.col for cell in page.cells)
-            self._read_until = page.cells[-1].col if page.more else prefix_stop(_PREFIX)
+            self._read_until = page.cells[-1].col if page.more else prefix_stop(FAVOURITES)
         unknown = [column for column in map(_column, entries) if column > self._read_until]
         cells = await gather(table.get(row, column) for column in unknown)
         self._marked.update(cell.col for cell in cells if cell is not None)
 
     async def load_all(self) -> None:
         """Read all marks, to search through many entries."""
-        cells = scan_all(self._tree.table, self._tree.row, _PREFIX)
+        cells = scan_all(self._tree.table, self._tree.row, FAVOURITES)
         self._marked = {cell.col async for cell in cells}
-        self._read_until = prefix_stop(_PREFIX)
+        self._read_until = prefix_stop(FAVOURITES)
 
     async def mark(self, entry: Entry, *, is_favourite: bool) -> None:
         """Add an entry to the favourites, or remove it. Raises NoSuchEntry."""
@@ -73,7 +73,7 @@ class Favourites:
 
 def _column(entry: Entry) -> bytes:
     # The id of a folder can begin with that of the share through which the user sees it.
-    return _PREFIX + entry.id.rpartition(":")[2].encode()
+    return FAVOURITES + entry.id.rpartition(":")[2].encode()
 
 
 def _has_property(entry: Entry) -> bool:

@@ -144,6 +144,7 @@ class FileTree(SavingTree):
         )
         operations = [IfVersion(TREE, tree_version), *put_new_folder(entry, folder, now)]
         version = (await self.mutate(operations)).version
+        self._remember(entry)
         return msgspec.structs.replace(entry, version=version, tree_version=version)
 
     async def move(
@@ -374,6 +375,7 @@ class FileTree(SavingTree):
         if any(entry.is_folder for entry in [*moved, *overwritten]):
             operations.append(put_tree(self.now()))
         version = (await self.mutate(operations)).version
+        self._remember(*moved)
         result.done.extend(msgspec.structs.replace(entry, version=version) for entry in moved)
         return result
 

@@ -47,7 +47,12 @@ def sort_key(name: str) -> bytes:
 
 def size_column(folder_id: str, name: str) -> bytes:
     """Return the counter of the folder `name` in the folder `folder_id`."""
-    return f"size/{folder_id}/".encode() + sort_key(name)
+    return sizes_prefix(folder_id) + sort_key(name)
+
+
+def sizes_prefix(folder_id: str) -> bytes:
+    """Return the prefix of the counters and times of the subfolders of a folder."""
+    return f"size/{folder_id}/".encode()
 
 
 def time_column(counter: bytes) -> bytes:
@@ -123,7 +128,7 @@ async def with_sizes(
 
 async def counter_versions(table: Table, row: bytes, folder_id: str) -> dict[bytes, int]:
     """Return the versions of the counters of the subfolders of a folder, or with "" of all folders."""
-    prefix = f"size/{folder_id}/".encode() if folder_id else b"size/"
+    prefix = sizes_prefix(folder_id) if folder_id else b"size/"
     return {cell.col: cell.version async for cell in scan_all(table, row, prefix)}
 
 

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 from attrs import define, evolve, frozen
@@ -15,7 +15,7 @@ from attrs import define, evolve, frozen
 from penncloud.services.base.blobs import INLINE_BYTES, BlobRef
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.locks import Locks
-from penncloud.services.files.aside import SAVING_S, find_aside
+from penncloud.services.files.aside import find_aside
 from penncloud.services.files.entries import (
     ROOT,
     AlreadyStored,
@@ -29,26 +29,24 @@ from penncloud.services.files.entries import (
     clean_name,
 )
 from penncloud.services.files.file_tree import BatchResult, FileTree, Item
+from penncloud.services.files.paths import UPLOAD, Needs
 from penncloud.services.files.places import SEPARATOR, Place, Places
 from penncloud.services.files.restored_folders import reunite
 from penncloud.services.files.transfers import Transfers
 from penncloud.services.files.trash import Trash, TrashPage
 from penncloud.services.files.tree import Listing, Tree
-from penncloud.services.files.uploads import Reading, RecentUpload, Upload
+from penncloud.services.files.uploads import RecentUpload, Upload
 from penncloud.services.files.versions import FileVersion
 from penncloud.services.identity.quotas import Usage
-
-_LISTED_AT_ONCE: Final = 1000
+from penncloud.store.table import PAGE_CELLS
 
 
 @frozen
 class Slot:
-    """A name in a folder, and the entry that has it. `is_own`: its path leads to nothing of another owner."""
+    """A name in a folder, and the entry that has it."""
 
     folder: Folder
     existing: Entry | None
-    is_own: bool
-    reading: Reading | None = None  # for `Home.create_file`
 
 
 @define(eq=False, kw_only=True)
@@ -64,6 +62,11 @@ class _SharedUpload(Upload):
 
     async def finish_with(self, ref: BlobRef) -> Entry:
         tree, shared = self.place.tree, self.place.shared
+        if self.root_name:
+            await self.places.read_ahead(ROOT, [self.root_name], UPLOAD)
+        else:
+            folder_id = self.place.seen_id(self.file.folder_id)
+            await self.places.read_ahead(folder_id, [self.file.name], UPLOAD)
         current = await self.places.shared(shared)
         if current.tree.user != tree.user:
             raise NoSuchEntry("this has another owner now")
@@ -95,6 +98,15 @@ class Home(Transfers):
         return self._own.trash
 
     # -- reading ---------------------------------------------------------------------------------------
+
+    async def read_ahead(self, names: Sequence[str], needs: Needs, folder_id: str = ROOT) -> None:
+        """Load a path, so that the methods need no further requests for it. See `Trees.for_request`."""
+        await self._places.read_ahead(folder_id, names, needs)
+
+    def forget(self) -> None:
+        """Drop what was read ahead. This is needed after waiting for a client."""
+        if self._trees.paths is not None:
+            self._trees.paths.forget()
 
     async def root(self) -> Entry:
         """Return the root with its total size, and an ETag that includes everything shared with the user.
@@ -131,6 +143,10 @@ class Home(Transfers):
         """Return the quota of the user who owns a folder, and what is used of it."""
         return await (await self._places.place(folder_id)).tree.space.usage()
 
+    async def room(self, folder_id: str) -> Usage:
+        """Like `usage`, but enough only to tell the free space, see `Quotas.room`."""
+        return await (await self._places.place(folder_id)).tree.space.room()
+
     async def destination(self, folder_id: str, name: str = "") -> Destination:
         """Return whose space a new file takes. `name` is given if it may replace a file. Raises ReadOnly."""
         if not name:
@@ -153,12 +169,12 @@ class Home(Transfers):
         place, folder, entry = await self._walk(names)
         return folder if entry.is_folder else self._renamed(place, entry, names)
 
-    async def lookup(self, names: Sequence[str], likely: Kind | None = None) -> Entry:
-        """Return the file or folder at a path from the root, folders with size and ETag. See `Tree.find`."""
+    async def lookup(self, names: Sequence[str]) -> Entry:
+        """Return the file or folder at a path from the root, folders with size and ETag."""
         if not names:
             root, modified = await both(self.root(), self._own.root_time())
             return msgspec.structs.replace(root, modified=modified)
-        place, _, entry = await self._walk(names, likely)
+        place, _, entry = await self._walk(names)
         return self._renamed(place, await place.tree.with_size(entry), names)
 
     async def slot(self, names: Sequence[str]) -> Slot:
@@ -166,28 +182,9 @@ class Home(Transfers):
         place, folder, folder_id = Place(self._own, ROOT), Folder(ROOT, ()), ROOT
         if len(names) > 1:
             place, folder, parent = await self._walk(names[:-1], "folder")
-            if not parent.is_folder:
-                raise NoSuchEntry("there is no such folder")
             folder_id = parent.id
         entry = await place.tree.find(folder_id, names[-1])
-        is_own = not (place.shared or (entry and entry.owner))
-        return Slot(folder, entry and await self._as_seen(place, entry), is_own)
-
-    async def slot_for_content(self, names: Sequence[str]) -> Slot:
-        """Like `slot`, for a caller who has a content at hand. `create_file` need not read anything again."""
-
-        async def version_then_slot() -> tuple[tuple[int, int], Slot]:
-            return await self._own.last_reorganized(), await self.slot(names)
-
-        ((version, reorganized), slot), usage = await both(
-            version_then_slot(), self._own.space.room()
-        )
-        # The name can be that of a shared file which was just set aside.
-        may_be_shared = len(names) == 1 and self._own.now() - reorganized <= SAVING_S
-        if may_be_shared or not slot.is_own:
-            return slot
-        reading = Reading(version, reorganized, slot.folder, slot.existing, usage)
-        return evolve(slot, reading=reading)
+        return Slot(folder, entry and await self._as_seen(place, entry))
 
     async def find(self, folder_id: str, name: str) -> Entry | None:
         """Return the file or folder with this name, or None. Raises BadName."""
@@ -226,8 +223,8 @@ class Home(Transfers):
 
         is_new: a file will be created at the path. It may take the place of a shared one that was set aside.
         """
-        likely: Kind | None = "folder" if len(names) > 1 else None
-        entry = await self._own.find(ROOT, names[0], likely) if names else None
+        kind: Kind | None = "folder" if len(names) > 1 else None
+        entry = await self._own.find(ROOT, names[0], kind) if names else None
         if is_new and entry is None and len(names) == 1:
             aside = await find_aside(self._own, ROOT, names[0], self._user, self._own.now())
             if aside is not None and await self._places.find_shared(aside.entry.id):
@@ -372,32 +369,25 @@ class Home(Transfers):
             root_name=name if folder_id == ROOT else "",
         )
 
-    async def create_file(
-        self,
-        folder_id: str,
-        name: str,
-        content: bytes,
-        *,
-        reading: Reading | None = None,
-        **options: Any,
-    ) -> Entry:
+    async def create_file(self, folder_id: str, name: str, content: bytes, **options: Any) -> Entry:
         """Create a file with this content. `options` are those of `upload`, except `size_bytes`.
 
-        Contents of up to `INLINE_BYTES` need only one write, unless the folder belongs to another user. Doing
-        it again with the same `upload_id` returns the first file. `reading` is from the `Slot` of this name.
+        Contents of up to `INLINE_BYTES` need only one write, unless they replace a shared file in the root.
+        Doing it again with the same `upload_id` returns the first file.
         """
-        if len(content) <= INLINE_BYTES and SEPARATOR not in folder_id:
+        if len(content) <= INLINE_BYTES:
+            place = await self._places.place(folder_id, to_edit=True)
             try:
-                return await self._own.create_file(
-                    folder_id, name, content, reading=reading, **options
-                )
+                with place.errors_as_seen():
+                    file = await place.tree.create_file(place.folder_id, name, content, **options)
+                return place.seen(file)
             except NameTaken as error:
                 if not error.entry.owner:
                     raise
-                reading = None
-        start = self.upload if reading is None else partial(self._own.upload, reading=reading)
         try:
-            upload = await start(folder_id, name, size_bytes=len(content), **options)
+            upload = await self.upload(
+                folder_id, name, size_bytes=len(content), is_at_hand=True, **options
+            )
         except AlreadyStored as error:
             return error.entry
         try:
@@ -467,14 +457,14 @@ class Home(Transfers):
     # -- finding the owner's tree ----------------------------------------------------------------------
 
     async def _walk(
-        self, names: Sequence[str], likely: Kind | None = None
+        self, names: Sequence[str], kind: Kind | None = None
     ) -> tuple[Place, Folder, Entry]:
-        """Follow a path from the root.
+        """Follow a path from the root, if given to an entry of this kind.
 
         Return the place and entry in the tree of its owner, and its last folder as the user sees it.
         """
-        _, entry = await self._own.walk(names[:1], ROOT, likely if len(names) == 1 else "folder")
-        if entry is None or not (entry.is_folder or len(names) == 1):
+        _, entry = await self._own.walk(names[:1], ROOT, kind if len(names) == 1 else "folder")
+        if entry is None:
             raise NoSuchEntry("there is no such file or folder")
         top_name = entry.name
         place = Place(self._own, ROOT)
@@ -483,7 +473,7 @@ class Home(Transfers):
             _, entry = await place.tree.find_id(entry.id)
         path = [(place.seen_id(entry.id), top_name)] if entry.is_folder else []
         if len(names) > 1:
-            below, found = await place.tree.walk(names[1:], entry.id, likely)
+            below, found = await place.tree.walk(names[1:], entry.id, kind)
             path += [(place.seen_id(each), name) for each, name in below.path]
             entry = found or entry
         return place, Folder(path[-1][0] if path else ROOT, tuple(path)), entry
@@ -540,7 +530,7 @@ async def list_all(files: Tree | Home, folder_id: str) -> AsyncIterator[Entry]:
     """Yield all entries of a folder, in the order of `list`."""
     cursor: str | None = None
     while True:
-        listing = await files.list(folder_id, cursor, _LISTED_AT_ONCE)
+        listing = await files.list(folder_id, cursor, PAGE_CELLS)
         for entry in listing.entries:
             yield entry
         cursor = listing.cursor

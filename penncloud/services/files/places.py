@@ -27,6 +27,7 @@ from penncloud.services.files.entries import (
     if_exists,
 )
 from penncloud.services.files.file_tree import BatchResult, FileTree, Item
+from penncloud.services.files.paths import Needs
 from penncloud.services.files.tree import MOUNTS
 from penncloud.services.files.trees import Trees
 from penncloud.services.identity.grants import Right
@@ -88,6 +89,12 @@ class Places:
 
     own: FileTree
     _trees: Trees
+
+    async def read_ahead(self, folder_id: str, names: Sequence[str], needs: Needs) -> None:
+        """Load a path that begins in a folder, if the trees are those of a request. See `paths`."""
+        if self._trees.paths is not None:
+            shared, _, own_id = folder_id.rpartition(SEPARATOR)
+            await self._trees.paths.read(self.own.user, own_id, names, needs, shared)
 
     async def place(self, folder_id: str, *, to_edit: bool = False) -> Place:
         """Return where a folder is, if the user may read it, and with `to_edit` may change it."""

@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 
 from penncloud.services.files.aside import SAVING_S, find_aside
+from penncloud.services.files.combined_saves import UploadedFile, add_to_recent
 from penncloud.services.files.entries import Entry, Folder, if_exists
 from penncloud.services.files.folder_sizes import add_to_sizes
 from penncloud.services.files.temporary_names import (
@@ -24,7 +25,7 @@ from penncloud.services.files.tree import (
     new_id,
     put_entry,
 )
-from penncloud.services.files.uploads import UploadTree, add_to_recent
+from penncloud.services.files.uploads import UploadTree
 from penncloud.services.files.versions import read_versions, take_version
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import IfVersion, SubOperation
@@ -76,7 +77,7 @@ class SavingTree(UploadTree):
             *await self._replace_operations(file, file.size > 0),
             *await self._end_file(folder, successor),
             *put_entry(new),
-            add_to_recent(new, now),
+            add_to_recent(UploadedFile.of(new, now)),
             *add_to_sizes((folder, -file.size), now=now),
             *add_to_used(0),
         ]
@@ -121,7 +122,7 @@ class SavingTree(UploadTree):
             *await self._end_file(source, file),
             *if_name_unchanged(target.id, name, existing),
             *put_entry(new, existing),
-            add_to_recent(new, now),
+            add_to_recent(UploadedFile.of(new, now)),
             *add_to_sizes(*sizes, now=now),
             *add_to_used(0),
         ]

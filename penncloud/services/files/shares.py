@@ -54,7 +54,8 @@ from penncloud.store.table import (
 )
 
 MAX_LINKS: Final = 1000
-_LINKS: Final = b"link/"
+GRANTS: Final = b"grant/"
+LINKS: Final = b"link/"
 _OWNER: Final = b"owner"
 _USERS_AT_ONCE: Final = 8
 
@@ -194,7 +195,7 @@ class Shares:
                 await _for_each(await self._users(grant.user), self._redirect, grant.entry_id, heir)
         for link in links:
             if link.entry_id in copied:
-                await self._table.put(copies.row, _LINKS + link.token.encode(), _stored(link))
+                await self._table.put(copies.row, LINKS + link.token.encode(), _stored(link))
                 await self._table.put(_link_row(link.token), _OWNER, heir.encode())
 
     async def delete_all(self) -> None:
@@ -209,7 +210,7 @@ class Shares:
             ]
             with suppress(Conflict):
                 await self._table.mutate(_link_row(link.token), operations)
-            await self._table.delete(self._row, _LINKS + link.token.encode())
+            await self._table.delete(self._row, LINKS + link.token.encode())
 
     @property
     def watched_rows(self) -> tuple[bytes, ...]:
@@ -227,11 +228,11 @@ class Shares:
 
     async def links(self) -> list[Link]:
         """Return the user's links, also expired ones."""
-        return [_link(cell) async for cell in scan_all(self._table, self._row, _LINKS)]
+        return [_link(cell) async for cell in scan_all(self._table, self._row, LINKS)]
 
     async def find_link(self, token: str) -> Link:
         """Return a link of the user, also an expired one. Raises NoSuchLink."""
-        cell = await self._table.get(self._row, _LINKS + token.encode())
+        cell = await self._table.get(self._row, LINKS + token.encode())
         if cell is None:
             raise NoSuchLink
         return _link(cell)
@@ -268,12 +269,12 @@ class Shares:
             can_upload=can_upload,
         )
         await self._table.put(_link_row(token), _OWNER, self._owner.encode())
-        await self._table.put(self._row, _LINKS + token.encode(), _stored(link))
+        await self._table.put(self._row, LINKS + token.encode(), _stored(link))
         return msgspec.structs.replace(link, token=token)
 
     async def change_link(self, link: Link) -> None:
         """Change the password, the expiry or the access of a link. Raises NoSuchLink, CannotShare."""
-        column = _LINKS + link.token.encode()
+        column = LINKS + link.token.encode()
         cell = await self._table.get(self._row, column)
         if cell is None:
             raise NoSuchLink
@@ -287,7 +288,7 @@ class Shares:
 
     async def delete_link(self, token: str) -> None:
         """Delete a link. Deleting it again is no error."""
-        if await self._table.delete(self._row, _LINKS + token.encode()):
+        if await self._table.delete(self._row, LINKS + token.encode()):
             await self._table.delete(_link_row(token), _OWNER)
 
     @retry_on_conflict
@@ -394,7 +395,7 @@ async def open_link(table: Table, token: str, now: float) -> OpenLink:
         raise NoSuchLink
     tree = Tree(table, owner.value.decode())
     cell, is_disabled = await both(
-        table.get(tree.row, _LINKS + token.encode()), _is_disabled(table, tree.user)
+        table.get(tree.row, LINKS + token.encode()), _is_disabled(table, tree.user)
     )
     if cell is None or is_disabled:
         raise NoSuchLink
@@ -415,7 +416,7 @@ async def _is_disabled(table: Table, user: str) -> bool:
 
 def _link(cell: Cell) -> Link:
     link = msgspec.json.decode(cell.value, type=Link)
-    return msgspec.structs.replace(link, token=cell.col.removeprefix(_LINKS).decode())
+    return msgspec.structs.replace(link, token=cell.col.removeprefix(LINKS).decode())
 
 
 def _stored(link: Link) -> bytes:

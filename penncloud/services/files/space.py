@@ -61,18 +61,21 @@ class Space:
     _quotas: Quotas
     _is_owner: bool
 
-    async def usage(self, size_bytes: int | None = None) -> Usage:
-        """Return the quota and what is used of it. Finish deletions first if `size_bytes` do not fit."""
-        usage = await self._quotas.usage(self._tree.user)
+    async def usage(self) -> Usage:
+        """Return the quota and what is used of it."""
+        return await self._quotas.usage(self._tree.user)
+
+    async def room(self, size_bytes: int | None = None) -> Usage:
+        """Return enough of the usage to decide what fits, see `Quotas.room`.
+
+        Finish deletions first if `size_bytes` do not fit.
+        """
+        usage = await self._quotas.room(self._tree.user)
         if size_bytes is not None and not usage.can_store(size_bytes):
             # The contents of folders that were deleted permanently count until they are deleted.
             await self._trash.delete_detached()
-            usage = await self._quotas.usage(self._tree.user)
+            usage = await self._quotas.room(self._tree.user)
         return usage
-
-    async def room(self) -> Usage:
-        """Return enough of the usage to decide what fits, see `Quotas.room`."""
-        return await self._quotas.room(self._tree.user)
 
     async def use(self) -> SpaceUse:
         """Return what takes the space. This reads all versions and the whole trash."""
@@ -87,7 +90,7 @@ class Space:
 
     async def check(self, size_bytes: int, replaced_bytes: int = 0) -> int:
         """Return a size of at least `size_bytes` that can be stored, or raise QuotaExceeded."""
-        usage = await self.usage(size_bytes)
+        usage = await self.room(size_bytes)
         if _missing_bytes(usage, size_bytes, replaced_bytes):
             versions = await self._oldest_versions()
             usage = usage.without(FILES, sum(each.size for _, each in versions))

@@ -149,7 +149,7 @@ class Transfers:
             # Saving must neither need space nor delete versions of a user who does not own the file.
             place, original = await self._places.locate(Item(ROOT, name))
             _, file = await place.tree.find_item(original)
-            if (await own.space.usage(file.size)).can_store(file.size):
+            if (await own.space.room(file.size)).can_store(file.size):
                 with suppress(QuotaExceeded):
                     await self._back_up(name, Item(ROOT, aside.entry.name))
         return True

@@ -16,7 +16,7 @@ cycle.
 from __future__ import annotations
 
 import math
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -25,7 +25,6 @@ from attrs import frozen
 from penncloud.platform.environment import Environment
 from penncloud.services.base import base64url
 from penncloud.services.base.blobs import Blobs, BlobWriter
-from penncloud.services.base.concurrency import gather
 from penncloud.services.base.jobs import JobKind
 from penncloud.services.common import Common
 from penncloud.services.files.entries import (
@@ -81,7 +80,7 @@ MOUNTS: Final = b"mount/"
 UPLOADED: Final = b"uploaded/"
 RECENT: Final = b"recent/"
 _CLOSED: Final = b"closed"
-_LETTERS: Final = {"folder": b"d/", "file": b"f/"}
+_LETTERS: Final[Mapping[Kind, bytes]] = {"folder": b"d/", "file": b"f/"}
 
 # Moving a folder with subfolders can exceed the maximum depth for new folders, so reading allows more.
 MAX_DEPTH: Final = 64
@@ -92,7 +91,9 @@ _MAX_NUMBER: Final = 100
 _ID_BYTES: Final = 80
 
 
-class _Node(msgspec.Struct, frozen=True, omit_defaults=True):
+class Node(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Where a file or folder is."""
+
     parent: str
     name: str
     kind: Kind = "folder"
@@ -147,12 +148,12 @@ class Tree:
         while current != ROOT:
             if len(path) == _MAX_READ_DEPTH:
                 raise TooDeep("the folders are nested too deeply")
-            if not (current.isascii() and current.isalnum() and len(current) <= 64):
+            if not is_id(current):
                 raise NoSuchEntry("there is no such folder")
-            cell = await self.table.get(self.row, _node_column(current))
+            cell = await self.table.get(self.row, node_column(current))
             if cell is None:
                 raise NoSuchEntry("this folder has been deleted")
-            node = msgspec.json.decode(cell.value, type=_Node)
+            node = decode_node(cell)
             if node.kind != "folder" or node.parent == TRASH:
                 raise NoSuchEntry("this folder has been deleted")
             path.append((current, node.name))
@@ -172,15 +173,13 @@ class Tree:
         if not entry.is_folder:
             return entry
         column = size_column(entry.folder, entry.name)
-        cells = await gather(
-            self.table.get(self.row, each) for each in (column, time_column(column))
-        )
+        cells = await self.table.get_many(self.row, (column, time_column(column)))
         return with_size(entry, *cells)
 
     async def walk(
-        self, names: Sequence[str], start_id: str = ROOT, likely: Kind | None = None
+        self, names: Sequence[str], start_id: str = ROOT, kind: Kind | None = None
     ) -> tuple[Folder, Entry | None]:
-        """Follow a path that begins in the folder `start_id`. `likely` is for its last name, see `find`.
+        """Follow a path that begins in the folder `start_id`, if given to an entry of this kind.
 
         Return its last folder, with the path to it, and its last entry, which may be the same folder. Raises
         NoSuchEntry, TooDeep.
@@ -192,10 +191,10 @@ class Tree:
                 raise TooDeep("the folders are nested too deeply")
             is_last = position == len(names)
             try:
-                entry = await self.find(folder_id, name, likely if is_last else "folder")
+                entry = await self.find(folder_id, name, kind if is_last else "folder")
             except BadName:
                 entry = None
-            if entry is None or not (entry.is_folder or is_last):
+            if entry is None:
                 raise NoSuchEntry("there is no such file or folder")
             if entry.is_folder:
                 folder_id = entry.id
@@ -217,9 +216,9 @@ class Tree:
 
     async def find_id(self, entry_id: str) -> tuple[Folder, Entry]:
         """Return the file or folder with this id and the folder that contains it. Raises NoSuchEntry."""
-        cell = await self.table.get(self.row, _node_column(entry_id))
+        cell = await self.table.get(self.row, node_column(entry_id))
         if cell is not None:
-            node = msgspec.json.decode(cell.value, type=_Node)
+            node = decode_node(cell)
             if node.parent != TRASH:
                 folder = await self.folder(node.parent)
                 entry = await self.find(node.parent, node.name, node.kind)
@@ -229,44 +228,33 @@ class Tree:
 
     async def outline(self, entry_id: str) -> Entry:
         """Return an entry with only its id, name and kind, also from the trash. Raises NoSuchEntry."""
-        cell = await self.table.get(self.row, _node_column(entry_id))
+        cell = await self.table.get(self.row, node_column(entry_id))
         if cell is None:
             raise NoSuchEntry("this file or folder has been deleted")
-        node = msgspec.json.decode(cell.value, type=_Node)
+        node = decode_node(cell)
         return Entry(entry_id, node.name, node.kind, 0.0)
 
     async def complete_id(self, id_prefix: str) -> str:
         """Return the id of a file or folder, given its first characters. Raises NoSuchEntry."""
-        start = _node_column(id_prefix)
+        start = node_column(id_prefix)
         page = await self.table.scan(self.row, start, prefix_stop(start), limit=1)
         if not page.cells:
             raise NoSuchEntry("there is no such file or folder")
-        return page.cells[0].col.removeprefix(_node_column("")).decode()
+        return page.cells[0].col.removeprefix(node_column("")).decode()
 
-    async def find(self, folder_id: str, name: str, likely: Kind | None = None) -> Entry | None:
-        """Return the file or folder with this name, or None. Raises BadName.
-
-        If it is of the kind `likely`, this takes one read instead of two.
-        """
+    async def find(self, folder_id: str, name: str, kind: Kind | None = None) -> Entry | None:
+        """Return the file or folder with this name, and if given of this kind, or None. Raises BadName."""
         name = clean_name(name)
-        kinds: tuple[Kind, ...] = ("folder", "file")
-        if likely is not None:
-            cell = await self.table.get(self.row, entry_column(folder_id, likely, name))
-            if cell is not None:
-                return _entry(folder_id, cell)
-            kinds = ("file",) if likely == "folder" else ("folder",)
-        cells = await gather(
-            self.table.get(self.row, entry_column(folder_id, kind, name)) for kind in kinds
-        )
-        # Both are found if one replaced the other between the two reads.
-        newest = max(filter(None, cells), key=lambda cell: cell.version, default=None)
-        return None if newest is None else _entry(folder_id, newest)
+        kinds = _LETTERS if kind is None else (kind,)
+        columns = [entry_column(folder_id, each, name) for each in kinds]
+        cell = next(filter(None, await self.table.get_many(self.row, columns)), None)
+        return None if cell is None else decode_entry(folder_id, cell)
 
     async def find_key(self, folder_id: str, kind: Kind, key: bytes) -> tuple[Entry, ...]:
         """Return the entries with this kind and KEY, folders with their sizes."""
-        prefix = _entries_prefix(folder_id) + _LETTERS[kind] + key + b"/"
+        prefix = entries_prefix(folder_id) + _LETTERS[kind] + key + b"/"
         page = await self.table.scan(self.row, prefix, prefix_stop(prefix), limit=10)
-        entries = [_entry(folder_id, cell) for cell in page.cells]
+        entries = [decode_entry(folder_id, cell) for cell in page.cells]
         return await with_sizes(self.table, self.row, folder_id, entries)
 
     async def free_name(self, folder_id: str, name: str) -> str:
@@ -285,7 +273,7 @@ class Tree:
 
         Folders have their sizes and ETags. These may be newer than the entries.
         """
-        prefix = _entries_prefix(folder_id)
+        prefix = entries_prefix(folder_id)
         start = prefix
         if cursor is not None:
             try:
@@ -294,7 +282,7 @@ class Tree:
                 raise NoSuchEntry("there is no such page of the folder") from error
         page = await self.table.scan(self.row, start, prefix_stop(prefix), limit=limit)
         entries = await with_sizes(
-            self.table, self.row, folder_id, [_entry(folder_id, cell) for cell in page.cells]
+            self.table, self.row, folder_id, [decode_entry(folder_id, cell) for cell in page.cells]
         )
         if not page.more or not entries:
             return Listing(entries, None)
@@ -302,8 +290,8 @@ class Tree:
 
     async def children(self, folder_id: str) -> AsyncIterator[Entry]:
         """Yield all entries of a folder, in the order of `list`."""
-        async for cell in scan_all(self.table, self.row, _entries_prefix(folder_id)):
-            yield await self.with_size(_entry(folder_id, cell))
+        async for cell in scan_all(self.table, self.row, entries_prefix(folder_id)):
+            yield await self.with_size(decode_entry(folder_id, cell))
 
     async def descendants(self, folder_id: str) -> AsyncIterator[tuple[tuple[str, ...], Entry]]:
         """Yield the owner's entries below a folder with their paths in it, a folder before its contents."""
@@ -332,7 +320,7 @@ class Tree:
         This is much faster than reading the entries. A subfolder's version may be older than its names.
         """
         versions = await counter_versions(self.table, self.row, folder_id)
-        prefix = _entries_prefix(folder_id) if folder_id else _ENTRIES
+        prefix = entries_prefix(folder_id) if folder_id else _ENTRIES
         async for cell in scan_all(self.table, self.row, prefix, max_value=_ID_BYTES):
             _, parent_bytes, kind, key, name_bytes = cell.col.split(b"/")
             parent, name = parent_bytes.decode(), name_bytes.decode()
@@ -345,7 +333,7 @@ class Tree:
     async def all_entries(self) -> AsyncIterator[Entry]:
         """Yield the entries of all folders, also of deleted ones. Folders do not have their sizes."""
         async for cell in scan_all(self.table, self.row, _ENTRIES):
-            yield _entry(cell.col.split(b"/", 2)[1].decode(), cell)
+            yield decode_entry(cell.col.split(b"/", 2)[1].decode(), cell)
 
     async def exists(self) -> bool:
         """Return whether anything is stored for the owner."""
@@ -364,10 +352,14 @@ class WritableTree(Tree):
 
     async def mutate(self, operations: Sequence[SubOperation]) -> MutationResult:
         """Change the owner's row, see `Table.mutate`."""
-        return await self._jobs.mutate(self.row, operations, CLEANUP, self.user)
+        await self.expect_change()
+        return await self.table.mutate(self.row, operations)
+
+    async def expect_change(self) -> None:
+        await self._jobs.expect_change(CLEANUP, self.user)
 
     async def create_blob(self) -> BlobWriter:
-        await self._jobs.expect_change(CLEANUP, self.user)
+        await self.expect_change()
         return await self.blobs.create(self.row)
 
     async def close(self) -> None:
@@ -378,6 +370,11 @@ class WritableTree(Tree):
 def new_id(environment: Environment) -> str:
     """Return an id for a file, a folder or an upload."""
     return environment.entropy(12).hex()
+
+
+def is_id(text: str) -> bool:
+    """Return whether a text from a client can be the id of a file or folder."""
+    return text.isascii() and text.isalnum() and len(text) <= 64
 
 
 def files_row(user: str) -> bytes:
@@ -435,8 +432,8 @@ def put_tree(now: float) -> PutCell:
 
 def put_node(entry: Entry, parent: str) -> PutCell:
     """Return the operation that records in which folder an entry is."""
-    node = _Node(parent, entry.name, entry.kind)
-    return PutCell(_node_column(entry.id), msgspec.json.encode(node))
+    node = Node(parent, entry.name, entry.kind)
+    return PutCell(node_column(entry.id), msgspec.json.encode(node))
 
 
 def delete_entry(entry: Entry) -> list[SubOperation]:
@@ -446,21 +443,25 @@ def delete_entry(entry: Entry) -> list[SubOperation]:
 
 
 def delete_node(entry: Entry) -> DeleteCell:
-    return DeleteCell(_node_column(entry.id))
+    return DeleteCell(node_column(entry.id))
 
 
 def entry_column(folder_id: str, kind: Kind, name: str) -> bytes:
-    return _entries_prefix(folder_id) + _LETTERS[kind] + sort_key(name)
+    return entries_prefix(folder_id) + _LETTERS[kind] + sort_key(name)
 
 
-def _entries_prefix(folder_id: str) -> bytes:
+def entries_prefix(folder_id: str) -> bytes:
     return f"e/{folder_id}/".encode()
 
 
-def _node_column(entry_id: str) -> bytes:
+def node_column(entry_id: str) -> bytes:
     return f"n/{entry_id}".encode()
 
 
-def _entry(folder_id: str, cell: Cell) -> Entry:
+def decode_node(cell: Cell) -> Node:
+    return msgspec.json.decode(cell.value, type=Node)
+
+
+def decode_entry(folder_id: str, cell: Cell) -> Entry:
     entry = msgspec.json.decode(cell.value, type=Entry)
     return msgspec.structs.replace(entry, folder=folder_id, version=cell.version)

@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+from copy import copy
+from typing import Self
+
 from penncloud.services.base.blobs import Blobs
 from penncloud.services.base.locks import Locks, Path
+from penncloud.services.base.read_ahead import ReadAhead
 from penncloud.services.common import Common
+from penncloud.services.files.combined_saves import CombinedSaves
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.name_search import NameSearch
+from penncloud.services.files.path_hints import PathHints
+from penncloud.services.files.paths import PathReader
 from penncloud.services.files.shared_etags import SharedEtags
 from penncloud.services.files.shares import OpenLink, Shares, open_link
 from penncloud.services.files.tree import files_row
+from penncloud.services.identity.accounts import Account, user_row
 
 
 class Trees:
@@ -22,10 +30,27 @@ class Trees:
         self.blobs = Blobs(self.table, self.environment)
         self.names = NameSearch(self.environment.run_in_thread)
         self.shared_etags = SharedEtags()
+        self._hints = PathHints()
+        self._saves = CombinedSaves(self.table)
+        self.paths: PathReader | None = None
+
+    def for_request(self, account: Account | None = None) -> Self:
+        """Return the same trees for one request, which can read ahead, see `paths`.
+
+        `account` has just been read for this request.
+        """
+        table = ReadAhead(self.table)
+        if account is not None:
+            table.keep(user_row(account.name), account.cell)
+        view = copy(self)
+        view.table, view.blobs = table, self.blobs.through(table)
+        view._common = self._common.through(table)
+        view.paths = PathReader(table, self._hints, view._common.grants)
+        return view
 
     def tree(self, owner: str, actor: str = "") -> FileTree:
         """Return the files that belong to an owner. `actor` is who changes them, if that is somebody else."""
-        return FileTree(self._common, self.blobs, owner, actor)
+        return FileTree(self._common, self.blobs, owner, actor, saves=self._saves, paths=self.paths)
 
     def shares(self, owner: str) -> Shares:
         return Shares(self._common, owner)

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
 from attrs import define, frozen
 
 from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter, InlineBlob, UploadExpired
-from penncloud.services.base.concurrency import both, gather, retry_on_conflict
+from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.common import Common
 from penncloud.services.files.aside import SAVING_S, Aside, find_aside
+from penncloud.services.files.combined_saves import CombinedSaves, UploadedFile
 from penncloud.services.files.entries import (
     AlreadyStored,
     Backup,
@@ -26,6 +26,7 @@ from penncloud.services.files.entries import (
     if_exists,
 )
 from penncloud.services.files.folder_sizes import add_to_sizes
+from penncloud.services.files.paths import UPLOAD, PathReader
 from penncloud.services.files.space import FILES, Space
 from penncloud.services.files.trash import Trash
 from penncloud.services.files.tree import (
@@ -43,9 +44,8 @@ from penncloud.services.files.versions import (
     read_versions,
     superfluous_versions,
 )
-from penncloud.services.identity.quotas import QuotaExceeded, Usage, add_to_used
+from penncloud.services.identity.quotas import QuotaExceeded, add_to_used
 from penncloud.store.table import (
-    AppendCell,
     Cell,
     Conflict,
     IfVersion,
@@ -62,22 +62,8 @@ VISITOR: Final = "*"
 _RECENT_UPLOADS: Final = 200
 # Versions that are deleted when a file is replaced. The next replacement deletes the others.
 _MAX_DELETED_VERSIONS: Final = 10
-# The errors of storing a file that can come from an earlier upload with its id, or from an outdated reading.
+# The errors of storing a file that can come from an earlier upload with its id.
 _REFUSALS: Final = (Conflict, FilesError, UploadExpired, QuotaExceeded)
-
-
-@frozen
-class Reading:
-    """What has to be read to store a file under a name.
-
-    The cell `tree` was read before `folder`. So the mutation fails if `folder` or `existing` is outdated.
-    """
-
-    tree_version: int
-    reorganized: int  # see `Tree.last_reorganized`
-    folder: Folder
-    existing: Entry | None
-    usage: Usage
 
 
 @frozen
@@ -103,20 +89,6 @@ class NewFile:
     started: float | None = None  # when the upload began; None: now
     counted_bytes: int = 0  # of the content, which count towards the quota already
     operations: Sequence[SubOperation] = ()  # further ones for the mutation that creates the file
-    # Saves the reads of the first attempt. Not for a content that is still arriving: the quota can change.
-    reading: Reading | None = None
-
-    def reading_for(self, size_bytes: int) -> Reading | None:
-        """Return `reading` if the content fits, so that nothing has to be deleted on the basis of it."""
-        return self.reading if self.reading and self.reading.usage.can_store(size_bytes) else None
-
-
-class _UploadedFile(msgspec.Struct, frozen=True):
-    """Value of the idempotency mark of an upload. `record` has no `folder` and `version`."""
-
-    folder: str
-    record: Entry
-    stored: float = 0.0  # Unix time
 
 
 @frozen
@@ -131,8 +103,19 @@ class RecentUpload:
 class UploadTree(WritableTree):
     """A user's tree to which files can be added. `actor` is who does that: a user, or `VISITOR`."""
 
-    def __init__(self, common: Common, blobs: Blobs, user: str, actor: str = "") -> None:
+    def __init__(
+        self,
+        common: Common,
+        blobs: Blobs,
+        user: str,
+        actor: str,
+        *,
+        saves: CombinedSaves,
+        paths: PathReader | None,
+    ) -> None:
         super().__init__(common, blobs, user)
+        self._saves = saves
+        self._paths = paths
         self.trash = Trash(self)
         self.actor = actor or user
         self.space = Space(self, self.trash, common.quotas, is_owner=self.actor == user)
@@ -145,24 +128,23 @@ class UploadTree(WritableTree):
         *,
         upload_id: str = "",
         size_bytes: int = 0,
+        is_at_hand: bool = False,
         **options: Any,
     ) -> Upload:
         """Start an upload. The file becomes visible with `Upload.finish`. `options` are fields of `NewFile`.
 
         `upload_id`, up to 64 letters and digits, is chosen by the client for this upload, so that repeating
         the upload does not create a second file. `size_bytes` is the size of the file, if it is known.
+        `is_at_hand`: the caller has the whole content, so what was read ahead is still fresh at the end.
 
         Raises AlreadyStored, BadName, NameTaken, Changed, NoSuchEntry, QuotaExceeded.
         """
         file = NewFile(folder_id, clean_name(name), started=self.now(), **options)
-        reading = file.reading_for(size_bytes)
-        if reading is None:
-            replaced_bytes = await self._check_upload(file, upload_id)
-            free_bytes = await self.space.check(size_bytes, replaced_bytes)
-        else:
-            # The whole content fits, and `store_file` checks the rest.
-            replaced_bytes, free_bytes = 0, reading.usage.free
+        replaced_bytes = await self._check_upload(file, upload_id)
+        free_bytes = await self.space.check(size_bytes, replaced_bytes)
         writer = await self.create_blob()
+        if self._paths is not None and not is_at_hand:
+            self._paths.forget()
         return Upload(
             upload_id or new_id(self.environment), writer, file, free_bytes, replaced_bytes, self
         )
@@ -171,9 +153,8 @@ class UploadTree(WritableTree):
         """Return the size of the content that a new file replaces. Raises the errors of `upload`."""
         await self._check_not_stored(upload_id)
         try:
-            _, existing = await both(
-                self.folder(file.folder_id), self.find(file.folder_id, file.name)
-            )
+            await self.folder(file.folder_id)
+            existing = await self.find(file.folder_id, file.name)
             _, replaced = await self._choose_name(file, existing)
         except FilesError:
             # The name may be taken by the same upload, finished by another request since the first check.
@@ -191,7 +172,7 @@ class UploadTree(WritableTree):
         """
         file = NewFile(folder_id, clean_name(name), **options)
         blob = self.blobs.create_inline(self.row, content)
-        return await self.store_file(file, upload_id or new_id(self.environment), blob.ref, blob)
+        return await self.store_file(file, upload_id, blob.ref, blob)
 
     async def uploaded(self, upload_id: str) -> Entry | None:
         """Return the file that an upload created in the last days, as it was then, or None."""
@@ -207,10 +188,11 @@ class UploadTree(WritableTree):
         def is_included(folder: Folder, entry_id: str) -> bool:
             return not shared or entry_id in shared or any(map(folder.is_within, shared))
 
-        uploads: dict[str, _UploadedFile] = {}
+        uploads: dict[str, UploadedFile] = {}
         for mark in (await self._recent(_RECENT_UPLOADS if shared else 3 * limit)).cells:
-            upload = msgspec.json.decode(mark.value, type=_UploadedFile)
-            uploads.setdefault(upload.record.id, upload)
+            newest = msgspec.json.decode(mark.value, type=UploadedFile)
+            for upload in (newest, *newest.earlier):
+                uploads.setdefault(upload.record.id, upload)
         ids = list(uploads)
         if shared:
             # Most uploads can be in other folders, so do not search for each of these files.
@@ -242,54 +224,47 @@ class UploadTree(WritableTree):
         await self._uploads.delete_expired()
         return await self._uploads.next_expiry()
 
+    @retry_on_conflict
     async def store_file(
         self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
     ) -> Entry:
-        """Create a file, unless the same upload has created it before, and return it.
+        """Create a file, unless an upload with the same id has created it before, and return it.
 
         Raises NameTaken, Changed, NoSuchEntry, UploadExpired, QuotaExceeded.
         """
-        reading = file.reading_for(content.size)
-        if reading is not None:
-            with suppress(*_REFUSALS):
-                return await self._store_file(file, upload_id, content, uploaded, reading)
-        return await self._read_and_store(file, upload_id, content, uploaded)
-
-    @retry_on_conflict
-    async def _read_and_store(
-        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
-    ) -> Entry:
+        paths = self._paths
         try:
-            tree_version, reorganized = await self.last_reorganized()
-            found: Any = await gather(
-                (
-                    self.folder(file.folder_id),
-                    self.find(file.folder_id, file.name),
-                    self.space.usage(content.size - file.counted_bytes),
-                )
-            )
-            reading = Reading(tree_version, reorganized, *found)
-            return await self._store_file(file, upload_id, content, uploaded, reading)
+            if paths is not None:
+                await paths.read(self.user, file.folder_id, [file.name], UPLOAD)
+            entry = await self._store_file(file, upload_id, content, uploaded)
         except _REFUSALS:
             # Only now, because it is rare that the same upload has created the file.
-            stored = await self.uploaded(upload_id)
+            stored = await self.uploaded(upload_id) if upload_id else None
             if stored is None:
                 raise
             return stored
+        finally:
+            if paths is not None:
+                paths.forget()
+        self._remember(entry)
+        return entry
+
+    def _remember(self, *written: Entry) -> None:
+        if self._paths is not None:
+            for entry in written:
+                self._paths.remember(self.user, entry)
 
     async def _store_file(
-        self,
-        file: NewFile,
-        upload_id: str,
-        content: BlobRef,
-        uploaded: BlobWriter | InlineBlob,
-        reading: Reading,
+        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
     ) -> Entry:
         """Create a file. Raises also Conflict, for example if the same upload has created it before."""
         added_bytes = content.size - file.counted_bytes
-        folder, usage = reading.folder, reading.usage
-        name, replaced = await self._choose_name(file, reading.existing)
-        aside = None if replaced else await self._find_aside(file, reading.reorganized)
+        tree_version, reorganized = await self.last_reorganized()
+        folder = await self.folder(file.folder_id)
+        existing = await self.find(file.folder_id, file.name)
+        usage = await self.space.room(added_bytes)
+        name, replaced = await self._choose_name(file, existing)
+        aside = None if replaced else await self._find_aside(file, reorganized)
         if aside is not None and aside.entry.owner:
             raise NameTaken(aside.entry)  # `Home` stores it in the tree of the owner.
         now = self.now()
@@ -328,27 +303,27 @@ class UploadTree(WritableTree):
         elif aside is not None:
             entry, operations = aside.hand_over(entry, new_id(self.environment), now)
             sizes.append((aside.folder, 0))
-        recent = add_to_recent(entry, now)
+        upload = UploadedFile.of(entry, now)
         operations += [
-            IfVersion(TREE, reading.tree_version),
+            IfVersion(TREE, tree_version),
             *uploaded.publish_operations(),
             *file.operations,
-            *self._uploads.put(upload_id, recent.value),
-            recent,
+            *(self._uploads.put(upload_id, msgspec.json.encode(upload)) if upload_id else ()),
             *if_name_unchanged(folder.id, name, replaced),
             *put_entry(entry, replaced),
             *add_to_sizes(*sizes, now=now),
             *add_to_used(added_bytes, usage.maximum(FILES)),
         ]
+        await self.expect_change()
         try:
-            result = await self.mutate(operations)
+            version = await self._saves.save(self.row, operations, upload)
         except Conflict:
             await uploaded.check_not_expired()
             raise
         except LimitExceeded as error:
             # Another write has taken the space since the usage was read.
             raise Conflict(0, None) from error
-        return msgspec.structs.replace(entry, version=result.version)
+        return msgspec.structs.replace(entry, version=version)
 
     async def _replace_operations(self, replaced: Entry, keeps_version: bool) -> list[SubOperation]:
         """Return operations that keep the content of a replaced file as a version, or delete it.
@@ -451,12 +426,6 @@ class Upload:
         await self.writer.abort()
 
 
-def add_to_recent(file: Entry, now: float) -> AppendCell:
-    """Return the operation that lists a file among the latest uploads."""
-    uploaded = _UploadedFile(file.folder, msgspec.structs.replace(file, folder=""), now)
-    return AppendCell(RECENT, msgspec.json.encode(uploaded))
-
-
 def _uploaded_file(mark: Cell) -> Entry:
-    uploaded = msgspec.json.decode(mark.value, type=_UploadedFile)
+    uploaded = msgspec.json.decode(mark.value, type=UploadedFile)
     return msgspec.structs.replace(uploaded.record, folder=uploaded.folder, version=mark.version)

@@ -62,14 +62,16 @@ def append_version(replaced: Entry, now: float) -> AppendCell:
     version = FileVersion(
         replaced.modified, now, replaced.size, replaced.blob, checksum=replaced.checksum
     )
-    return AppendCell(_prefix(replaced.id), msgspec.json.encode(version))
+    return AppendCell(versions_prefix(replaced.id), msgspec.json.encode(version))
 
 
 async def read_versions(tree: Tree, file: Entry) -> list[FileVersion]:
     """Return the versions of a file, oldest first."""
     if not file.has_versions:
         return []
-    return [_decode(cell) async for cell in scan_all(tree.table, tree.row, _prefix(file.id))]
+    return [
+        _decode(cell) async for cell in scan_all(tree.table, tree.row, versions_prefix(file.id))
+    ]
 
 
 async def all_versions(tree: Tree) -> AsyncIterator[tuple[str, FileVersion]]:
@@ -98,7 +100,7 @@ def delete_version(file_id: str, version: FileVersion, blobs: Blobs) -> list[Sub
 
 def take_version(file_id: str, version: FileVersion) -> list[SubOperation]:
     """Return operations that remove a version, if it still exists, but not its content."""
-    column = appended_column(_prefix(file_id), version.number)
+    column = appended_column(versions_prefix(file_id), version.number)
     return [IfVersion(column, version.cell_version), DeleteCell(column)]
 
 
@@ -123,7 +125,7 @@ def superfluous_versions(versions: Sequence[FileVersion], now: float) -> list[Fi
     return superfluous
 
 
-def _prefix(file_id: str) -> bytes:
+def versions_prefix(file_id: str) -> bytes:
     return f"version/{file_id}/".encode()
 
 

@@ -29,6 +29,7 @@ from penncloud.services.identity.names import (
 )
 from penncloud.services.identity.passwords import Passwords, check_password
 from penncloud.store.table import (
+    Cell,
     Conflict,
     DeleteCell,
     IfVersion,
@@ -54,7 +55,7 @@ TRUSTED_DEVICES: Final = b"trusted-devices"
 PENDING_LOGINS: Final = b"pending-logins"
 RESET_LINK_S: Final = 24 * 3600.0
 _RESET: Final = b"reset"
-_ACCOUNT: Final = b"account"
+ACCOUNT: Final = b"account"
 # Every name is also the local part of a mail address, a dot-atom (RFC 5322, section 3.2.3).
 _NAME: Final = re.compile(r"(?!.*\.\.)[a-z](?:[a-z0-9._-]{0,30}[a-z0-9_-])?")
 # Sessions, app passwords and API tokens each, deleted in one mutation, which may have 256 sub-operations.
@@ -129,13 +130,19 @@ class Account(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def if_unchanged(self) -> IfVersion:
         """Condition of a mutation: the account has not been changed since it was read."""
-        return IfVersion(_ACCOUNT, self.version)
+        return IfVersion(ACCOUNT, self.version)
 
     @property
     def put(self) -> PutCell:
         """Operation of a mutation: store this account."""
         stored = msgspec.structs.replace(self, name="", version=0)
-        return PutCell(_ACCOUNT, msgspec.json.encode(stored))
+        return PutCell(ACCOUNT, msgspec.json.encode(stored))
+
+    @property
+    def cell(self) -> Cell:
+        """The cell from which this account was read."""
+        value = self.put.value
+        return Cell(ACCOUNT, self.version, value, len(value))
 
 
 def is_valid_name(name: str) -> bool:
@@ -162,7 +169,10 @@ async def find_account(table: Table, name: str) -> Account | None:
     """Return the account with this name, or None."""
     if not is_valid_name(name):
         return None
-    cell = await table.get(user_row(name), _ACCOUNT)
+    return decode_account(name, await table.get(user_row(name), ACCOUNT))
+
+
+def decode_account(name: str, cell: Cell | None) -> Account | None:
     if cell is None:
         return None
     account = msgspec.json.decode(cell.value, type=Account)
@@ -223,7 +233,7 @@ class Accounts:
         await self._table.put(USERS, name.encode(), b"")
         try:
             version = await self._table.put_if_version(
-                user_row(name), _ACCOUNT, 0, msgspec.json.encode(account)
+                user_row(name), ACCOUNT, 0, msgspec.json.encode(account)
             )
         except Conflict as conflict:
             raise NameTaken(f"The username {name} is taken.") from conflict

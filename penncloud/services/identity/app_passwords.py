@@ -16,7 +16,11 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.random_codes import hash_random_code, is_random_code, new_random_code
 from penncloud.services.identity.accounts import (
+    ACCOUNT,
     APP_PASSWORD_PREFIX,
+    Account,
+    decode_account,
+    find_account,
     get_account,
     is_valid_name,
     user_row,
@@ -94,14 +98,18 @@ class AppPasswords:
             user_row(name), _column(password)
         )
 
-    async def verify(self, name: str, password: str, address: str) -> bool:
-        """Return whether this is an app password of the account. Spaces, hyphens and case do not matter."""
+    async def verify(self, name: str, password: str, address: str) -> tuple[Account | None, bool]:
+        """Return the account, and whether it is enabled and has this app password. This takes one read.
+
+        Spaces, hyphens and case do not matter.
+        """
         if not is_valid_name(name) or not is_random_code(password):
-            return False
+            return await find_account(self._table, name), False
         column = _column(password)
-        cell = await self._table.get(user_row(name), column)
-        if cell is None:
-            return False
+        stored, cell = await self._table.get_many(user_row(name), (ACCOUNT, column))
+        account = decode_account(name, stored)
+        if account is None or account.disabled or cell is None:
+            return account, False
         record, now = msgspec.json.decode(cell.value, type=_Record), self._environment.now()
         is_known = address == record.address
         if now - record.used >= (_USE_INTERVAL_S if is_known else _NEW_ADDRESS_INTERVAL_S):
@@ -111,7 +119,7 @@ class AppPasswords:
                 await self._table.put_if_version(
                     user_row(name), column, cell.version, msgspec.json.encode(changed)
                 )
-        return True
+        return account, True
 
 
 def _column(password: str) -> bytes:

@@ -178,10 +178,10 @@ class Authenticator:
         It can use an app password, or the account password if two-factor authentication is off. Raises
         TooManyAttempts, QueueFull.
         """
-        account = await self._accounts.get(name)
+        account, is_app_password = await self.app_passwords.verify(name, password, address)
         if account is None:
             return await self.log_in(name, password, address)
-        if not account.disabled and await self.app_passwords.verify(name, password, address):
+        if is_app_password:
             return account
         if account.two_factor:
             return None

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping, Sequence
+from copy import copy
 from enum import IntEnum
 from typing import Final
 
@@ -22,7 +23,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.migrations import Migrations
-from penncloud.services.identity.accounts import Accounts, is_valid_name
+from penncloud.services.identity.accounts import Accounts, find_account, is_valid_name
 from penncloud.services.identity.groups import INDEX_MEMBERSHIPS, Groups, find_group, group_members
 from penncloud.services.identity.names import GROUPS
 from penncloud.store.table import Table, delete_all, scan_all
@@ -92,6 +93,17 @@ class Grants:
         self._migrations = migrations
         self._features = features
 
+    def through(self, table: Table) -> Grants:
+        """Return the same grants, which are read and changed through a view of the table."""
+        view = copy(self)
+        view._table = table
+        return view
+
+    def columns_of_right(self, feature: str, item: str, user: str) -> tuple[bytes, bytes]:
+        """Return the column and the prefix that `right` reads in the row with the owner's grants."""
+        _, prefix = self._cell(feature, "", f"{item}/")
+        return prefix + user.encode(), prefix + _GROUP.encode()
+
     async def right(self, feature: str, owner: str, item: str, user: str) -> Right:
         """Return what a user may do with an item. This takes no read for the user's own.
 
@@ -100,7 +112,7 @@ class Grants:
         if user == owner:
             return Right.OWN
         granted, account = await both(
-            self.granted(feature, owner, item, user), self._accounts.get(owner)
+            self.granted(feature, owner, item, user), find_account(self._table, owner)
         )
         if account is not None:
             return Right.NONE if account.disabled else granted
@@ -181,8 +193,8 @@ class Grants:
         """Let the heir give the grants that an owner has given. `items` maps the owner's to the heir's."""
         for grant in await self.given(feature, owner):
             if grant.item in items and grant.grantee != heir:
-                copy = msgspec.structs.replace(grant, owner=heir, item=items[grant.item])
-                await self._put(feature, copy)
+                given = msgspec.structs.replace(grant, owner=heir, item=items[grant.item])
+                await self._put(feature, given)
 
     async def delete_given(self, feature: str, owner: str) -> None:
         """Delete the grants of an owner. A feature with `grant_rows` calls this before it deletes the row."""

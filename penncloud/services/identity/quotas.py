@@ -9,6 +9,7 @@ checked before it is received. The quota itself is a field of the account or gro
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from copy import copy
 from functools import cached_property
 
 from attrs import evolve, frozen
@@ -101,6 +102,12 @@ class Quotas:
         self._table = table
         self._features = features
         self._default_bytes = default_bytes
+
+    def through(self, table: Table) -> Quotas:
+        """Return the same quotas, which are read through a view of the table."""
+        view = copy(self)
+        view._table, view._counted = table, self._counted
+        return view
 
     async def usage(self, owner: str) -> Usage:
         parts, quota = await both(self._parts(owner), self._quota(owner))

@@ -94,6 +94,8 @@ class Session:
     is_admin: bool = False
     # The expiry was renewed by this request, so the cookie has to be sent again.
     was_renewed: bool = False
+    # Only if this request has read it.
+    account: Account | None = None
 
 
 @frozen

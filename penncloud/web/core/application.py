@@ -220,7 +220,7 @@ class Application(Klein):
 
     async def _log_in_program(self, request: WebRequest) -> Session:
         account = await self.verify_basic_credentials(request)
-        return Session(name=account.name, is_admin=account.is_admin)
+        return Session(name=account.name, is_admin=account.is_admin, account=account)
 
     async def verify_basic_credentials(self, request: WebRequest) -> Account:
         """Return the account of HTTP Basic authentication (RFC 7617). Raises WebError."""

@@ -9,6 +9,7 @@ from penncloud.services.base.concurrency import both
 from penncloud.services.files.entries import ROOT, FilesError, Folder, NoSuchEntry, TooDeep
 from penncloud.services.files.file_tree import BatchResult
 from penncloud.services.files.home import Home
+from penncloud.services.files.paths import DOWNLOAD
 from penncloud.services.files.sorting import KnownOrders, Order, list_sorted
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import WebContext
@@ -43,6 +44,7 @@ class Actions(FilePages):
     async def path(self, request: WebRequest, path: str = "") -> bytes | None:
         home = self._home(request)
         try:
+            await home.read_ahead(names_of(path), DOWNLOAD)
             found = await home.resolve(names_of(path))
         except (NoSuchEntry, TooDeep) as error:
             raise WebError(404, sentence(error)) from error

@@ -77,7 +77,7 @@ _KINDS: Final = {
 
 class FilePages(Pages):
     def _home(self, request: WebRequest) -> Home:
-        return self._cloud.files.home(request.login.name)
+        return self._cloud.files.for_request(request.login.account).home(request.login.name)
 
 
 # Addresses

@@ -20,6 +20,7 @@ from penncloud.services.base.blobs import INLINE_BYTES, UploadExpired
 from penncloud.services.files.entries import ROOT, AlreadyStored, Entry, FilesError
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.home import Home
+from penncloud.services.files.paths import UPLOAD, Needs
 from penncloud.services.files.uploads import Upload
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError, sentence
@@ -66,6 +67,7 @@ class Uploads(FilePages):
             "upload_id": upload_id(request),
         }
         content = await request.load_small(INLINE_BYTES)
+        await home.read_ahead([name], UPLOAD, folder_id)
         if content is not None:
             _check_size(len(content), expected)
             entry = await home.create_file(folder_id, name, content, **options)
@@ -91,6 +93,7 @@ class Uploads(FilePages):
         return see_other(request, url_of(folder.names))
 
     async def _stored(self, request: WebRequest, home: Home, entry: Entry) -> bytes:
+        await home.read_ahead([], Needs(), entry.folder)
         folder = await home.folder(entry.folder)
         request.setResponseCode(201)
         return json_response(request, {"entry": describe(entry, folder.names)})

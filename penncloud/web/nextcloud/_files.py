@@ -6,7 +6,7 @@ their ids.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -17,6 +17,7 @@ from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.locks import Path
 from penncloud.services.files.entries import ROOT, Entry, NameTaken, NoSuchEntry
 from penncloud.services.files.favourites import is_shared
+from penncloud.services.files.shares import GRANTS, LINKS
 from penncloud.web.dav.core.resources import Property, Target
 from penncloud.web.dav.core.xml import escape
 from penncloud.web.dav.files.properties import (
@@ -114,6 +115,7 @@ class SyncedFiles(DavFiles):
     """The files of a user for sync clients."""
 
     properties = CLIENT_PROPERTIES
+    prefixes = {**DavFiles.prefixes, _SHARE_TYPES: (GRANTS, LINKS)}
     # These are empty unless they were requested. `shared_ids` has the files and folders by share type.
     shared_ids: Mapping[int, Collection[str]] = {}
     restore_id = ""
@@ -136,7 +138,7 @@ class SyncedFiles(DavFiles):
         return await super().prepare(resources, names)
 
     async def _read_shared_ids(self) -> None:
-        shares = self.cloud.files.shares(self.user)
+        shares = self.files.shares(self.user)
         grants, links = await both(shares.grants(), shares.links())
         self.shared_ids = {
             WITH_USER: {grant.entry_id for grant in grants},
@@ -147,18 +149,10 @@ class SyncedFiles(DavFiles):
         self.restore_id = await get_restore_id(self.cloud.table)
 
     async def target(self, path: Path) -> Target[File] | None:
-        return await self._with_parents(super().target, path)
-
-    async def target_for_content(self, path: Path) -> Target[File] | None:
-        return await self._with_parents(super().target_for_content, path)
-
-    async def _with_parents(
-        self, find: Callable[[Path], Awaitable[Target[File] | None]], path: Path
-    ) -> Target[File] | None:
-        target = await find(path)
+        target = await super().target(path)
         if target is None and self.request.method == b"PUT" and self._wants_parents:
             await self.create_parents(path)
-            return await find(path)
+            return await super().target(path)
         return target
 
     @property

@@ -13,7 +13,7 @@ from tests.web.dav.client import DavCase
 class InfiniteDepthTests(DavCase):
     async def setUp(self):
         await super().setUp()
-        self.patch(tree, "_PAGE_ENTRIES", 2)
+        self.patch(tree, "PAGE_CELLS", 2)
         self.paths = ["a/", "a/b/", "a/b/x", "a/c/", "a/d/", "a/d/y", "a/z", "top"]
         for path in self.paths:
             await self.check(201, "MKCOL" if path.endswith("/") else "PUT", f"/dav/{path}")

@@ -1,57 +1,170 @@
 """How often requests use the store, and changes by others between their reads and their write."""
 
+from penncloud.services.files import path_hints
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import Item
 from penncloud.web.dav.core.changes import SMALL_BYTES
+from tests.harness.clouds import cloud_on
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.dav.client import LOCK, DavCase
 
 # One that is stored with its entry, and one that needs a blob.
 _CONTENTS = b"new", bytes(10_000)
+_NEXTCLOUD = "/remote.php/dav/files/ann"
+_OF_SYNC_CLIENTS = b"""<d:propfind xmlns:d="DAV:" xmlns:oc="http://owncloud.org/ns"><d:prop>
+<d:getetag/><d:quota-available-bytes/><d:quota-used-bytes/><d:lockdiscovery/><oc:id/><oc:size/>
+<oc:permissions/><oc:share-types/><oc:favorite/><oc:owner-id/></d:prop></d:propfind>"""
 
 
-class RequestCountTests(DavCase):
-    """The counts include two reads for the login."""
+class CountingCase(DavCase):
+    """The counts include the login."""
 
     async def setUp(self):
         await super().setUp()
-        self.requests = 0
-        for name in ("get", "scan", "mutate"):
-            self.patch(UnreliableTable, name, self.counted(getattr(UnreliableTable, name)))
+        self.cloud = self.frontend.context.cloud
+        self.reads, self.writes = [], []
+        for name in ("get", "_read_cells", "scan", "mutate"):
+            calls = self.writes if name == "mutate" else self.reads
+            self.patch(UnreliableTable, name, self.counted(getattr(UnreliableTable, name), calls))
         self.folders = {}
         for depth in range(1, 7):
             self.folders[depth] = "/a" * depth
             await self.check(201, "MKCOL", "/dav" + self.folders[depth])
 
-    def counted(self, method):
-        def call(*arguments, **options):
-            self.requests += 1
-            return method(*arguments, **options)
+    def counted(self, method, calls):
+        def call(table, *arguments, **options):
+            calls.append(arguments)
+            return method(table, *arguments, **options)
 
         return call
 
-    async def check_count(self, base, status, method, name, body=None, *, url="/dav", **headers):
-        """The request needs `base` requests to the store, and one for each folder of its path."""
-        for depth in (1, 6):
-            self.requests = 0
-            await self.check(status, method, f"{url}{self.folders[depth]}{name}", body, **headers)
-            self.assertEqual(self.requests, base + depth, f"{method} at the depth {depth}")
+    async def count(self, status, method, url, body=None, **headers):
+        """Return the number of reads and writes of a request."""
+        self.reads.clear()
+        self.writes.clear()
+        await self.check(status, method, url, body, **headers)
+        return len(self.reads), len(self.writes)
 
+    async def check_count(self, counts, status, method, name, body=None, *, url="/dav", **headers):
+        """The request needs so many reads and writes at any depth."""
+        for depth in (1, 6):
+            folder = url + self.folders[depth]
+            sent = {key: value.format(folder) for key, value in headers.items()}
+            found = await self.count(status, method, folder + name, body, **sent)
+            self.assertEqual(found, counts, (method, depth, self.reads))
+
+
+class RequestCountTests(CountingCase):
     async def test_put_and_get(self):
-        await self.check_count(8, 201, "PUT", "/f", b"1")
-        await self.check_count(8, 204, "PUT", "/f", b"2")
-        await self.check_count(4, 200, "GET", "/f")
+        for url, name in (("/dav", "/f"), (_NEXTCLOUD, "/g")):
+            await self.check_count((2, 1), 201, "PUT", name, b"1", url=url)
+            for content in (b"2", b"3"):
+                await self.check_count((2, 1), 204, "PUT", name, content, url=url)
+            await self.check_count((2, 0), 200, "GET", name, url=url)
+
+    async def test_password_of_the_account(self):
+        await self.cloud.accounts.set_password("ann", "correct horse")
+        self.log_in("ann", "correct horse")
+        await self.check(207, "PROPFIND", "/dav")
+        await self.check_count((2, 1), 201, "PUT", "/f", b"1")
+
+    async def test_put_in_the_root(self):
+        for status in (201, 204, 204):
+            self.assertEqual(await self.count(status, "PUT", "/dav/f", b"1"), (2, 1))
 
     async def test_put_with_a_blob(self):
-        await self.check_count(10, 201, "PUT", "/f", bytes(SMALL_BYTES))
+        await self.check_count((2, 3), 201, "PUT", "/f", bytes(SMALL_BYTES))
+        await self.check_count((3, 0), 200, "GET", "/f")
+
+    async def test_large_put_reads_again_when_the_content_has_arrived(self):
+        await self.check_count((4, 3), 201, "PUT", "/f", bytes(SMALL_BYTES + 1))
 
     async def test_put_that_may_create_folders(self):
-        url = "/remote.php/dav/files/ann"
-        await self.check_count(8, 201, "PUT", "/f", b"1", url=url, x_nc_webdav_auto_mkcol="1")
+        headers = {"x_nc_webdav_auto_mkcol": "1"}
+        await self.check_count((2, 1), 201, "PUT", "/f", b"1", url=_NEXTCLOUD, **headers)
+
+    async def test_put_with_the_header_if(self):
+        await self.check_count((2, 1), 201, "PUT", "/f", b"1", **{"if": "(Not <urn:x>)"})
+
+    async def test_other_changes(self):
+        await self.check_count((2, 1), 201, "MKCOL", "/b")
+        await self.check_count((2, 1), 201, "PUT", "/f", b"1")
+        await self.check_count((3, 1), 201, "MOVE", "/f", destination="{}/b/f")
+        await self.check_count((3, 1), 201, "MOVE", "/b", destination="{}/c")
+        await self.check_count((2, 1), 204, "DELETE", "/c/f")
+        await self.check_count((2, 1), 204, "DELETE", "/c")
 
     async def test_propfind(self):
         await self.check(201, "MKCOL", f"/dav{self.folders[6]}/a")
-        await self.check_count(7, 207, "PROPFIND", "", depth="1")
+        await self.check_count((2, 1), 201, "PUT", "/f", b"1")
+        for url, body in (("/dav", None), (_NEXTCLOUD, None), (_NEXTCLOUD, _OF_SYNC_CLIENTS)):
+            for name, depth in (("", "0"), ("", "1"), ("/f", "0")):
+                await self.check_count((2, 0), 207, "PROPFIND", name, body, url=url, depth=depth)
+
+    async def test_propfind_of_the_root(self):
+        for depth in ("0", "1"):
+            self.assertEqual(await self.count(207, "PROPFIND", "/dav", depth=depth), (2, 0))
+
+    async def test_unknown_folders_cost_once(self):
+        """Another frontend has created them."""
+        home = cloud_on(self.cloud.table, self.cloud.environment).files.home("ann")
+        folder = await home.create_folder((await home.lookup(["a"])).id, "x")
+        folder = await home.create_folder(folder.id, "y")
+        await home.create_file(folder.id, "listed", b"1")
+        self.assertEqual(await self.count(201, "PUT", "/dav/a/x/y/f", b"1"), (4, 1))
+        self.assertEqual(await self.count(207, "PROPFIND", "/dav/a/x/y"), (2, 0))
+        self.assertEqual(await self.count(200, "GET", "/dav/a/x/y/listed"), (2, 0))
+
+    async def test_hints_are_bounded(self):
+        self.patch(path_hints, "MAX_HINTS", 2)
+        for name in "fgh":
+            await self.check(201, "PUT", f"/dav/{name}", b"1")
+        self.assertEqual(await self.count(200, "GET", "/dav/g"), (2, 0))
+        self.assertEqual(await self.count(200, "GET", "/dav/f"), (3, 0))
+
+    async def test_shared_folder(self):
+        """The reads are the login, the user's root, the owner's account and the owner's files."""
+        await self.cloud.accounts.create("bob", "correct horse")
+        top = await self.cloud.files.home("ann").lookup(["a"])
+        await self.cloud.files.shares("ann").share(top, "bob", can_edit=True)
+        self.log_in("bob", await self.cloud.authenticator.app_passwords.create("bob", "sync"))
+        await self.check(207, "PROPFIND", "/dav/a")
+        await self.check_count((4, 1), 201, "PUT", "/f", b"1")
+        await self.check_count((4, 1), 204, "PUT", "/f", b"2")
+        await self.check_count((4, 0), 200, "GET", "/f")
+        await self.check_count((4, 0), 207, "PROPFIND", "")
+        await self.check_count((4, 1), 204, "DELETE", "/f")
+
+
+class WrongHintTests(DavCase):
+    """Another frontend changes what this one has seen."""
+
+    async def setUp(self):
+        await super().setUp()
+        cloud = self.frontend.context.cloud
+        self.other = cloud_on(cloud.table, cloud.environment).files.home("ann")
+        for name in ("a", "b"):
+            await self.check(201, "MKCOL", f"/dav/{name}")
+            await self.check(201, "PUT", f"/dav/{name}/{name}", name.encode())
+
+    async def test_swapped_folders(self):
+        for old, new in (("a", "c"), ("b", "a"), ("c", "b")):
+            await self.other.rename(Item(ROOT, old), new)
+        await self.check(201, "PUT", "/dav/a/f", b"22")
+        self.assertEqual((await self.other.lookup(["a"])).size, 3)
+        listing = (await self.check(207, "PROPFIND", "/dav/b")).body
+        self.assertIn(b"/dav/b/a<", listing)
+        self.assertNotIn(b"/dav/b/b<", listing)
+
+    async def test_deleted_folder(self):
+        (await self.other.delete([Item(ROOT, "a")])).single()
+        await self.check(404, "GET", "/dav/a/a")
+        await self.check(409, "PUT", "/dav/a/f", b"1")
+
+    async def test_replaced_content(self):
+        folder = await self.other.lookup(["a"])
+        await self.other.create_file(folder.id, "a", b"new", overwrite=True)
+        self.assertEqual((await self.check(200, "GET", "/dav/a/a")).body, b"new")
 
 
 class OvertakenPutTests(DavCase):
@@ -59,9 +172,10 @@ class OvertakenPutTests(DavCase):
 
     async def overtaken(self, change, **headers):
         """Yield the folder, the content and the status of each PUT of `FOLDER/b/f`, which exists."""
-        self.home = self.frontend.context.cloud.files.home("ann")
+        cloud = self.frontend.context.cloud
+        self.home = cloud_on(cloud.table, cloud.environment).files.home("ann")
         self.change, self.steps = None, 0
-        for name in ("get", "mutate"):
+        for name in ("get", "_read_cells", "mutate"):
             self.patch(UnreliableTable, name, self.delayed(getattr(UnreliableTable, name)))
         for content in _CONTENTS:
             for steps in range(100):
@@ -73,7 +187,7 @@ class OvertakenPutTests(DavCase):
                 answer = await self.send("PUT", f"/dav/{top.name}/b/f", content, **sent)
                 if self.change is not None:
                     self.change = None
-                    self.assertGreater(steps, 5)
+                    self.assertGreater(steps, 2)
                     break
                 yield top, content, answer.status
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-from collections import Counter
 from typing import Any
 from urllib.parse import quote, urlsplit
 from xml.etree import ElementTree
@@ -14,7 +13,6 @@ from twisted.protocols.basic import LineReceiver
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.rpc.endpoints import client_endpoint, connect
-from tests.harness.memory_table import MemoryTable
 from tests.waiting import PATIENCE_S
 from tests.web.dav.client import DAV, LOCK, DavCase, properties, proppatch
 
@@ -140,26 +138,6 @@ class FileTests(DavCase):
         await self.check(201, "PUT", "/dav/x", b"content", oc_checksum=checksum)
         body = b'<propfind xmlns="DAV:"><prop><checksums xmlns="http://owncloud.org/ns"/></prop></propfind>'
         self.assertIn(checksum, (await self.check(207, "PROPFIND", "/dav/x", body)).text)
-
-    async def test_cost_of_a_small_file(self) -> None:
-        """Clients can upload thousands of small files in succession, so each needs only one write."""
-        await self.check(201, "MKCOL", "/dav/a")
-        calls: Counter[str] = Counter()
-        for name in ("get", "scan", "mutate"):
-            self._count(name, calls)
-        await self.check(201, "PUT", "/dav/a/x", b"x")
-        self.assertEqual(calls, {"get": 8, "mutate": 1})
-        self.assertEqual((await self.check(200, "GET", "/dav/a/x")).body, b"x")
-
-    def _count(self, name: str, calls: Counter[str]) -> None:
-        """Count the calls of a method of the store."""
-        method = getattr(MemoryTable, name)
-
-        async def counting(*args: Any, **options: Any) -> Any:
-            calls[name] += 1
-            return await method(*args, **options)
-
-        self.patch(MemoryTable, name, counting)
 
     async def test_conditions(self) -> None:
         """A client does not overwrite changes that it has not seen."""

@@ -35,15 +35,11 @@ class Call:
     if_header: IfHeader
     # By the first name of their path: everything below a shared collection has the locks of its owner.
     _locks: dict[Path, tuple[Locks, Sequence[Lock]]] = field(factory=dict)
-    # First names that were just found not to be shared. They have the locks of the root.
-    _own: set[Path] = field(factory=set)
 
     async def resource(self) -> Resource:
         """Return the resource at the address. Raises WebError if a condition on it is false."""
         resource: Resource = await self.tree.lookup(self.path)
         check_conditions(self.request, resource)
-        if not resource.share:
-            self._own.add(self.path[:1])
         return resource
 
     def depth(self, default: str) -> str:
@@ -53,32 +49,30 @@ class Call:
             raise WebError(400, "The header Depth must be 0, 1 or infinity.")
         return depth
 
-    async def target(self, path: Path, *, has_content: bool = False) -> Target[Resource]:
+    async def target(self, path: Path) -> Target[Resource]:
         """Return where to create `path`. Raises WebError if its collection does not exist."""
         if not path:
             raise WebError(403, "The root folder cannot be changed.")
-        target = await (self.tree.target_for_content if has_content else self.tree.target)(path)
+        target = await self.tree.target(path)
         if target is None:
             raise WebError(409, "The folder does not exist.")
-        if target.is_own:
-            self._own.add(path[:1])
         return target
 
     async def locks_for(self, path: Path) -> Sequence[Lock]:
-        """Return the locks that can cover a path, which are read once until `forget_locks`."""
+        """Return the locks that can cover a path, which are read once until `forget`."""
         _, locks = await self._read_locks(path)
         return locks
 
     async def _read_locks(self, path: Path) -> tuple[Locks, Sequence[Lock]]:
         if path[:1] not in self._locks:
-            stored = await self.tree.locks(() if path[:1] in self._own else path)
+            stored = await self.tree.locks(path)
             self._locks[path[:1]] = stored, await stored.all()
         return self._locks[path[:1]]
 
-    def forget_locks(self) -> None:
-        """Read the locks again when they are needed, because time has passed."""
+    def forget(self) -> None:
+        """Read resources and locks again when they are needed, because time has passed."""
         self._locks.clear()
-        self._own.clear()
+        self.tree.forget()
 
     async def own_locks(self, path: Path) -> Sequence[Lock]:
         """Return those of `locks_for` whose tokens the client has sent, and which the user has created.
@@ -91,7 +85,6 @@ class Call:
 
     async def check_if_header(self) -> None:
         """Raise WebError (412) if the header If is false. Without lists it is true."""
-        self.forget_locks()
         lists = self.if_header.lists
         for each in lists:
             if await self._is_true(each):

@@ -8,6 +8,7 @@ from typing import Any, Final
 from penncloud.services.base.locks import is_below
 from penncloud.web.core.conditions import check_conditions
 from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.call import Call, respond
 from penncloud.web.dav.core.errors import not_allowed
 from penncloud.web.dav.core.resources import Resource, Target
@@ -16,39 +17,35 @@ from penncloud.web.dav.core.resources import Resource, Target
 SMALL_BYTES: Final = 64 * 1024
 
 
+def is_small(request: WebRequest) -> bool:
+    """Return whether the body of a PUT has to be loaded before anything is checked."""
+    return request.body.length is not None and request.body.length <= SMALL_BYTES
+
+
 async def put(call: Call) -> bytes:
     request = call.request
     if request.getHeader("content-range") is not None:
         raise WebError(400, "Only whole files can be uploaded.")
-    small = await request.load_small(SMALL_BYTES)
-    if small is not None:
-        # The resource or its locks can have changed while the content arrived.
-        await call.check_if_header()
 
     async def pieces(target: Target[Resource]) -> AsyncIterator[bytes]:
         async for piece in request.body:
             yield piece
         # Another client can have locked the resource in the meantime.
-        call.forget_locks()
+        call.forget()
         await call.check_locks(call.path, changes_folder=target.existing is None)
 
     def write(target: Target[Resource], overwrite: bool) -> Awaitable[Resource]:
-        content = pieces(target) if small is None else small
+        content = request.data if is_small(request) else pieces(target)
         return call.tree.write(target, content, overwrite=overwrite)
 
-    return await store(call, write, has_content=small is not None)
+    return await store(call, write)
 
 
-async def store(
-    call: Call,
-    write: Callable[[Target[Any], bool], Awaitable[Resource]],
-    *,
-    has_content: bool = False,
-) -> bytes:
+async def store(call: Call, write: Callable[[Target[Any], bool], Awaitable[Resource]]) -> bytes:
     """Check what PUT checks, and respond. `write` gets `target` and `overwrite` of `ResourceTree.write`."""
     if not call.path:
         raise not_allowed("A folder cannot be replaced by a file.")
-    target = await call.target(call.path, has_content=has_content)
+    target = await call.target(call.path)
     if target.existing is not None and target.existing.is_collection:
         raise not_allowed("A folder cannot be replaced by a file.")
     check_conditions(call.request, target.existing)

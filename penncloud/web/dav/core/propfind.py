@@ -29,10 +29,11 @@ class Listing:
     def __init__(self, call: Call, query: PropertyQuery) -> None:
         self._call = call
         self._responses = Responses(call.tree, call.tree.properties, query)
+        self.names = self._responses.names
         self.stream = MultistatusStream(call.request)
 
     async def add(self, resources: Sequence[Resource]) -> None:
-        call, names = self._call, self._responses.names
+        call, names = self._call, self.names
         locks: dict[Path, Sequence[Lock]] = {}
         for resource in await call.tree.prepare(resources, names):
             if LOCKDISCOVERY in names:
@@ -49,6 +50,7 @@ async def propfind(call: Call) -> None:
     listing = Listing(call, parse_propfind(call.request))
     # Without the header, the RFC recommends infinity. Clients that omit it expect one level, as in Nextcloud.
     depth = call.depth("1")
+    call.tree.expect_listing(listing.names, has_members=depth != "0")
     top = await call.resource()
     if not top.is_collection or depth == "0":
         await listing.add([top])
@@ -92,6 +94,8 @@ async def below(tree: ResourceTree[R], top: R, *, is_deep: bool) -> AsyncIterato
             if is_deep:
                 pending += [(each, None) for each in reversed(members) if each.is_collection]
             yield members
+        # A share can end while the client receives a page.
+        tree.forget()
 
 
 async def _counted(tree: ResourceTree[Any], top: Resource) -> AsyncIterator[Sequence[Resource]]:

@@ -39,7 +39,6 @@ class Target(Generic[R]):
     path: Path
     parent_id: str
     existing: R | None
-    is_own: bool = False  # the path is known to lead to nothing of another user
 
     @property
     def name(self) -> str:
@@ -96,9 +95,11 @@ class ResourceTree(ABC, Generic[R]):
     async def target(self, path: Path) -> Target[R] | None:
         """Return where to create a path other than the root, or None if its collection does not exist."""
 
-    async def target_for_content(self, path: Path) -> Target[R] | None:
-        """Like `target`, if `write` follows at once with bytes. The tree can read what that needs, too."""
-        return await self.target(path)
+    def expect_listing(self, names: frozenset[str], *, has_members: bool) -> None:
+        """Learn which properties will be listed, so that the next `lookup` can read what they need."""
+
+    def forget(self) -> None:
+        """Drop what has been read ahead, because time has passed."""
 
     @abstractmethod
     async def members(self, collection: R, cursor: str | None) -> tuple[Sequence[R], str | None]:

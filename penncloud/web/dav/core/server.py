@@ -16,7 +16,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.addresses import Root
 from penncloud.web.dav.core.call import Call, Handler, respond, run
-from penncloud.web.dav.core.changes import copy, delete, mkcol, move, put
+from penncloud.web.dav.core.changes import copy, delete, is_small, mkcol, move, put
 from penncloud.web.dav.core.errors import METHODS, DavError, error_body
 from penncloud.web.dav.core.locking import lock, unlock
 from penncloud.web.dav.core.propfind import propfind
@@ -44,7 +44,10 @@ class WebDav(Generic[_T]):
 
         async def serve(request: WebRequest, user: str = "", **_: str) -> bytes | None:
             tree = self.open(request, self.root(request, url, user))
-            return await run(handlers[request.method.decode()], tree, tree.root.path(request.path))
+            path = tree.root.path(request.path)
+            if request.method == b"PUT" and is_small(request):
+                await request.load()
+            return await run(handlers[request.method.decode()], tree, path)
 
         for rule in (url, f"{url}/", f"{url}/<path:path>"):
             self.route(rule, [method for method in handlers if method != "PUT"], serve)

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from functools import cached_property
-from typing import Any, Final
-
-from attrs import frozen
+from typing import Any, ClassVar, Final
 
 from penncloud.services.base.blobs import UploadExpired
 from penncloud.services.base.locks import Locks, Path
@@ -19,7 +17,6 @@ from penncloud.services.files.entries import (
     Entry,
     FilesError,
     IntoItself,
-    Kind,
     NameTaken,
     NoSuchEntry,
     ReadOnly,
@@ -27,11 +24,11 @@ from penncloud.services.files.entries import (
     TooManyProperties,
     if_exists,
 )
-from penncloud.services.files.favourites import Favourites
+from penncloud.services.files.favourites import FAVOURITES, Favourites
 from penncloud.services.files.file_tree import Item
-from penncloud.services.files.home import Slot
-from penncloud.services.files.uploads import Reading
+from penncloud.services.files.paths import CHANGE, DOWNLOAD, UPLOAD, Needs
 from penncloud.services.identity.quotas import Usage
+from penncloud.store.table import PAGE_CELLS
 from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.addresses import Root
@@ -51,25 +48,14 @@ from penncloud.web.dav.files.properties import (
 from penncloud.web.dav.files.times import CREATED, MODIFIED, Times, parse_time
 from penncloud.web.files import aborted_on_error, send_content
 
-# Entries of a folder that are read at a time.
-_PAGE_ENTRIES: Final = 500
+_NEEDS: Final = {b"GET": DOWNLOAD, b"HEAD": DOWNLOAD, b"PUT": UPLOAD, b"PROPFIND": Needs()}
 _BOOLEANS: Final = {"1": True, "true": True, "0": False, "false": False, "": False}
-
-
-@frozen
-class _FileTarget(Target[File]):
-    reading: Reading | None = None
-
-
-def _target(path: Path, slot: Slot | None) -> _FileTarget | None:
-    if slot is None:
-        return None
-    existing = None if slot.existing is None else File.at(path, slot.existing)
-    return _FileTarget(path, slot.folder.id, existing, slot.is_own, slot.reading)
 
 
 class DavFiles(ResourceTree[File]):
     properties = PROPERTIES
+    # The cells in the user's row that properties need.
+    prefixes: ClassVar[Mapping[str, tuple[bytes, ...]]] = {FAVOURITE: (FAVOURITES,)}
     not_found = NoSuchEntry
     errors = {
         NoSuchEntry: 404,
@@ -82,35 +68,44 @@ class DavFiles(ResourceTree[File]):
 
     def __init__(self, cloud: Cloud, request: WebRequest, root: Root) -> None:
         super().__init__(cloud, request, root)
-        self.home = cloud.files.home(self.user)
+        self.files = cloud.files.for_request(request.login.account)
+        self.home = self.files.home(self.user)
+        self._needs = _NEEDS.get(request.method, CHANGE)
         # Owner and space are read once for the user's own files, and once for each shared folder.
         self._owners: dict[Path, tuple[str, Usage | None]] = {}
 
     @cached_property
     def favourites(self) -> Favourites:
-        return Favourites(self.cloud.files.tree(self.user))
+        return Favourites(self.files.tree(self.user))
 
     # Reading
 
+    def expect_listing(self, names: frozenset[str], *, has_members: bool) -> None:
+        prefixes = [each for name in self.prefixes if name in names for each in self.prefixes[name]]
+        self._needs = Needs(members=PAGE_CELLS if has_members else 0, prefixes=tuple(prefixes))
+
+    def forget(self) -> None:
+        self.home.forget()
+
     async def lookup(self, path: Path) -> File:
-        likely: Kind | None = None
-        if self.request.method in (b"GET", b"HEAD"):
-            likely = "file"
-        elif self.request.getHeader("depth") == "1":
-            likely = "folder"
-        return File.at(path, await self.home.lookup(path, likely))
+        await self.home.read_ahead(path, self._needs)
+        return File.at(path, await self.home.lookup(path))
 
     async def target(self, path: Path) -> Target[File] | None:
-        return _target(path, await if_exists(self.home.slot(path)))
-
-    async def target_for_content(self, path: Path) -> Target[File] | None:
-        return _target(path, await if_exists(self.home.slot_for_content(path)))
+        await self.home.read_ahead(path, self._needs)
+        slot = await if_exists(self.home.slot(path))
+        if slot is None:
+            return None
+        existing = None if slot.existing is None else File.at(path, slot.existing)
+        return Target(path, slot.folder.id, existing)
 
     async def members(self, collection: File, cursor: str | None) -> tuple[list[File], str | None]:
-        page = await self.home.list(collection.entry.id, cursor, _PAGE_ENTRIES)
+        page = await self.home.list(collection.entry.id, cursor, PAGE_CELLS)
         return [File.at((*collection.path, each.name), each) for each in page.entries], page.cursor
 
     async def locks(self, path: Path, *, is_new: bool = False) -> Locks:
+        if self._needs.is_change:
+            await self.home.read_ahead(path, self._needs)
         return await self.home.locks(path, is_new=is_new)
 
     async def prepare(self, resources: Sequence[File], names: frozenset[str]) -> Sequence[File]:
@@ -124,7 +119,7 @@ class DavFiles(ResourceTree[File]):
         for file in resources:
             if file.share not in self._owners:
                 try:
-                    self._owners[file.share] = await self._read_owner(file.share, names)
+                    self._owners[file.share] = await self._read_owner(file, names)
                 except NoSuchEntry:
                     continue  # The share has just ended.
             file.sharer, usage = self._owners[file.share]
@@ -132,14 +127,16 @@ class DavFiles(ResourceTree[File]):
             existing.append(file)
         return existing
 
-    async def _read_owner(self, share: Path, names: frozenset[str]) -> tuple[str, Usage | None]:
+    async def _read_owner(self, file: File, names: frozenset[str]) -> tuple[str, Usage | None]:
         needs_usage = QUOTA_AVAILABLE in names or QUOTA_USED in names
         sharer, folder_id = "", ROOT
-        if share:
-            top = await self.home.lookup(share)
+        if file.share:
+            top = await self.home.lookup(file.share)
             sharer, folder_id = top.owner, top.id
             needs_usage = needs_usage and top.is_folder
-        return sharer, await self.home.usage(folder_id) if needs_usage else None
+        # Only the root shows how much all features use. It is the first resource of its listing.
+        read = self.home.usage if QUOTA_USED in names and not file.path else self.home.room
+        return sharer, await read(folder_id) if needs_usage else None
 
     async def read(self, resource: File) -> None:
         await send_content(self.request, self.home, resource.entry, view=False)
@@ -155,10 +152,7 @@ class DavFiles(ResourceTree[File]):
             if isinstance(content, bytes):
                 checksum.update(content)
                 checksum.check()
-                reading = target.reading if isinstance(target, _FileTarget) else None
-                return await self.home.create_file(
-                    folder_id, name, content, reading=reading, **options
-                )
+                return await self.home.create_file(folder_id, name, content, **options)
             size_bytes = self.request.body.length or 0
             upload = await self.home.upload(folder_id, name, size_bytes=size_bytes, **options)
             with aborted_on_error(upload):
