@@ -122,6 +122,7 @@ __all__ = [
     "check_scan",
     "delete_all",
     "prefix_stop",
+    "scan_after",
     "scan_all",
 ]
 
@@ -357,6 +358,25 @@ async def scan_all(
         if not page.more:
             return
         start = after(page.cells[-1].col)
+
+
+async def scan_after(
+    table: Table, row: bytes, col: bytes, limit: int, prefix: bytes = b""
+) -> list[Cell]:
+    """Return the first `limit` cells with a prefix that follow a column. Fewer mean that there are no more.
+
+    `col` can be too long for a column, as a user may send it.
+    """
+    cells: list[Cell] = []
+    start = max(prefix, after(col[: MAX_COL_BYTES - 1]))
+    while len(cells) < limit:
+        count = min(limit - len(cells), MAX_SCAN_CELLS)
+        page = await table.scan(row, start, prefix_stop(prefix), limit=count)
+        cells += page.cells
+        if not page.more:
+            break
+        start = after(cells[-1].col)
+    return cells
 
 
 async def delete_all(table: Table, row: bytes, start: bytes, stop: bytes) -> None:

@@ -23,6 +23,7 @@ class BaseFeature(Feature):
             {
                 "job/KEY": "JSON: the times of the next runs, the last error, and the lease",
                 "due/MS/KEY": "JSON: lease and failures. MS is the next run in hex, or 0 during a run",
+                "failing/MS/KEY": "the same, only if the last run has failed",
             },
         ),
         RowKind(

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import contextlib
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from datetime import datetime
-from typing import Final, Literal
+from typing import Final, Literal, NamedTuple
 
 import msgspec
 from attrs import frozen
 
 from penncloud.services.base.audit import AuditLog
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.jobs import Job, JobKind, Jobs, NoSuchJob
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.times import utc_time
@@ -19,6 +21,20 @@ from penncloud.store.table import InvalidRequest
 
 JobState = Literal["failing", "running", "waiting"]
 _ORDER: Final[tuple[JobState, ...]] = ("failing", "running", "waiting")
+# Jobs that are counted of each kind.
+MAX_COUNTED: Final = 250
+# The sections of the list, in their order.
+_FAILING: Final = "1"
+_OTHERS: Final = "2"
+
+
+class _Position(NamedTuple):
+    """Position of a job in the list. `due` is as in the index of its kind."""
+
+    section: str
+    due: str
+    kind: str
+    key: str
 
 
 class JobInfo(msgspec.Struct, frozen=True):
@@ -36,11 +52,6 @@ class JobInfo(msgspec.Struct, frozen=True):
     @property
     def name(self) -> str:
         return f"{self.kind} {self.key}".rstrip()
-
-    @property
-    def position(self) -> str:
-        """A text by which jobs are sorted: failing ones first, and then in the order of their runs."""
-        return f"{_ORDER.index(self.state)}-{self.due:%Y%m%d%H%M%S}-{self.kind}-{self.key}"
 
 
 class DataStatus(msgspec.Struct, frozen=True):
@@ -72,10 +83,66 @@ class JobAdministration:
     _audit: AuditLog
 
     async def all(self) -> list[JobInfo]:
-        """Return the jobs in the order of their `position`."""
+        """Return the jobs: failing ones first, then running ones, and then in the order of their runs."""
         jobs = self._jobs
         found = [_info(kind, key, job) for kind in jobs.kinds async for key, job in jobs.all(kind)]
-        return sorted(found, key=lambda job: job.position)
+        return sorted(found, key=lambda job: (_ORDER.index(job.state), job.due, job.kind, job.key))
+
+    async def page(self, cursor: str, limit: int) -> tuple[list[JobInfo], str]:
+        """Return a page of jobs in the order of `all`, and the cursor of the next page or ""."""
+        start = _Position(*[*cursor.split("/", 3), "", "", ""][:4])
+        listed: list[tuple[_Position, JobKind]] = []
+        for section in (_FAILING, _OTHERS):
+            if section >= start.section and len(listed) <= limit:
+                first = max(start, _Position(section, "", "", ""))
+                kinds = self._jobs.kinds
+                found = await gather(self._following(kind, first, limit + 1) for kind in kinds)
+                listed += sorted((p, k) for k, each in zip(kinds, found, strict=True) for p in each)
+        keys = defaultdict(list)
+        for position, kind in listed[:limit]:
+            keys[kind].append(position.key)
+        read = await gather(self._jobs.find_all(*each) for each in keys.items())
+        jobs = {kind: iter(each) for kind, each in zip(keys, read, strict=True)}
+        shown = [_info(k, p.key, job) for p, k in listed[:limit] if (job := next(jobs[k]))]
+        return shown, "/".join(listed[limit - 1][0]) if len(listed) > limit else ""
+
+    async def counts(self) -> tuple[Counter[JobState], set[JobState]]:
+        """Return the number of jobs by state, and the states of which there may be more."""
+        counts: Counter[JobState] = Counter()
+        incomplete: set[JobState] = set()
+
+        async def count(kind: JobKind) -> None:
+            failing = await self._jobs.first_due(kind, MAX_COUNTED, only_failing=True)
+            due = await self._jobs.first_due(kind, MAX_COUNTED)
+            counts["failing"] += len(failing)
+            counts.update(
+                "running" if job.lease else "waiting" for job in due if not job.is_failing
+            )
+            if len(failing) == MAX_COUNTED:
+                incomplete.add("failing")
+            if len(due) == MAX_COUNTED:
+                incomplete.add("waiting")
+
+        await gather(map(count, self._jobs.kinds))
+        return counts, incomplete
+
+    async def _following(self, kind: JobKind, start: _Position, limit: int) -> list[_Position]:
+        """Return the positions of the first jobs of a kind that follow `start` in its section."""
+        # At the same time, the jobs of an earlier kind come before `start`, and those of a later one after.
+        key = start.key.encode() if kind.name == start.kind else b"\xff"
+        position = start.due.encode() + (b"" if kind.name > start.kind else b"/" + key)
+        is_failing = start.section == _FAILING
+        found: list[_Position] = []
+        while len(found) < limit:
+            jobs = await self._jobs.first_due(kind, limit, position, only_failing=is_failing)
+            for job in jobs:
+                position = job.position
+                if job.is_failing == is_failing:
+                    due = position.partition(b"/")[0].decode()
+                    found.append(_Position(start.section, due, kind.name, job.key))
+            if len(jobs) < limit:
+                break
+        return found
 
     async def retry(self, actor: str, kind_name: str, key: str = "") -> None:
         """Make a job due now, and record that in the audit log. Raises NoSuchJob."""

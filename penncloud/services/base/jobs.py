@@ -33,7 +33,7 @@ from penncloud.store.table import (
     SubOperation,
     Table,
     Unavailable,
-    prefix_stop,
+    scan_after,
     scan_all,
 )
 
@@ -46,6 +46,7 @@ _MAX_ATTEMPTS: Final = 16
 _REQUEST_DEADLINE_S: Final = 2.0
 _JOB: Final = b"job/"
 _DUE: Final = b"due/"
+_FAILING: Final = b"failing/"
 
 # Does the work of a key. Returns the Unix time at which there is more to do, or None.
 Handler = Callable[[str], Awaitable[float | None]]
@@ -111,6 +112,11 @@ class DueJob:
     due: float
     lease: Lease | None
     is_failing: bool
+
+    @property
+    def position(self) -> bytes:
+        """MS/KEY, by which the jobs of a kind are ordered."""
+        return self.column.partition(b"/")[2]
 
 
 class Jobs:
@@ -208,11 +214,17 @@ class Jobs:
         async for cell in scan_all(self._table, kind.row, _JOB):
             yield cell.col.removeprefix(_JOB).decode(), _decode(cell.value)
 
-    async def first_due(self, kind: JobKind, limit: int) -> list[DueJob]:
-        """Return the running jobs of a kind, and then those that are due first."""
-        page = await self._table.scan(kind.row, _DUE, prefix_stop(_DUE), limit=limit)
+    async def find_all(self, kind: JobKind, keys: Sequence[str]) -> list[Job | None]:
+        cells = await self._table.get_many(kind.row, [_JOB + key.encode() for key in keys])
+        return [cell and _decode(cell.value) for cell in cells]
+
+    async def first_due(
+        self, kind: JobKind, limit: int, following: bytes = b"", *, only_failing: bool = False
+    ) -> list[DueJob]:
+        """Return the running jobs of a kind, and then those that are due first, after a `DueJob.position`."""
+        prefix = _FAILING if only_failing else _DUE
         found = []
-        for cell in page.cells:
+        for cell in await scan_after(self._table, kind.row, prefix + following, limit, prefix):
             _, due_ms, key = cell.col.decode().split("/", 2)
             job = _decode(cell.value)
             found.append(DueJob(cell.col, key, int(due_ms, 16) / 1000, job.lease, job.failures > 0))
@@ -222,7 +234,7 @@ class Jobs:
         """Delete an entry of the index that belongs to no job, as a damaged cell leaves it."""
         column = _JOB + entry.key.encode()
         cell = await self._table.get(kind.row, column)
-        if cell is None or _due_column(entry.key, _decode(cell.value)) != entry.column:
+        if cell is None or entry.column not in _index_columns(entry.key, _decode(cell.value)):
             unchanged = IfVersion(column, 0 if cell is None else cell.version)
             with contextlib.suppress(Conflict):
                 await self._table.mutate(kind.row, [unchanged, DeleteCell(entry.column)])
@@ -245,12 +257,15 @@ class Jobs:
                 return new
             operations: list[SubOperation] = [IfVersion(column, version)]
             if old.due is not None:
-                operations += [DeleteCell(column), DeleteCell(_due_column(key, old))]
+                operations += map(DeleteCell, [column, *_index_columns(key, old)])
             if new.due is not None:
                 summary = Job(failures=new.failures, lease=new.lease)
                 operations += [
                     PutCell(column, msgspec.json.encode(new)),
-                    PutCell(_due_column(key, new), msgspec.json.encode(summary)),
+                    *(
+                        PutCell(each, msgspec.json.encode(summary))
+                        for each in _index_columns(key, new)
+                    ),
                 ]
             try:
                 await self._table.mutate(kind.row, operations, deadline_s=deadline_s)
@@ -295,6 +310,7 @@ def _decode(value: bytes) -> Job:
         return Job(again=0.0, failures=1, error=f"the state of the job is damaged: {error}")
 
 
-def _due_column(key: str, job: Job) -> bytes:
+def _index_columns(key: str, job: Job) -> list[bytes]:
     due = 0.0 if job.lease is not None else job.due or 0.0
-    return _DUE + b"%012x/" % int(max(due, 0.0) * 1000) + key.encode()
+    position = b"%012x/" % int(max(due, 0.0) * 1000) + key.encode()
+    return [_DUE + position, _FAILING + position] if job.failures else [_DUE + position]

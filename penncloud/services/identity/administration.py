@@ -125,10 +125,7 @@ class UserAdministration:
 
     async def users(self, names: Sequence[str]) -> list[UserDetails]:
         """Return those of the accounts that exist."""
-        groups_of: dict[str, list[str]] = {name: [] for name in names}
-        for group in await self._groups.all():
-            for member in groups_of.keys() & group.members:
-                groups_of[member].append(group.name)
+        groups_of = await self._groups.of_each(names)
         found: list[UserDetails] = []
         for start in range(0, len(names), _CONCURRENT_READS):
             reads = (self._read(n, groups_of[n]) for n in names[start : start + _CONCURRENT_READS])

@@ -36,6 +36,7 @@ from penncloud.store.table import (
     PutCell,
     Table,
     Unavailable,
+    scan_after,
     scan_all,
 )
 
@@ -51,6 +52,8 @@ INDEX_MEMBERSHIPS: Final = Migration(4, "Indexes the groups and shares of each u
 _ROW: Final = GROUPS
 _INDEX: Final = MEMBERSHIP_ROWS.pattern.encode()
 _MEMBERS_AT_ONCE: Final = 8
+# For more users, reading all groups is cheaper than the index.
+_MAX_LOOKED_UP: Final = 1000
 
 
 class NoSuchGroup(PennCloudError):
@@ -127,15 +130,37 @@ class Groups:
         """Return all groups in the order of their names."""
         return [_group(cell) async for cell in scan_all(self._table, _ROW)]
 
+    async def following(self, name: str, limit: int) -> list[Group]:
+        """Return the first groups whose names are greater than `name`."""
+        return list(map(_group, await scan_after(self._table, _ROW, name.encode(), limit)))
+
     async def of(self, user: str) -> list[str]:
         """Return the names of a user's groups in alphabetical order."""
-        groups: Sequence[Group | None]
-        if await self._migrations.is_done(INDEX_MEMBERSHIPS):
-            names = await self._indexed(f"user/{user}/")
-            groups = await gather(find_group(self._table, name) for name in names)
+        return (await self.of_each([user]))[user]
+
+    async def of_each(self, users: Sequence[str]) -> dict[str, list[str]]:
+        """Return `of` for some users. Each group is read once."""
+        if len(users) <= _MAX_LOOKED_UP and await self._migrations.is_done(INDEX_MEMBERSHIPS):
+            indexed = await gather(self._indexed(f"user/{user}/") for user in users)
+            groups = await self.find_all(sorted({name for names in indexed for name in names}))
         else:
             groups = await self.all()  # Servers of version 0.3 do not write the index.
-        return [group.name for group in groups if group is not None and user in group.members]
+        found: dict[str, list[str]] = {user: [] for user in users}
+        for group in groups:
+            for user in found.keys() & group.members:
+                found[user].append(group.name)
+        return found
+
+    async def candidates(self, user: str) -> list[str]:
+        """Like `of`, but without reading the groups. So it can include some that the user has just left."""
+        if await self._migrations.is_done(INDEX_MEMBERSHIPS):
+            return await self._indexed(f"user/{user}/")
+        return await self.of(user)
+
+    async def find_all(self, names: Sequence[str]) -> list[Group]:
+        """Return those of some groups that exist."""
+        cells = await self._table.get_many(_ROW, [name.encode() for name in names])
+        return [_group(cell) for cell in cells if cell is not None]
 
     async def add(self, name: str, *users: str) -> Group:
         """Add users to a group. Raises NoSuchGroup, NoSuchAccount."""

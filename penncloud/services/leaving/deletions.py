@@ -46,6 +46,7 @@ from penncloud.store.table import (
     SubOperation,
     Subscription,
     Table,
+    scan_after,
     scan_all,
 )
 
@@ -191,6 +192,11 @@ class Deletions:
     async def all(self) -> list[Deletion]:
         """Return all deletions that reserve a name, in the order of the names."""
         return [await self._with_problem(each) for each in await self._read_all()]
+
+    async def following(self, name: str, limit: int) -> list[Deletion]:
+        """Return the first of `all` whose names are greater than `name`."""
+        cells = await scan_after(self._table, DELETIONS, _column(name), limit, RESERVED_PREFIX)
+        return [await self._with_problem(_decode(cell)) for cell in cells]
 
     async def warning(self, name: str) -> str:
         """Return what an administrator should know before deleting this owner, or ""."""

@@ -13,7 +13,7 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.audit import AuditLog
-from penncloud.services.mail.aliases import Aliases, BadAlias
+from penncloud.services.mail.aliases import Alias, Aliases, BadAlias
 from penncloud.services.mail.queue import Item, NotChanged, Queue
 
 QueueAction = Literal["retry", "hold", "release", "delete"]
@@ -25,6 +25,10 @@ class MailAlias(msgspec.Struct, frozen=True):
 
     address: str
     targets: tuple[str, ...]
+
+    @staticmethod
+    def of(alias: Alias) -> MailAlias:
+        return MailAlias(str(alias), alias.targets)
 
 
 class NotQueued(NotChanged):
@@ -41,8 +45,8 @@ class MailAdministration:
     _audit: AuditLog
 
     async def aliases(self) -> list[MailAlias]:
-        """Return all aliases in the form for scripts, in the API and in `--json`."""
-        return [MailAlias(str(each), each.targets) for each in await self._aliases.all()]
+        """Return all aliases in the form for scripts."""
+        return list(map(MailAlias.of, await self._aliases.all()))
 
     async def put_alias(
         self,
@@ -63,11 +67,6 @@ class MailAdministration:
         """Raises BadAlias."""
         await self._aliases.delete(address)
         await self._audit.record(actor, "delete alias", address)
-
-    async def waiting(self) -> list[Item]:
-        """Return the messages that wait for other mail servers, in the order of `queue_position`."""
-        items = [item async for item in self._queue.all() if item.domain and not item.is_deleted]
-        return sorted(items, key=queue_position)
 
     async def change_queued(
         self, actor: str, item_id: str, action: QueueAction, *, notify: bool = True
@@ -92,8 +91,3 @@ class MailAdministration:
             raise
         await self._audit.finish(entry, "done")
         return item
-
-
-def queue_position(item: Item) -> str:
-    """Return a text by which items are sorted, the oldest first."""
-    return f"{int(item.created * 1000):013}-{item.id}"

@@ -18,7 +18,7 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.groups import group_members
 from penncloud.services.identity.names import ALIASES, find_name, is_reserved
-from penncloud.store.table import DeleteCell, IfVersion, PutCell, Table, scan_all
+from penncloud.store.table import Cell, DeleteCell, IfVersion, PutCell, Table, scan_after, scan_all
 
 _ROW: Final = ALIASES
 CATCH_ALL: Final = "*"
@@ -48,12 +48,13 @@ class Aliases:
 
     async def all(self) -> list[Alias]:
         """Return all aliases in alphabetical order."""
-        found = []
-        async for cell in scan_all(self._table, _ROW):
-            local, _, domain = cell.col.decode().partition("\0")
-            targets = msgspec.json.decode(cell.value, type=tuple[str, ...])
-            found.append(Alias(local, domain, targets))
-        return found
+        return [_alias(cell) async for cell in scan_all(self._table, _ROW)]
+
+    async def following(self, address: str, limit: int) -> list[Alias]:
+        """Return the first aliases after an address, which need not exist, in the order of `all`."""
+        local, at, domain = address.rpartition("@")
+        column = f"{local}\0{domain}" if at else f"{address}\0"
+        return list(map(_alias, await scan_after(self._table, _ROW, column.encode(), limit)))
 
     async def put(
         self, text: str, targets: Sequence[str], domains: Collection[str] | None = None
@@ -122,6 +123,11 @@ class Aliases:
         }
         value = found.get(ascii_domain(address.domain).lower()) or found.get("")
         return () if value is None else msgspec.json.decode(value, type=tuple[str, ...])
+
+
+def _alias(cell: Cell) -> Alias:
+    local, _, domain = cell.col.decode().partition("\0")
+    return Alias(local, domain, msgspec.json.decode(cell.value, type=tuple[str, ...]))
 
 
 def _contains(domains: Collection[str], domain: str) -> bool:

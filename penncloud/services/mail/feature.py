@@ -33,6 +33,7 @@ from penncloud.services.mail.mailbox_storage import INDEXING, UPKEEP
 from penncloud.services.mail.notices import Notices
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Queue
+from penncloud.services.mail.queue_list import INDEX_QUEUE, QueueList
 from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.references import MailReferences
 from penncloud.services.mail.search.bursts import QUIET_S, is_in_burst
@@ -133,6 +134,8 @@ _ROWS: Final = (
         {
             "item/ID": "`Item` as JSON",
             "due/MS/ID": "the item's domain. MS is the time of the next attempt; none while on hold",
+            "waiting/MS-ID": "empty; the item waits for another server since MS",
+            "indexed": "empty; `waiting/` includes what version 0.3 has queued",
             "done/DAY/ID": "idempotency mark of a finished item, `Done` as JSON",
             "given-up/ID": "empty; a tombstone: this message can no longer be queued",
         },
@@ -172,6 +175,7 @@ class MailFeature(Feature):
         self.delivery = LocalDelivery(common, self.bodies, self.aliases)
         role = common.role
         self.queue = Queue(table, environment, role.id, common.incarnation)
+        self.queue_list = QueueList(table, self.queue, common.migrations)
         self.outbox = Outbox(
             environment,
             self.bodies,
@@ -216,7 +220,7 @@ class MailFeature(Feature):
         }
 
     def migrations(self) -> Mapping[Migration, Conversion]:
-        return {_OLD_FORMATS: self._convert}
+        return {_OLD_FORMATS: self._convert, INDEX_QUEUE: self.queue_list.build_index}
 
     async def _convert(self, owner: str) -> None:
         mailbox = self.mailbox(owner)

@@ -53,6 +53,10 @@ LEASE_S = 8.0
 RENEW_S = 2.5
 # External domains of one submission. Each takes two sub-operations of the mutation that replaces it.
 MAX_DOMAINS = 100
+# That leaves room to list so many of them for `queue_list`. Others are listed when they are claimed.
+_LISTED_AT_ONCE = 45
+ITEMS = b"item/"
+WAITING = b"waiting/"
 
 
 class Recipient(msgspec.Struct, frozen=True):
@@ -98,6 +102,11 @@ class Item(msgspec.Struct, frozen=True):
     def reference(self) -> str:
         """Name of the reference from this item to the body."""
         return queue_reference(self.id)
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether it waits for another mail server."""
+        return bool(self.domain) and not self.is_deleted
 
     @property
     def recipients_text(self) -> str:
@@ -223,7 +232,7 @@ class Queue:
         try:
             result = await self._table.mutate(
                 row_of(item.id),
-                [IfVersion(_item(item.id), version), DeleteCell(_due(item)), *_puts(leased)],
+                [IfVersion(_item(item.id), version), *_unlist(item), *_puts(leased)],
             )
         except Conflict:
             return None
@@ -267,9 +276,9 @@ class Queue:
             DeleteCell(_item(item_id)),
             PutCell(_done(day_of(self._environment.now()), item_id), mark),
         ]
-        for item in successors:
+        for number, item in enumerate(successors):
             assert row_of(item.id) == row_of(item_id), "a successor belongs to another row"
-            operations += _puts(item)
+            operations += _puts(item, is_listed=number < _LISTED_AT_ONCE)
         await self._change(claimed, operations)
 
     async def retry(self, item_id: str) -> Item:
@@ -336,7 +345,7 @@ class Queue:
             changed = msgspec.structs.replace(change(item), lease=None)
             with contextlib.suppress(Conflict):
                 await self._table.mutate(
-                    row, [IfVersion(col, found.version), DeleteCell(_due(item)), *_puts(changed)]
+                    row, [IfVersion(col, found.version), *_unlist(item), *_puts(changed)]
                 )
                 return changed
         raise NotChanged("the message is not in the queue")
@@ -344,7 +353,7 @@ class Queue:
     async def all(self) -> AsyncIterator[Item]:
         """Yield all items of the queue."""
         for shard in range(SHARDS):
-            async for cell in scan_all(self._table, b"queue/%02d" % shard, b"item/"):
+            async for cell in scan_all(self._table, b"queue/%02d" % shard, ITEMS):
                 yield msgspec.json.decode(cell.value, type=Item)
 
     async def find(self, item_id: str) -> Item | None:
@@ -392,7 +401,7 @@ class Queue:
             condition = IfVersion(col, claimed.version)
             try:
                 result = await self._table.mutate(
-                    row, [condition, DeleteCell(_due(claimed.item)), *operations]
+                    row, [condition, *_unlist(claimed.item), *operations]
                 )
                 return result.version
             except Conflict:
@@ -452,15 +461,33 @@ def row_of(item_id: str) -> bytes:
     return b"queue/%02d" % (digest[0] % SHARDS)
 
 
-def _puts(item: Item) -> list[SubOperation]:
+def queue_position(item: Item) -> str:
+    """Return a text by which items are sorted, the oldest first."""
+    return f"{int(item.created * 1000):013}-{item.id}"
+
+
+def waiting_column(item: Item) -> bytes:
+    """Return the column that lists an item in `queue_list`."""
+    return WAITING + queue_position(item).encode()
+
+
+def _puts(item: Item, *, is_listed: bool = True) -> list[SubOperation]:
     puts: list[SubOperation] = [PutCell(_item(item.id), msgspec.json.encode(item))]
     if not item.is_held:
         puts.append(PutCell(_due(item), item.domain.encode()))
+    if item.is_waiting and is_listed:
+        puts.append(PutCell(waiting_column(item), b""))
     return puts
 
 
+def _unlist(item: Item) -> list[SubOperation]:
+    """Return operations that delete the cells which lead to an item."""
+    columns = [_due(item), waiting_column(item)] if item.is_waiting else [_due(item)]
+    return [DeleteCell(each) for each in columns]
+
+
 def _item(item_id: str) -> bytes:
-    return b"item/" + item_id.encode()
+    return ITEMS + item_id.encode()
 
 
 def _due(item: Item) -> bytes:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Final
+from urllib.parse import urlencode
 
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.identity.accounts import BadName, NameTaken, NoSuchAccount
@@ -31,6 +32,9 @@ _REFUSALS: Final = (
     DeletionRefused,
 )
 
+# Groups on a page, and also aliases.
+PER_PAGE: Final = 200
+
 
 class AddressPages(AdminPages):
     done = _DONE
@@ -38,14 +42,22 @@ class AddressPages(AdminPages):
     async def show(
         self, request: WebRequest, problem: str = "", entered: Mapping[str, str] | None = None
     ) -> bytes:
-        """Show all addresses. After a problem, the form still has the text that was `entered`."""
-        groups, aliases = await self._cloud.groups.all(), await self._cloud.mail.aliases.all()
+        """Show the addresses. After a problem, the form still has the text that was `entered`.
+
+        The arguments `groups` and `aliases` are the names after which these lists begin.
+        """
+        cloud, starts = self._cloud, _starts(request)
+        groups = await cloud.groups.following(starts.get("groups", ""), PER_PAGE + 1)
+        aliases = await cloud.mail.aliases.following(starts.get("aliases", ""), PER_PAGE + 1)
         return self._page(
             request,
             "addresses",
             problem,
-            groups=sorted(groups, key=lambda group: natural_key(group.name)),
-            aliases=sorted(aliases, key=lambda alias: natural_key(str(alias))),
+            groups=sorted(groups[:PER_PAGE], key=lambda group: natural_key(group.name)),
+            aliases=sorted(aliases[:PER_PAGE], key=lambda alias: natural_key(str(alias))),
+            last_group=groups[PER_PAGE - 1].name if len(groups) > PER_PAGE else "",
+            last_alias=str(aliases[PER_PAGE - 1]) if len(aliases) > PER_PAGE else "",
+            starts=starts,
             title=self._title,
             entered=entered or {},
         )
@@ -69,7 +81,9 @@ class AddressPages(AdminPages):
             one_line = typed_members.replace("\n", "; ")
             entered = {"kind": kind, "action": action, "name": name, "members": one_line}
             return await self.show(request, sentence(error), entered)
-        return see_other(request, f"/admin/addresses?done={action}")
+        return see_other(
+            request, "/admin/addresses?" + urlencode({"done": action, **_starts(request)})
+        )
 
     async def _change(self, actor: str, action: str, name: str, members: list[str]) -> None:
         cloud, domains = self._cloud, self._context.cluster.domains
@@ -94,3 +108,8 @@ class AddressPages(AdminPages):
             domain = alias.domain or domains[0]
             return f"{local} in {domain}" if alias.local == CATCH_ALL else f"{local}@{domain}"
         return f"{local} in all domains"
+
+
+def _starts(request: WebRequest) -> dict[str, str]:
+    """Return the arguments that select a later page."""
+    return {key: name for key in ("groups", "aliases") if (name := request.query.text(key, ""))}

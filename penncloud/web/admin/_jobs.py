@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from typing import Final
 
 from penncloud.services.base.job_administration import DataStatus
@@ -10,7 +9,6 @@ from penncloud.services.base.jobs import NoSuchJob
 from penncloud.store.table import Unavailable
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
-from penncloud.web.core.endpoints import Paging
 from penncloud.web.core.request import WebRequest
 
 PER_PAGE: Final = 50
@@ -18,19 +16,21 @@ PER_PAGE: Final = 50
 
 class JobPages(AdminPages):
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
-        """Return the table of jobs. The argument `after` is the `position` of a job."""
-        jobs = await self._cloud.job_admin.all()
-        page = Paging(request.query.text("after", ""), PER_PAGE).cut(jobs, lambda job: job.position)
+        """Return the table of jobs. The argument `after` is a cursor of `JobAdministration.page`."""
+        admin = self._cloud.job_admin
+        jobs, cursor = await admin.page(request.query.text("after", ""), PER_PAGE)
+        counts, incomplete = await admin.counts()
         return self._page(
             request,
             "jobs",
             problem,
             problem_status=409,
-            jobs=page.items,
-            counts=Counter(job.state for job in jobs),
+            jobs=jobs,
+            counts=counts,
+            incomplete=incomplete,
             data=await self._data_status(),
             now=self._context.environment.now(),
-            next=page.after,
+            next=cursor,
             done="A frontend tries it now." if request.query.text("done", "") else "",
         )
 

@@ -9,9 +9,9 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
-from penncloud.services.mail.administration import QUEUE_ACTIONS, QueueAction, queue_position
+from penncloud.services.mail.administration import QUEUE_ACTIONS, QueueAction
 from penncloud.services.mail.headers import parse_headers
-from penncloud.services.mail.queue import Item, NotChanged, Recipient
+from penncloud.services.mail.queue import Item, NotChanged, Recipient, queue_position
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.endpoints import Paging
@@ -92,8 +92,10 @@ class MailQueuePages(AdminPages):
 
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
         """Return the table of messages, oldest first. The argument `after` is a `queue_position`."""
-        items = await self._cloud.mail.admin.waiting()
-        page = Paging(request.query.text("after", ""), PER_PAGE).cut(items, queue_position)
+        waiting = self._cloud.mail.queue_list
+        paging = Paging(request.query.text("after", ""), PER_PAGE)
+        page = paging.page(await waiting.following(paging.after, PER_PAGE + 1), queue_position)
+        total, has_more = await waiting.count()
         count = request.query.integer("count", 0, 0, 10_000)
         done = _DONE.get(request.query.text("done", ""), "")
         return self._page(
@@ -102,7 +104,8 @@ class MailQueuePages(AdminPages):
             problem,
             problem_status=409,
             rows=await gather(self._row(item) for item in page.items),
-            total=len(items),
+            total=total,
+            has_more=has_more,
             now=self._context.environment.now(),
             next=page.after,
             done=f"{count} {'message' if count == 1 else 'messages'} {done}" if done else "",

@@ -15,6 +15,8 @@ from penncloud.web.core.request import WebRequest
 
 # Users on one page.
 PER_PAGE: Final = 50
+# More users are listed in the order of the store, with `user10` before `user2`, so that a page reads few.
+MAX_NATURAL: Final = 500
 _DONE: Final = {
     "created": "Account created.",
     "disable": "Account disabled. The user has been logged out.",
@@ -37,9 +39,7 @@ class UserPages(AdminPages):
     async def users(self, request: WebRequest) -> bytes:
         """Return the table of users, whose names contain the argument `q`."""
         search = self._user_name(request.query.text("q", ""))
-        after = natural_key(request.query.text("after", ""))
-        matching = [name async for name in self._cloud.accounts.names() if search in name]
-        names = [name for key, name in sorted((natural_key(n), n) for n in matching) if key > after]
+        names = await self._names(search, request.query.text("after", ""))
         shown = names[:PER_PAGE]
         return self._page(
             request,
@@ -48,6 +48,22 @@ class UserPages(AdminPages):
             search=search,
             next=shown[-1] if len(names) > len(shown) else "",
         )
+
+    async def _names(self, search: str, after: str) -> list[str]:
+        """Return the names that contain a text and follow `after`: more than a page if there are."""
+        accounts = self._cloud.accounts
+        names = await accounts.find_names("", MAX_NATURAL + 1)
+        if len(names) <= MAX_NATURAL:
+            start = natural_key(after)
+            return sorted(
+                (n for n in names if search in n and natural_key(n) > start), key=natural_key
+            )
+        found: list[str] = []
+        limit = MAX_NATURAL if search else PER_PAGE + 1
+        while len(found) <= PER_PAGE and (names := await accounts.find_names("", limit, after)):
+            found += [name for name in names if search in name]
+            after = names[-1]
+        return found
 
     async def new(
         self, request: WebRequest, problem: str = "", name: str = "", link: str = ""

@@ -43,7 +43,8 @@ class Targets(Body, frozen=True):
 @api.route("GET", "/groups")
 async def list_groups(call: Call, paging: Paging) -> Page[UserGroup]:
     """List the groups in the order of their names."""
-    return paging.cut(map(public_group, await call.cloud.groups.all()), lambda each: each.name)
+    groups = await call.cloud.groups.following(paging.after, paging.limit + 1)
+    return paging.page(list(map(public_group, groups)), lambda each: each.name)
 
 
 @api.route("POST", "/groups", BAD_NAME, NAME_TAKEN, NO_SUCH_USER, status=201)
@@ -97,7 +98,8 @@ async def remove_member(call: Call, name: Name, user: Name) -> None:
 @api.route("GET", "/aliases")
 async def list_aliases(call: Call, paging: Paging) -> Page[MailAlias]:
     """List the aliases in the order of their addresses."""
-    return paging.cut(await call.cloud.mail.admin.aliases(), lambda each: each.address)
+    aliases = await call.cloud.mail.aliases.following(paging.after, paging.limit + 1)
+    return paging.page(list(map(MailAlias.of, aliases)), lambda each: each.address)
 
 
 @api.route("PUT", "/aliases/{address}", Refusal(409, "bad_alias", BadAlias))

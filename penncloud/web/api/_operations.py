@@ -12,8 +12,8 @@ from penncloud.services.base.jobs import NoSuchJob
 from penncloud.services.base.times import utc_time
 from penncloud.services.cluster.admin import Action, ActionFailed, NotApplicable, NotConfirmed
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE
-from penncloud.services.mail.administration import NotQueued, QueueAction, queue_position
-from penncloud.services.mail.queue import Item, NotChanged
+from penncloud.services.mail.administration import NotQueued, QueueAction
+from penncloud.services.mail.queue import Item, NotChanged, queue_position
 from penncloud.store.client.directory import NoSuchNode
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
@@ -96,7 +96,8 @@ async def change_server(call: Call, id: Name, action: Action, confirm: str = "")
 @api.route("GET", "/queue", items="messages")
 async def list_queue(call: Call, paging: Paging) -> Page[QueuedMessage]:
     """List the outgoing mail that waits for other mail servers, the oldest first."""
-    page = paging.cut(await call.cloud.mail.admin.waiting(), queue_position)
+    items = await call.cloud.mail.queue_list.following(paging.after, paging.limit + 1)
+    page = paging.page(items, queue_position)
     return Page([_describe(each) for each in page.items], page.after)
 
 
@@ -112,7 +113,7 @@ async def change_queued(call: Call, id: Name, action: QueueAction, notify: bool 
 @api.route("GET", "/jobs")
 async def list_jobs(call: Call, paging: Paging) -> Page[JobInfo]:
     """List the jobs: failing ones first, and then in the order of their runs."""
-    return paging.cut(await call.cloud.job_admin.all(), lambda each: each.position)
+    return Page(*await call.cloud.job_admin.page(paging.after, paging.limit))
 
 
 @api.route("POST", "/jobs/retry", Refusal(404, "no_such_job", NoSuchJob))

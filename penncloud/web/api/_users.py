@@ -172,9 +172,8 @@ async def delete_user(
 @api.route("GET", "/deletions")
 async def list_deletions(call: Call, paging: Paging) -> Page[DeletionStatus]:
     """List the users and groups that are being deleted, or whose names are still reserved."""
-    return paging.cut(
-        map(DeletionStatus.of, await call.cloud.deletions.all()), lambda each: each.name
-    )
+    deletions = await call.cloud.deletions.following(paging.after, paging.limit + 1)
+    return paging.page(list(map(DeletionStatus.of, deletions)), lambda each: each.name)
 
 
 @api.route("GET", "/deletions/{name}", Refusal(404, "no_such_deletion", NoSuchAccount))

@@ -92,6 +92,10 @@ class Paging:
     def cut(self, items: Iterable[_T], position: Callable[[_T], str]) -> Page[_T]:
         """Return the requested page of items, in the order of their unique positions."""
         following = sorted((each for each in items if position(each) > self.after), key=position)
+        return self.page(following, position)
+
+    def page(self, following: Sequence[_T], position: Callable[[_T], str]) -> Page[_T]:
+        """Return the page of the items behind `after`. One more than `limit` tells that others follow."""
         shown = following[: self.limit]
         return Page(shown, position(shown[-1]) if len(following) > len(shown) else "")
 
