@@ -194,8 +194,9 @@ class DedupTable:
 
     def encode(self) -> bytes:
         """Return the table for a checkpoint. Equal tables have equal encodings."""
+        # One at a time, because the tuples of all would cause garbage collections.
         clients = [
-            (name, client.last_deleted, list(client.outcomes.items()))
+            msgspec.Raw(_ENCODER.encode((name, client.last_deleted, list(client.outcomes.items()))))
             for name, client in self._clients.items()
         ]
         return _ENCODER.encode((clients, list(self._without_outcomes.items())))
