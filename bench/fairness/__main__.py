@@ -28,7 +28,7 @@ from typing import Any, Final
 
 from bench.day import history, image
 from bench.fairness.clients import TIMEOUT_S, Dav, Imap
-from bench.fairness.work import GROUPS, OWNER, Work
+from bench.fairness.work import GROUPS, OWNER, Work, wait_for_jobs
 from penncloud.cli._cluster import with_table
 from penncloud.services.cloud import Cloud
 from tests.processes.cluster import RunningCluster
@@ -102,6 +102,7 @@ def _cloud(directory: Path, items: int, *, is_single: bool) -> Iterator[RunningC
             cluster.stop()
             loaded.touch()
             cluster.start()
+        wait_for_jobs(cluster)
         yield cluster
     finally:
         cluster.kill_all()

@@ -74,15 +74,6 @@ class Work:
                 )
                 change = json.loads(html.unescape(_find(r'data-next="([^"]+)"', answer.body)))
 
-    def _wait_for_jobs(self) -> None:
-        """Return when no job runs or is due."""
-        while True:
-            jobs = json.loads(self.cluster.penncloud("job", "list", "--json").stdout)["jobs"]
-            now = datetime.now(UTC)
-            if not any(job["server"] or datetime.fromisoformat(job["due"]) <= now for job in jobs):
-                return
-            time.sleep(_JOBS_INTERVAL_S)
-
     def fetch(self) -> None:
         imap = self._imap()
         self._command(imap, "SELECT INBOX")
@@ -157,7 +148,7 @@ class Work:
             dav.run("DELETE", "copy/")
             user.post_form("/file/trash/empty", {})
             self.cluster.penncloud("job", "retry", "files-cleanup", OWNER)
-            self._wait_for_jobs()
+            wait_for_jobs(self.cluster)
 
     def export(self) -> None:
         self._download("export of the account", self._browser(), "/account/export")
@@ -173,7 +164,7 @@ class Work:
                 file.writelines(_mbox(self.items))
             with self.measure("import of an mbox file, and its index"):
                 self._penncloud("import", "mbox", "--folder=Imported", OWNER, str(path))
-                self._wait_for_jobs()
+                wait_for_jobs(self.cluster)
         with self.measure("IMAP DELETE of that folder"):
             self._imap().run("DELETE Imported")
 
@@ -198,6 +189,16 @@ GROUPS: Final = {
         Work.mbox,
     )
 }
+
+
+def wait_for_jobs(cluster: RunningCluster) -> None:
+    """Return when no job runs or is due."""
+    while True:
+        jobs = json.loads(cluster.penncloud("job", "list", "--json").stdout)["jobs"]
+        now = datetime.now(UTC)
+        if not any(job["server"] or datetime.fromisoformat(job["due"]) <= now for job in jobs):
+            return
+        time.sleep(_JOBS_INTERVAL_S)
 
 
 def _find(pattern: str, page: bytes) -> str:
