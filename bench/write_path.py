@@ -1,7 +1,7 @@
 """Measures the CPU time of a write in the storage servers, without kernel, disk and clients.
 
-`python -m bench.write_path [--clients 1,16,64,256] [--seconds S] [--profile FILE]` runs three
-production storage servers with one tablet in the simulation. Each client writes 100 bytes at a
+`python -m bench.write_path [--clients 1,16,64,256] [--tablets N] [--seconds S] [--profile FILE]`
+runs three production storage servers in the simulation. Each client writes 100 bytes at a
 time for S simulated seconds. The CPU time of this process during events of the storage servers is
 measured, including the simulated sockets and disk. Runs are deterministic, so two versions can be
 compared by their calls too (`--profile`, for pstats).
@@ -82,14 +82,16 @@ class Cost:
     disk_operations: float
 
 
-def measure(clients: int, seconds: float, profile: cProfile.Profile | None = None) -> Cost:
+def measure(
+    clients: int, seconds: float, profile: cProfile.Profile | None = None, tablets: int = 1
+) -> Cost:
     """Measure the writes of `clients` clients. Raises RuntimeError if a server reports an error."""
     world, load = _Measured(), _Load()
     network = world.network.quality
     network.split_rate, network.min_latency_s, network.max_latency_s = 0.0, 0.00005, 0.0001
     settings = Settings(
         frontends=0,
-        tablets=1,
+        tablets=tablets,
         clients=clients,
         memtable_bytes=32 * 1024 * 1024,
         clock_error=0.0,
@@ -117,6 +119,7 @@ def measure(clients: int, seconds: float, profile: cProfile.Profile | None = Non
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.write_path", description=__doc__)
     parser.add_argument("--clients", default="1,16,64,256")
+    parser.add_argument("--tablets", type=int, default=1)
     parser.add_argument("--seconds", type=float, default=1.0)
     parser.add_argument(
         "--profile", metavar="FILE", help="write a profile of the servers' calls in all runs"
@@ -125,7 +128,7 @@ def main() -> None:
     profile = cProfile.Profile(time.process_time) if arguments.profile else None
     print(" clients   writes   CPU us/write  events/write  disk operations/write")
     for clients in arguments.clients.split(","):
-        cost = measure(int(clients), arguments.seconds, profile)
+        cost = measure(int(clients), arguments.seconds, profile, arguments.tablets)
         print(
             f"{clients:>8} {cost.writes:>8} {cost.cpu_us:>13.0f} {cost.events:>12.2f}"
             f" {cost.disk_operations:>22.2f}",

@@ -25,12 +25,14 @@ from penncloud.store.raft.log import RaftLog
 from penncloud.store.raft.node import RaftNode
 from penncloud.store.replication.leases import Server, Servers
 from penncloud.store.replication.membership import Membership
+from penncloud.store.replication.messages import Ack, Prep
 from penncloud.store.replication.peers import Peer
 from penncloud.store.replication.primary import Primary
 from penncloud.store.replication.replica import Replica
 from penncloud.store.replication.secondary import Secondary
 from penncloud.store.replication.state import ReplicaState
 from penncloud.store.server import decide
+from penncloud.store.server.fast_path import FastPath
 from penncloud.store.server.replica_driver import ReplicaDriver
 from penncloud.store.server.split import last_split
 from penncloud.store.server.tablet import Tablet
@@ -185,6 +187,18 @@ def _step_down_for_everybody(
     return replacement
 
 
+def _acknowledge_at_once(receive: Callable[..., Any] = FastPath.receive) -> Callable[..., Any]:
+    def replacement(path: Any, driver: Any, message: Any, now: float) -> Any:
+        is_handled = receive(path, driver, message, now)
+        if is_handled and isinstance(message, Prep):
+            log = driver.replica.log
+            about = message.tablet, message.epoch, log.last_version, log.committed, message.round
+            path._context.peers.send(Ack(message.to, message.sender, *about))
+        return is_handled
+
+    return replacement
+
+
 def _durable_on_majority(primary: Any) -> Any:
     acked = [primary.state.log.stable, *(peer.acked for peer in primary.membership.needed)]
     return sorted(acked)[(len(acked) - 1) // 2]
@@ -195,8 +209,8 @@ def _durable_on_others(primary: Any) -> Any:
 
 
 def _count_every_ack(on_ack: Callable[..., Any] = Primary.on_ack) -> Callable[..., Any]:
-    def replacement(primary: Any, ack: Any) -> None:
-        on_ack(primary, replace(ack, epoch=max(ack.epoch, primary.takeover.since)))
+    def replacement(primary: Any, ack: Any) -> Any:
+        return on_ack(primary, replace(ack, epoch=max(ack.epoch, primary.takeover.since)))
 
     return replacement
 
@@ -312,7 +326,10 @@ MUTANTS: Final[Mapping[str, tuple[Patch, ...]]] = {
         Patch(Secondary, "_accept_primary", _obey_everybody),
         Patch(Replica, "_handle_primary", _step_down_for_everybody()),
     ),
-    "ack-after-sync": (Patch(ReplicaState, "send_synced", ReplicaState.send),),
+    "ack-after-sync": (
+        Patch(ReplicaState, "send_synced", ReplicaState.send),
+        Patch(FastPath, "receive", _acknowledge_at_once()),
+    ),
     "every-member": (Patch(Primary, "_durable_version", _durable_on_majority),),
     "own-sync": (Patch(Primary, "_durable_version", _durable_on_others),),
     "acks-since-takeover": (Patch(Primary, "on_ack", _count_every_ack()),),

@@ -84,8 +84,7 @@ class Appender:
         has_large_values = False
         for entry in entries:
             tablet = entry.tablet
-            version = last[tablet] if tablet in last else self._prepared(tablet)
-            version += 1
+            version = (last.get(tablet) or self._prepared(tablet)) + 1
             if entry.version != version:
                 raise ValueError(
                     f"entry {entry.version} of tablet {tablet} where {version} follows"
@@ -98,8 +97,9 @@ class Appender:
 
     def _prepared(self, tablet: int) -> int:
         """Return the version of the last entry of a tablet. Raises an error if it accepts none."""
-        store = self._store.tablet(tablet)
-        store.check()
+        store = self._tablets.get(tablet) or self._store.tablet(tablet)
+        if store.damaged:
+            store.check()
         if store.sealed:
             raise Overloaded(f"tablet {tablet} is being split or dropped")
         return store.prepared
@@ -107,7 +107,8 @@ class Appender:
     def _set_prepared(self, last: dict[int, int]) -> None:
         for tablet, version in last.items():
             store = self._tablets[tablet]
-            store.prepared = max(store.prepared, version)
+            if version > store.prepared:  # noqa: PLR1730 (faster than `max`)
+                store.prepared = version
 
     def _start(self, append: _Append) -> Result:
         """Write an append that no other one precedes."""

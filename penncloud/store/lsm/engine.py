@@ -369,8 +369,9 @@ class Engine:
         `version` is not durable.
         """
         store = self._store
-        store.memory_bytes += self._store.tablet(tablet).commit(version)
-        self._flusher.committed(self._tablets[tablet])
+        found = self._tablets.get(tablet) or store.tablet(tablet)
+        store.memory_bytes += found.commit(version)
+        self._flusher.committed(found)
 
     # -- reading ------------------------------------------------------------------------------
 

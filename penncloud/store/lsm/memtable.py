@@ -85,7 +85,6 @@ class Memtable:
     def apply(self, entries: Iterable[Entry]) -> None:
         """Apply the effects of committed entries, in order."""
         slots, get, new = self._slots, self.get, self._new_keys
-        old_count = len(new)
         added_bytes = count = 0
         for entry in entries:
             version = entry.version
@@ -105,13 +104,13 @@ class Memtable:
                     self.deleted.append(key)
                 if old is None:
                     new.append(key)
+                    added_bytes += len(key) + CELL_OVERHEAD_BYTES
                 elif type(old) is StoredCell:
                     added_bytes -= len(old.value)
                 elif type(old) is LargeCell:
                     added_bytes -= size_of(old.reference) // LARGE_VALUE_SHARE
         self.entries += count
-        added = new[old_count:]
-        self.size_bytes += added_bytes + sum(map(len, added)) + CELL_OVERHEAD_BYTES * len(added)
+        self.size_bytes += added_bytes
         if len(new) >= _SORT_KEYS:
             self._sort_new_keys()
 

@@ -185,15 +185,15 @@ class TabletStore:
         if version > self.durable:
             raise ValueError(f"version {version} of tablet {self.tablet} is not durable")
         pending, active = self.pending, self.active
-        # Versions are contiguous, and the first pending entry follows the last committed one.
-        taken = [pending.popleft() for _ in range(version - self.committed)]
-        if not taken:
+        if version <= self.committed:
             return 0
         if not active.entries:
-            active.log_position = taken[0].position
+            active.log_position = pending[0].position
+        # Versions are contiguous, and the first pending entry follows the last committed one.
+        taken = [pending.popleft().entry for _ in range(version - self.committed)]
         before = active.size_bytes
-        active.apply([one.entry for one in taken])
-        last = taken[-1].entry
+        active.apply(taken)
+        last = taken[-1]
         assert last.version == version
         self.committed, self.committed_epoch = version, last.entry_epoch
         self.unflushed += len(taken)

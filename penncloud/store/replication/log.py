@@ -74,7 +74,9 @@ class ReplicaLog:
 
     def size_between(self, after: int, up_to: int) -> int:
         """Return the total size in bytes of the entries with after < version <= up_to."""
-        return self._total(up_to - self.base_version) - self._total(after - self.base_version)
+        totals, first = self._totals, self.base_version + 1
+        end = totals[up_to - first] if up_to >= first else self._base_total
+        return end - (totals[after - first] if after >= first else self._base_total)
 
     def _total(self, count: int) -> int:
         """Return the total size up to the entry number `count` (0: up to the base)."""
@@ -91,10 +93,10 @@ class ReplicaLog:
 
     # -- writing ------------------------------------------------------------------------------
 
-    def extend(self, entries: Iterable[Entry]) -> None:
-        """Append entries. Raises ValueError if their versions do not continue the log."""
-        totals = self._totals
-        total, version = totals[-1] if totals else self._base_total, self.last_version
+    def extend(self, entries: Iterable[Entry]) -> int:
+        """Append entries, and return their size. Raises ValueError if they do not continue the log."""
+        totals, version = self._totals, self.last_version
+        total = before = totals[-1] if totals else self._base_total
         for entry in entries:
             version += 1
             if entry.version != version:
@@ -103,6 +105,7 @@ class ReplicaLog:
             totals.append(total)
             self._entries.append(entry)
             self.last_version = version
+        return total - before
 
     def merge(self, entries: Sequence[Entry]) -> Sequence[Entry]:
         """Add entries of the primary, of which the first one follows an entry that the logs share.
@@ -161,13 +164,19 @@ class ReplicaLog:
             return ()
         base = self.base_version
         entries = tuple(self._entries[self.submitted - base : up_to - base])
+        self.mark_submitted(up_to)
+        return entries
+
+    def mark_submitted(self, up_to: int) -> None:
+        """The entries after `submitted`, up to a version, are being stored."""
         self.submitted = up_to
         self._in_flight.append(up_to)
-        return entries
 
     def stored(self) -> None:
         """The entries of the oldest `submit` in progress are durable, except those removed since."""
-        self.stable = max(self.stable, self._in_flight.popleft())
+        version = self._in_flight.popleft()
+        if version > self.stable:  # noqa: PLR1730 (faster than `max`, and called for each write)
+            self.stable = version
 
     def refused(self) -> None:
         """None of the submitted entries was stored. Remove them, and everything after them."""

@@ -122,19 +122,22 @@ class Peer:
 
     def heard(self, ack: Ack) -> None:
         """Store the content of an ACK, except its version."""
-        self.round = max(self.round, ack.round)
+        if ack.round > self.round:  # noqa: PLR1730 (faster than `max`, and called for each write)
+            self.round = ack.round
         self.epoch, self.committed = ack.epoch, ack.committed
 
     def advance(self, version: int, last: int, now: float, late_s: float) -> None:
         """Record that the peer has stored all entries up to `version`. Entries up to `last` can be sent."""
-        if version > self.acked or version == last:
-            self.stuck_since = None
-        self.acked = max(self.acked, version)
+        if version >= last:
+            version, self.stuck_since = last, None
+        if version > self.acked:
+            self.acked, self.stuck_since = version, None
         if self.state != "replicate":
             self.state = "replicate"
             self._in_flight.clear()
             self.next = version + 1
-        self.next = max(self.next, self.acked + 1)
+        if self.next <= self.acked:
+            self.next = self.acked + 1
         sent_at = now
         while self._in_flight and self._in_flight[0][0] <= version:
             _, sent_at = self._in_flight.popleft()

@@ -51,7 +51,8 @@ class Primary:
     _confirmations: deque[tuple[int, int]] = field(factory=deque, init=False)
     # The latest round that was requested for reads.
     _round: int = field(default=0, init=False)
-    _committed_at: float = field(default=float("-inf"), init=False)
+    # When entries were last committed, or released with all earlier ones committed.
+    progressed_at: float = field(default=float("-inf"), init=False)
     _aborting: Sequence[Entry] = field(default=(), init=False)
 
     def __attrs_post_init__(self) -> None:
@@ -94,6 +95,20 @@ class Primary:
             and all(self._is_settled(peer) for peer in self.peers.values())
         )
 
+    @property
+    def is_steady(self) -> bool:
+        """Whether it only has to replicate new entries, to members that keep up."""
+        return (
+            self.is_serving
+            and not self._confirmations
+            and not self._aborting
+            and self.membership.is_idle
+            and all(
+                peer.state == "replicate" and not peer.waited_s and not peer.is_silent
+                for peer in self.peers.values()
+            )
+        )
+
     # -- requests -----------------------------------------------------------------------------
 
     def next_position(self) -> tuple[int, int]:
@@ -108,7 +123,7 @@ class Primary:
         if len(membership.config.members) < options.min_members:
             raise NotAccepted(f"fewer than {options.min_members} members")
         last, committed = log.last_version, log.committed
-        if (
+        if last > committed and (
             last - committed >= options.max_uncommitted
             or log.size_between(committed, last) >= options.max_in_flight_bytes
         ):
@@ -148,27 +163,24 @@ class Primary:
 
     # -- messages -----------------------------------------------------------------------------
 
-    def on_ack(self, ack: Ack) -> None:
+    def on_ack(self, ack: Ack) -> bool:
+        """Handle an ACK. Return whether `work` may have more to do than to report a commit."""
         peer, state = self.membership.peers.get(ack.sender), self.state
         if peer is None or peer.state == "refused":
-            return
+            return False
         peer.unanswered = 0
         if ack.epoch < self.takeover.since:
             # It acknowledges an earlier log, which may have had other entries.
-            return
+            return False
         if peer.state == "checkpoint" and ack.version < peer.checkpoint_version:
-            return
+            return False
         peer.heard(ack)
-        last = min(self.released, state.log.last_version)
-        peer.advance(min(ack.version, last), last, state.now, state.options.late_s)
-        self._advance_commit()
-        self._finish_confirmations()
-
-    def has_output_for(self, peer_id: str) -> bool:
-        """Return whether entries can be sent to a peer, or reads can be answered."""
-        peer = self.membership.peers.get(peer_id)
-        is_behind = peer is not None and peer.next <= self.released
-        return is_behind or bool(self.state.output.confirmed)
+        peer.advance(ack.version, self.released, state.now, state.options.late_s)
+        self.advance_commit()
+        if self._confirmations:
+            self._finish_confirmations()
+            return True
+        return peer.next <= self.released or peer.waited_s > 0
 
     def on_reject(self, reject: Reject) -> None:
         """Handle GAP and IO. The replica itself handles STALE."""
@@ -240,7 +252,7 @@ class Primary:
         self.membership.reconfigure(config)
         if self.is_serving and len(config.members) < self.state.options.min_members:
             self._abort_uncommitted()
-        self._advance_commit()
+        self.advance_commit()
 
     def _abort_uncommitted(self) -> None:
         log = self.state.log
@@ -268,7 +280,7 @@ class Primary:
         if self._aborting and self.is_serving:
             state.output.aborted.extend(self._aborting)
             self._aborting = ()
-        self._advance_commit()
+        self.advance_commit()
         needs_round = bool(self._confirmations) and self._confirmations[-1][0] > self._round
         if needs_round or state.now - self._checked_at >= state.options.heartbeat_s:
             self._checked_at = state.now
@@ -288,13 +300,50 @@ class Primary:
             if peer.committed_sent < log.committed:
                 self._announce_commit(peer)
 
+    def release_to_all(self) -> tuple[Prep, int] | None:
+        """Release the proposed entries of a steady primary, in place of `work`.
+
+        Return the PREP for every peer, and the size of its entries. The caller sends it, stores the
+        entries, and then calls `ReplicaLog.stored`. Return None if one PREP cannot serve all.
+        """
+        state, peers = self.state, self.membership.needed
+        log, options = state.log, state.options
+        previous, last, committed = self.released, log.last_version, log.committed
+        size = log.size_between(previous, last)
+        count = last - previous
+        if not 0 < count <= options.max_message_entries or size > options.max_message_bytes:
+            return None
+        for peer in peers:
+            if peer.next != previous + 1 or not peer.may_send(options.window):
+                return None
+        now = state.now
+        for peer in peers:
+            peer.sent(last, now)
+            peer.committed_sent = committed
+        self.released = last
+        if committed == previous:
+            self.progressed_at = now
+        prep = Prep(
+            state.id,
+            "",
+            state.tablet,
+            self.membership.config.epoch,
+            previous,
+            log.epoch_at(previous) or 0,
+            log.submit(last),
+            committed,
+            state.servers.round,
+            0,
+        )
+        return prep, size
+
     def _take_over(self) -> bool:
         """Continue the takeover. Return whether messages can be sent to the members."""
         self.takeover.advance(self.state)
         self.released = self.state.log.last_version
         if self.takeover.phase in ("sealing", "waiting"):
             return False
-        self._advance_commit()
+        self.advance_commit()
         self.takeover.advance(self.state)
         return True
 
@@ -359,15 +408,16 @@ class Primary:
         """Send a PREP without entries if no other one has announced the latest commit for some time."""
         state, log = self.state, self.state.log
         is_idle = log.committed == log.last_version
-        is_due = state.now - self._committed_at >= state.options.commit_after_s
+        is_due = state.now - self.progressed_at >= state.options.commit_after_s
         if is_idle and is_due and peer.state == "replicate":
             self._send_prep(peer)
 
-    def _advance_commit(self) -> None:
+    def advance_commit(self) -> None:
+        """Commit the entries that are stored wherever they are needed."""
         log, version = self.state.log, self._durable_version()
         if version > log.committed and self.takeover.phase not in ("sealing", "waiting"):
-            log.commit(version)
-            self._committed_at = self.state.now
+            log.committed = version
+            self.progressed_at = self.state.now
 
     def _durable_version(self) -> int:
         """Return the last version that is stored by this replica and all needed peers."""

@@ -121,6 +121,19 @@ class Replica:
         """Whether the replica needs no `tick`."""
         return self.role.is_idle
 
+    @property
+    def is_steady(self) -> bool:
+        """Whether it only has to replicate new entries, once `ready()` has returned all work.
+
+        Until the next event, `Primary.release_to_all` and `Secondary.on_next_prep` can be used.
+        """
+        state = self.state
+        return (
+            state.sealed == state.sealed_stable
+            and not (state.uninitialized or state.alarm or state.is_full or state.is_installing)
+            and self.role.is_steady
+        )
+
     def tip(self) -> Tip:
         return self.state.tip()
 
@@ -168,7 +181,8 @@ class Replica:
     def tick(self, now: float) -> None:
         """Set the time of the replica."""
         state = self.state
-        state.now = max(state.now, now)
+        if now > state.now:  # noqa: PLR1730 (faster than `max`, and called for each read)
+            state.now = now
 
     def step(self, message: Message, now: float) -> bool:
         """Handle a message of another replica.
@@ -183,11 +197,7 @@ class Replica:
         if isinstance(message, Ack):
             if not isinstance(role, Primary):
                 return False
-            role.on_ack(message)
-            return (
-                role.has_output_for(message.sender)
-                or state.log.committed > self._ready_queue.committed
-            )
+            return role.on_ack(message) or state.log.committed > self._ready_queue.committed
         if isinstance(message, _FROM_PRIMARY):
             self._handle_primary(message)
         elif isinstance(role, Primary):

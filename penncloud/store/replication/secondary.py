@@ -46,6 +46,40 @@ class Secondary:
         """Whether the replica only reacts to messages. A learner sends SYNC by itself."""
         return self.catch_up is None
 
+    @property
+    def is_steady(self) -> bool:
+        """Whether it is a member that follows a primary."""
+        return self.catch_up is None and self.state.promise is not None
+
+    def on_next_prep(self, prep: Prep) -> tuple[Ack, int] | None:
+        """Append the entries of a PREP that continues the log of a steady replica, in place of `on_prep`.
+
+        Return the ACK, and the size of the entries. The caller stores them, and then calls
+        `ReplicaLog.stored` and sends the ACK. Return None for any other PREP.
+        """
+        state = self.state
+        log, promise = state.log, state.promise
+        if (
+            not prep.entries
+            or prep.epoch != state.sealed
+            or prep.sender != self.leader
+            or prep.prev_version != log.last_version
+            or prep.prev_entry_epoch != log.last_epoch
+            or promise is None
+            or promise is not promise.to.promise
+        ):
+            return None
+        size = log.extend(prep.entries)
+        version = self._matched = log.last_version
+        log.mark_submitted(version)
+        self.heard_at = state.now
+        if prep.committed > self._committed:  # noqa: PLR1730 (faster than `max`)
+            self._committed = prep.committed
+        ack = Ack(
+            state.id, prep.sender, state.tablet, prep.epoch, version, log.committed, prep.round
+        )
+        return ack, size
+
     def on_prep(self, prep: Prep) -> None:
         state, log = self.state, self.state.log
         if not self._accept_primary(prep.sender, prep.epoch):

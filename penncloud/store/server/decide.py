@@ -76,9 +76,9 @@ class Decision(msgspec.Struct, frozen=True):
 def decide(mutation: Mutation, read_cell: ReadCell, version: int) -> Decision:
     """Decide a mutation that gets this version if it succeeds."""
     row = mutation.row
+    if isinstance(mutation, Put):  # faster than `match`
+        return Decision(Ok(version), (PutEffect(row, mutation.col, mutation.value),))
     match mutation:
-        case Put(_, col, value):
-            return Decision(Ok(version), (PutEffect(row, col, value),))
         case CompareAndPut(_, col, expected, value):
             failure = _check_conditions((IfValue(col, expected),), read_cell)
             return failure or Decision(Ok(version), (PutEffect(row, col, value),))

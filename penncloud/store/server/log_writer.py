@@ -11,8 +11,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, TypeVar
 
+import msgspec
 from attrs import define, field
 from twisted.internet.defer import Deferred, maybeDeferred
 from twisted.logger import Logger
@@ -28,6 +29,8 @@ from penncloud.store.replication.messages import Ready
 MAX_QUEUED_BYTES: Final = 16 * 1024 * 1024
 # Entries in one append, unless a single one is larger.
 MAX_APPEND_BYTES: Final = 2 * 1024 * 1024
+
+_T = TypeVar("_T")
 
 
 class Owner(Protocol):
@@ -78,7 +81,7 @@ class WriteQueue:
     owner: Owner
     # Work that is not yet in the queue for the log. The first one may be in `Owner.store`.
     waiting: deque[Ready] = field(factory=deque, init=False)
-    # Number of `Ready` objects that wait for the log, or are being appended.
+    # Number of items that wait for the log, or are being appended.
     in_log: int = field(default=0, init=False)
     is_storing: bool = field(default=False, init=False)
     # Increases when all work in progress is abandoned.
@@ -95,13 +98,15 @@ class WriteQueue:
         self.in_log = 0
 
 
-@define(eq=False)
-class _LogItem:
-    """Entries for the log."""
+class _LogItem(msgspec.Struct, eq=False):
+    """Entries for the log. `report(work)` is called when they are durable."""
 
     queue: WriteQueue
     generation: int
-    ready: Ready
+    entries: Sequence[Any]
+    size_bytes: int
+    report: Callable[[Any], None]
+    work: Any
 
     @property
     def is_abandoned(self) -> bool:
@@ -145,6 +150,11 @@ class LogWriter:
         return bool(self._appending)
 
     @property
+    def can_write(self) -> bool:
+        """Whether `write` would start an append."""
+        return bool(self._queue) and not self._appending
+
+    @property
     def is_full(self) -> bool:
         """Whether too much waits for the disk."""
         return self._queued_bytes >= self._max_queued_bytes
@@ -154,6 +164,23 @@ class LogWriter:
         if not self.has_failed:
             queue.waiting.append(ready)
             self._advance(queue)
+
+    def append(
+        self,
+        queue: WriteQueue,
+        entries: Sequence[Any],
+        size_bytes: int,
+        report: Callable[[_T], None],
+        work: _T,
+    ) -> None:
+        """Store entries, and then call `report(work)`. Call `write` afterwards.
+
+        All earlier work in `queue` must have reached the log.
+        """
+        if not self.has_failed:
+            self._queued_bytes += size_bytes
+            queue.in_log += 1
+            self._queue.append(_LogItem(queue, queue.generation, entries, size_bytes, report, work))
 
     def write(self) -> None:
         """Start an append, unless one is in progress."""
@@ -191,9 +218,7 @@ class LogWriter:
                 queue.owner.stored(ready)
 
     def _enqueue(self, queue: WriteQueue, ready: Ready) -> None:
-        self._queued_bytes += ready.entries_bytes
-        queue.in_log += 1
-        self._queue.append(_LogItem(queue, queue.generation, ready))
+        self.append(queue, ready.entries, ready.entries_bytes, queue.owner.stored, ready)
 
     def _store(self, queue: WriteQueue, ready: Ready) -> None:
         queue.is_storing = True
@@ -228,17 +253,14 @@ class LogWriter:
 
     def _append(self) -> None:
         """Append waiting entries, up to the maximum size of one append."""
-        size = 0
-        while self._queue and (
-            not self._appending
-            or size + self._queue[0].ready.entries_bytes <= self._max_append_bytes
-        ):
-            item = self._queue.popleft()
-            if item.is_abandoned:
-                self._queued_bytes -= item.ready.entries_bytes
+        size, queue, appending = 0, self._queue, self._appending
+        while queue and (size + queue[0].size_bytes <= self._max_append_bytes or not appending):
+            item = queue.popleft()
+            if item.generation == item.queue.generation:
+                size += item.size_bytes
+                appending.append(item)
             else:
-                size += item.ready.entries_bytes
-                self._appending.append(item)
+                self._queued_bytes -= item.size_bytes
         if not self._appending:
             return
         done: Deferred[Any] | None = None
@@ -258,7 +280,7 @@ class LogWriter:
 
     def _divide(self, size: int) -> list[Sequence[Entry]]:
         """Return the entries to append, in several parts if a single item is too large."""
-        entries: list[Any] = [entry for item in self._appending for entry in item.ready.entries]
+        entries: list[Any] = [entry for item in self._appending for entry in item.entries]
         if size <= self._max_append_bytes:
             return [entries] if entries else []
         parts: list[Sequence[Entry]] = []
@@ -283,7 +305,7 @@ class LogWriter:
 
     def _appended(self, _: None) -> None:
         self._stored.extend(self._appending)
-        self._queued_bytes -= sum(item.ready.entries_bytes for item in self._appending)
+        self._queued_bytes -= sum([item.size_bytes for item in self._appending])
         self._appending = []
         # Start the next append before results are reported, so that the disk does not wait.
         self._on_append_finished()
@@ -295,10 +317,10 @@ class LogWriter:
     def _report_stored(self) -> None:
         while self._stored:
             item = self._stored.popleft()
-            if not item.is_abandoned:
-                queue = item.queue
+            queue = item.queue
+            if item.generation == queue.generation:
                 queue.in_log -= 1
-                queue.owner.stored(item.ready)
+                item.report(item.work)
                 if queue.waiting:
                     self._advance(queue)
 

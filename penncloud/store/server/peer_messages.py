@@ -130,22 +130,21 @@ def decode(messages: Sequence[msgspec.Raw], sender: str, to: str) -> list[Messag
 
 def _wire(message: Message) -> _Wire:
     tablet = message.tablet
+    # Nearly all messages are of these two types, and `match` is slow.
+    if isinstance(message, Ack):
+        return _Ack(tablet, message.epoch, message.version, message.committed, message.round)
+    if isinstance(message, Prep):
+        return _Prep(
+            tablet,
+            message.epoch,
+            message.prev_version,
+            message.prev_entry_epoch,
+            message.entries,  # type: ignore[arg-type]  # replication only knows their place
+            message.committed,
+            message.round,
+            message.learner,
+        )
     match message:
-        case Prep():
-            # Replication only knows the place of entries.
-            entries: tuple[Entry, ...] = message.entries  # type: ignore[assignment]
-            return _Prep(
-                tablet,
-                message.epoch,
-                message.prev_version,
-                message.prev_entry_epoch,
-                entries,
-                message.committed,
-                message.round,
-                message.learner,
-            )
-        case Ack():
-            return _Ack(tablet, message.epoch, message.version, message.committed, message.round)
         case Reject():
             return _Reject(
                 tablet, message.epoch, message.reason, message.prev_version, message.have
@@ -179,22 +178,22 @@ def _wire(message: Message) -> _Wire:
 
 def _message(wire: _Wire, sender: str, to: str) -> Message:
     tablet = wire.tablet
+    if isinstance(wire, _Ack):
+        return Ack(sender, to, tablet, wire.epoch, wire.version, wire.committed, wire.round)
+    if isinstance(wire, _Prep):
+        return Prep(
+            sender,
+            to,
+            tablet,
+            wire.epoch,
+            wire.prev_version,
+            wire.prev_entry_epoch,
+            wire.entries,
+            wire.committed,
+            wire.round,
+            wire.learner,
+        )
     match wire:
-        case _Prep():
-            return Prep(
-                sender,
-                to,
-                tablet,
-                wire.epoch,
-                wire.prev_version,
-                wire.prev_entry_epoch,
-                wire.entries,
-                wire.committed,
-                wire.round,
-                wire.learner,
-            )
-        case _Ack():
-            return Ack(sender, to, tablet, wire.epoch, wire.version, wire.committed, wire.round)
         case _Reject():
             return Reject(sender, to, tablet, wire.epoch, wire.reason, wire.prev_version, wire.have)
         case _Sync():

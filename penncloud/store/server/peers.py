@@ -10,7 +10,7 @@ from the newest connection of a sender, so that late ones of an older connection
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Final, Protocol
 
@@ -142,8 +142,17 @@ class Peers:
     def send(self, message: Message) -> None:
         """Send a message with the next `flush`."""
         link = self._links.get(message.to)
-        if link is not None and link.client.connection is not None:
+        if link is not None:
             link.messages.append(encode(message))
+
+    def send_to_all(self, message: Message, server_ids: Iterable[str]) -> None:
+        """Send the same message to several servers with the next `flush`, whatever its `to` is."""
+        encoded = b""
+        for server_id in server_ids:
+            link = self._links.get(server_id)
+            if link is not None:
+                encoded = encoded or encode(message)
+                link.messages.append(encoded)
 
     def send_heartbeat(self, server_id: str, heartbeat: ServerHeartbeat) -> None:
         """Send a heartbeat after all earlier messages."""
@@ -164,16 +173,9 @@ class Peers:
         connection = link.client.connection
         if not messages or connection is None:
             return
-        frame: list[bytes] = []
-        size = 0
         try:
-            for message in messages:
-                if frame and size + len(message) > FRAME_BYTES:
-                    connection.notify(Batch([_MISSING] * len(frame)), frame)
-                    frame, size = [], 0
-                frame.append(message)
-                size += len(message)
-            connection.notify(Batch([_MISSING] * len(frame)), frame)
+            for frame in _divide(messages):
+                connection.notify(Batch([_MISSING] * len(frame)), frame)
         except (Disconnected, RpcBusy) as error:
             self.log.debug("not sent to {peer}: {error}", peer=connection.peer, error=str(error))
         except MessageTooLarge as error:
@@ -247,3 +249,18 @@ class Peers:
         self._is_stopped = True
         links, self._links = self._links, {}
         await DeferredList([Deferred.fromCoroutine(link.client.stop()) for link in links.values()])
+
+
+def _divide(messages: list[bytes]) -> list[list[bytes]]:
+    """Return the messages of each frame."""
+    if sum(map(len, messages)) <= FRAME_BYTES:
+        return [messages]
+    frames: list[list[bytes]] = [[]]
+    size = 0
+    for message in messages:
+        if size and size + len(message) > FRAME_BYTES:
+            frames.append([])
+            size = 0
+        frames[-1].append(message)
+        size += len(message)
+    return frames

@@ -348,6 +348,7 @@ class KeyValueProtocol(LineReceiver):
             calls.remove(call)
         if not calls:
             del self._rows[row]
+            return
         if row in self._releasing:
             return  # `call` was answered immediately by the loop below, which continues.
         self._releasing.add(row)

@@ -78,6 +78,8 @@ class ReplicaDriver:
         # The latest assignment, or None if this server is neither member nor learner.
         self.assignment: TabletAssignment | None = None
         self.uninitialized = True
+        # Whether it can use `fast_path`. Set after each round of `work`, and reset when one is due.
+        self.is_steady = False
         # Size on disk, with and without large values.
         self.size_bytes = 0
         self.cell_bytes = 0
@@ -181,6 +183,7 @@ class ReplicaDriver:
     def end(self) -> float:
         """End the replica. Return until when another primary can have a lease from it."""
         self._has_ended = True
+        self.is_steady = False
         self.write_queue.abandon()
         self.tablet.abandon()
         return self.replica.stop()
@@ -190,6 +193,11 @@ class ReplicaDriver:
         self.replica.state.alarm = reason
         self.tablet.damage = reason
         self.end()
+
+    def fail_by_exception(self) -> None:
+        """Log the exception that is being handled, and end the replica."""
+        self.log.failure("tablet {tablet} has failed", Failure(), tablet=self.id)
+        self.fail("internal error, see the server's log")
 
     # -- configurations -----------------------------------------------------------------------
 
@@ -288,6 +296,13 @@ class ReplicaDriver:
                 sent.addErrback(self._piece_failed)
             context.log_writer.submit(self.write_queue, ready)
         return hold and replica.holds_back
+
+    def apply(self) -> None:
+        """Apply the entries that were committed outside of `work`, and answer their clients."""
+        try:
+            self.tablet.commit(self.replica.log.committed)
+        except Exception:  # noqa: BLE001 - an error of one replica must not affect others
+            self.fail_by_exception()
 
     def _send(self, message: Message) -> None:
         if self._has_references and type(message) is Prep and message.entries:
@@ -426,6 +441,7 @@ class ReplicaDriver:
         self._restart(reason)
 
     def disk_failed(self) -> None:
+        self.is_steady = False
         self.tablet.abandon()
 
     # -- status -------------------------------------------------------------------------------
@@ -435,6 +451,15 @@ class ReplicaDriver:
         """Whether the replica needs neither ticks nor the splitter."""
         return self._has_ended or (
             self.replica.is_idle and not self.is_full and self.tablet.committed_split is None
+        )
+
+    @property
+    def can_be_steady(self) -> bool:
+        """Whether the last round of `work` has left nothing to do but to replicate new entries."""
+        return (
+            not (self._has_ended or self.uninitialized or self.write_queue.waiting)
+            and not self.tablet.is_frozen
+            and self.replica.is_steady
         )
 
     @property

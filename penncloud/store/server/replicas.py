@@ -7,7 +7,9 @@ together.
 While an append is in progress, mutations are decided, but not replicated. They become the next batch, for
 the disk and for the other members. So batches grow with the load.
 
-Replicas that are not idle also work every 50 ms. Idle ones cost nothing: heartbeats between the servers
+Ordinary writes need no round of work, see `fast_path`.
+
+Replicas that wait for something also work every 50 ms. Idle ones cost nothing: heartbeats between the servers
 renew the leases of all tablets, and the coordinators only get the status of replicas that have changed.
 """
 
@@ -15,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from itertools import takewhile
-from typing import Any
+from typing import Any, Final
 
 from twisted.internet.task import LoopingCall
 from twisted.logger import Logger
@@ -28,11 +30,15 @@ from penncloud.store.replication.leases import Servers
 from penncloud.store.replication.messages import Configuration, Message
 from penncloud.store.replication.primary import NotAccepted
 from penncloud.store.server.context import ServerContext
+from penncloud.store.server.fast_path import FastPath
 from penncloud.store.server.log_writer import LogWriter
 from penncloud.store.server.peer_messages import ServerHeartbeat
 from penncloud.store.server.replica_driver import ReplicaDriver
 from penncloud.store.server.replica_metadata import ReplicaMetadataFile
 from penncloud.store.server.tablet import TabletRange
+
+# Interval at which the status of replicas with continuous writes is reported.
+REPORT_INTERVAL_S: Final = 1.0
 
 
 class Replicas:
@@ -65,6 +71,12 @@ class Replicas:
         # Revision of the latest change of each tablet, in the order of the changes.
         self._revisions: dict[int, int] = {}
         self.revision = 0
+        # Replicas with stored entries that are not reported yet.
+        self._written: dict[ReplicaDriver, None] = {}
+        self._reported_at = float("-inf")
+        # In async replication, a failover loses the least if the coordinators know the latest entries.
+        on_stored = self.changed if context.options.mode == "async" else self._written.setdefault
+        self._fast_path = FastPath(context, self.schedule, on_stored)
         # How many tablets this server leads. None: this was logged since the last assignment.
         self._leading: int | None = None
         self._heartbeat = LoopingCall(self._send_heartbeats)
@@ -110,6 +122,8 @@ class Replicas:
         self._run_call = self._tick_call = None
         for driver in self.drivers.values():
             driver.end()
+        # The writer is idle only when it has seen that the waiting entries are abandoned.
+        self._log_writer.write()
 
     def add(
         self,
@@ -188,6 +202,13 @@ class Replicas:
         self._revisions.pop(driver.id, None)
         self._revisions[driver.id] = self.revision
 
+    def _report_written(self, now: float) -> None:
+        """Report the status of replicas that have stored entries on the fast path."""
+        self._reported_at = now
+        for driver in self._written:
+            self.changed(driver)
+        self._written.clear()
+
     def changed_since(self, revision: int) -> list[int]:
         """Return the tablets that have changed after a revision."""
         newest_first = reversed(self._revisions.items())
@@ -211,10 +232,15 @@ class Replicas:
     def receive(self, messages: list[Message]) -> None:
         """Handle messages from one server, in order."""
         now = self._clock.seconds()
+        drivers, receive_fast = self.drivers, self._fast_path.receive
         for message in messages:
-            driver = self.drivers.get(message.tablet)
-            if driver is not None and driver.replica.step(message, now):
+            driver = drivers.get(message.tablet)
+            if driver is None or (driver.is_steady and receive_fast(driver, message, now)):
+                continue
+            if driver.replica.step(message, now):
                 self.schedule(driver)
+        if self._log_writer.can_write:
+            self._run_soon()
 
     def reconnected(self, server_id: str) -> None:
         """The connection to a server is new. Idle replicas had no messages in flight."""
@@ -234,6 +260,7 @@ class Replicas:
                 driver.replica.on_lease_revoked(sender, sealed, now)
                 self.schedule(driver)
         if not is_complete:
+            self._report_written(now)
             self._schedule_primaries(sender)
 
     def _schedule_primaries(self, server_id: str) -> None:
@@ -245,31 +272,40 @@ class Replicas:
     def _send_heartbeats(self) -> None:
         now = self._clock.seconds()
         context = self._context
+        must_report = now - self._reported_at >= REPORT_INTERVAL_S
         for server_id in self.addresses:
             if server_id != self._server_id:
                 server = context.servers[server_id]
+                # If it has failed, the coordinators will compare the logs of its secondaries.
+                must_report = must_report or server.missed > 1
                 was_silent = server.is_silent
                 heartbeat = context.servers.next_heartbeat(server_id, now)
                 message = ServerHeartbeat(heartbeat, context.space.level)
                 context.peers.send_heartbeat(server_id, message)
                 if server.is_silent and not was_silent:
                     self._schedule_primaries(server_id)
+        if must_report:
+            self._report_written(now)
         self.on_heartbeat(now)
 
     # -- work ---------------------------------------------------------------------------------
 
     def schedule(self, driver: ReplicaDriver) -> None:
         """Run a replica at the end of this reactor iteration."""
+        driver.is_steady = False
         self._scheduled[driver] = None
-        if self._run_call is None and not self._is_running and not self.is_stopped:
-            self._run_call = self._clock.callLater(0, self._run_scheduled)
+        self._run_soon()
 
     def _schedule_proposal(self, driver: ReplicaDriver) -> None:
         """A replica has a new mutation. It waits if an append is in progress."""
-        if self._log_writer.is_appending:
-            self._held[driver] = None
-        else:
-            self.schedule(driver)
+        is_first = not self._held
+        self._held[driver] = None
+        if is_first and not self._log_writer.is_appending:
+            self._run_soon()
+
+    def _run_soon(self) -> None:
+        if self._run_call is None and not self._is_running and not self.is_stopped:
+            self._run_call = self._clock.callLater(0, self._run_scheduled)
 
     def _run_scheduled(self) -> None:
         self._run_call = None
@@ -283,12 +319,12 @@ class Replicas:
         self._is_running = True
         try:
             first()
-            if self._held and not self._log_writer.is_appending:
-                self._work_all(self._held)
-            self._log_writer.write()
-            while self._scheduled:
-                self._work_all(self._scheduled)
-                self._log_writer.write()
+            writer = self._log_writer
+            while self._scheduled or writer.can_write or (self._held and not writer.is_appending):
+                if not writer.is_appending:
+                    self._release()
+                self._work_scheduled()
+                writer.write()
             self._context.peers.flush()
         finally:
             self._is_running = False
@@ -297,15 +333,26 @@ class Replicas:
         """An append has finished. Let the waiting mutations be in the next one."""
         was_running, self._is_running = self._is_running, True
         try:
-            self._work_all(self._held)
+            self._release()
         finally:
             self._is_running = was_running
 
-    def _work_all(self, drivers: dict[ReplicaDriver, None]) -> None:
-        """Run replicas, and remove them from `drivers`."""
+    def _release(self) -> None:
+        """Store and send the mutations that wait."""
         now = self._clock.seconds()
-        due = list(drivers)
-        drivers.clear()
+        due, self._held = self._held, {}
+        for driver in due:
+            if self.drivers.get(driver.id) is not driver:
+                continue
+            if driver.is_steady and self._fast_path.release(driver, now):
+                self._active[driver] = None
+            else:
+                self._work(driver, now)
+        self._schedule_tick()
+
+    def _work_scheduled(self) -> None:
+        now = self._clock.seconds()
+        due, self._scheduled = self._scheduled, {}
         for driver in due:
             if self.drivers.get(driver.id) is driver:
                 self._work(driver, now)
@@ -315,8 +362,8 @@ class Replicas:
             if driver.work(now, hold=self._log_writer.is_appending):
                 self._held[driver] = None
         except Exception:  # noqa: BLE001 - an error of one replica must not affect others
-            self.log.failure("tablet {tablet} has failed", Failure(), tablet=driver.id)
-            driver.fail("internal error, see the server's log")
+            driver.fail_by_exception()
+        driver.is_steady = driver not in self._scheduled and driver.can_be_steady
         self.changed(driver)
         if driver.is_idle:
             self._active.pop(driver, None)
@@ -331,11 +378,12 @@ class Replicas:
 
     def _tick(self) -> None:
         self._tick_call = None
+        now = self._clock.seconds()
         for driver in list(self._active):
-            if self.drivers.get(driver.id) is driver:
-                self._scheduled[driver] = None
-            else:
+            if self.drivers.get(driver.id) is not driver:
                 del self._active[driver]
+            elif not (driver.is_steady and self._fast_path.can_wait(driver, now)):
+                self._scheduled[driver] = None
         self.run()
         self._schedule_tick()
 

@@ -168,7 +168,8 @@ class Tablet:
 
     def mutate(self, mutation: Mutation, request_id: RequestId | None, respond: Respond) -> None:
         """Execute a mutation, once for each request id. `respond` is called once, with the reply."""
-        self._check()
+        if self.damage:
+            self._check()
         primary = self.replica.primary
         if primary is None:
             respond(Busy(NOT_SERVING_RETRY_MS))
@@ -185,7 +186,7 @@ class Tablet:
         if decision.failed_col is not None and request_id is None:
             self._respond_after(reader.newest_version, reply, respond)
             return
-        if not self._context.space.accepts(decision.effects, self.replica.members):
+        if not self._context.space.accepts(decision.effects, primary.membership.config.members):
             respond(STORAGE_FULL)
             return
         client, seq, result = b"", 0, b""
@@ -299,7 +300,7 @@ class Tablet:
     def commit_split(self, split: Split) -> None:
         """Apply the entries up to a split, which the coordinators know to be committed."""
         if self.committed < split.version:
-            self._commit(split.version)
+            self.commit(split.version)
 
     # -- replication --------------------------------------------------------------------------
 
@@ -309,7 +310,7 @@ class Tablet:
             self.abandon()
         # Entries can be committed and later ones withdrawn at the same time.
         if ready.committed > self.committed:
-            self._commit(ready.committed)
+            self.commit(ready.committed)
         if ready.withdrawn:
             self._is_splitting = False
             self._withdrawn += self._uncommitted.take_all()
@@ -332,7 +333,7 @@ class Tablet:
         self._reads.refuse()
         self._notify_all_watchers()
 
-    def _commit(self, version: int) -> None:
+    def commit(self, version: int) -> None:
         """Apply the entries up to `version`, and answer their clients."""
         entries: list[Entry] = self.replica.log.between(self.committed, version)  # type: ignore[assignment]
         record = self._meta.request_ids.record

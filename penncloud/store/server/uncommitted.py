@@ -75,6 +75,8 @@ class UncommittedWrites:
     def take(self, version: int) -> list[Write]:
         """Remove and return the writes up to `version`, which are committed."""
         writes, cells = self._writes, self._cells
+        if not writes or writes[-1].entry.version <= version:
+            return self.take_all()
         taken: list[Write] = []
         while writes and writes[0].entry.version <= version:
             write = writes.popleft()

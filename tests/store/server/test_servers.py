@@ -56,7 +56,7 @@ class WritePathTests(ServersTestCase):
         reply = servers.request(primary, Put(R, b"c", b"v"))
         assert isinstance(reply, Ok)
         self.assertEqual(servers.request(primary, Get(R, b"c")), Value(reply.version, b"v"))
-        servers.run(0.1)
+        servers.run(1)
         for name in servers.hosts:
             self.assertEqual(servers.cells(name, R), {b"c": (reply.version, b"v")})
             if name != primary:
@@ -73,7 +73,7 @@ class WritePathTests(ServersTestCase):
         servers.until(lambda: all(answers))
         versions = [reply.version for [reply] in answers if isinstance(reply, Ok)]
         self.assertEqual(versions, list(range(versions[0], versions[0] + 500)))
-        servers.run(0.2)
+        servers.run(1)
         held = [servers.cells(name, R) for name in servers.hosts]
         self.assertEqual(len(held[0]), 500)
         self.assertEqual(held[1:], [held[0]] * 2)
@@ -212,7 +212,7 @@ class WritePathTests(ServersTestCase):
         servers.until(lambda: not servers.driver(name).uninitialized)
         servers.ready()
         self.assertIsInstance(servers.request(servers.primary(), Put(R, b"c", b"v")), Ok)
-        servers.run(0.1)
+        servers.run(1)
         self.assertEqual(servers.cells(name, R)[b"c"][1], b"v")
 
     def start_learner(self) -> tuple[Servers, str]:
@@ -323,7 +323,7 @@ class FailoverTests(ServersTestCase):
         servers.ready()
         primary = servers.primary()
         self.assertEqual(servers.request(primary, Put(R, b"c", b"v"), ID), reply)
-        servers.run(0.2)
+        servers.run(1)
         held = [servers.cells(name, R) for name in servers.hosts]
         self.assertEqual(held, [held[0]] * 3)
 

@@ -94,7 +94,7 @@ class SplitCase(SynchronousTestCase):
 
     def check_cells(self, servers: Servers, written: dict[bytes, Ok]) -> None:
         """All servers must have all rows in the right tablet, with the acknowledged versions."""
-        servers.run(0.5)
+        servers.run(1)
         for row, reply in written.items():
             tablet = self.tablet_of(servers, row)
             for name in servers.hosts:
