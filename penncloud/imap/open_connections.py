@@ -50,10 +50,23 @@ class ImapConnections:
     def add(self, session: Session) -> bool:
         """Return whether the connection can be used."""
         self._sessions.add(session)
-        surplus = None if self._is_stopping else self._table.add(session, session.client)
+        return not self._is_stopping and self._count(session, "")
+
+    def add_login(self, session: Session, user: str) -> bool:
+        """Count a connection for its user from now on, because all users of an office may have one address.
+
+        Return whether it can still be used.
+        """
+        if session not in self._table:
+            return False
+        self._table.remove(session)
+        return self._count(session, user)
+
+    def _count(self, session: Session, user: str) -> bool:
+        surplus = self._table.add(session, session.client, user)
         if surplus is not None and surplus is not session:
             surplus.say_bye("Too many connections")
-        return not self._is_stopping and surplus is not session
+        return surplus is not session
 
     def set_silent(self, session: Session, silent: bool) -> None:
         """Record whether the server waits for the client. If there are too many, such sessions are closed."""

@@ -28,6 +28,7 @@ from penncloud.imap.selected import ClientState, SelectedFolder, parse_client_st
 from penncloud.imap.syntax import Arguments, BadCommand, Refused
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.fair_queue import QueueFull
 from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.bodies import NoSuchMessage
@@ -67,6 +68,7 @@ _RESPONSE_CODES: Final[Sequence[tuple[type[PennCloudError], str]]] = (
     (QuotaExceeded, "OVERQUOTA"),
     (NoSuchMessage, "EXPUNGEISSUED"),
     (TooManyAttempts, "LIMIT"),
+    (QueueFull, "UNAVAILABLE"),
 )
 # After these commands, changes are reported even if the store has not notified this server yet.
 _ADDS_MESSAGES: Final = frozenset({"NOOP", "APPEND", "COPY", "UID COPY"})
@@ -330,13 +332,15 @@ class ImapSession(Connection):
     async def _log_in(self, user: str, password: str) -> str:
         delivery = self._context.mail.delivery
         name = delivery.user_name(user)
-        account = await self._context.authenticator.log_in_program(name, password, self.client)
+        account = await self._context.log_in(name, password, self.client)
         if account is None:
             self._errors += 1
             raise Refused(
                 "[AUTHENTICATIONFAILED] Wrong username or password. With two-factor authentication,"
                 " use an app password."
             )
+        if not self._connections.add_login(self, account.name):
+            self.say_bye("Too many connections")
         self._login_again = name, password
         self._next_check_s = self._context.environment.reactor.seconds() + _CHECK_INTERVAL_S
         self._mailbox = delivery.mailbox(account.name)

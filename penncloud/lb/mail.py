@@ -24,7 +24,7 @@ from zope.interface import implementer
 
 from penncloud.lb.rotation import CONNECT_TIMEOUT_S, ServerRotation
 from penncloud.platform.config import Lb
-from penncloud.platform.connection_table import ConnectionTable
+from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
 from penncloud.platform.listening import listen
 from penncloud.platform.proxy_protocol import ProxyHeader
@@ -52,7 +52,7 @@ class MailBalancer:
     def __init__(self, environment: Environment, role: Lb, registry: CollectorRegistry) -> None:
         self.environment = environment
         self.connections: ConnectionTable[_Client] = ConnectionTable(
-            environment.max_clients // 2, role.max_mail_connections_per_client
+            min(environment.max_clients // 2, MAX_CONNECTIONS), role.max_mail_connections_per_client
         )
         self._host = role.host
         self._ports = {service: getattr(role, f"{service}_port") for service in _ROLES}

@@ -15,7 +15,7 @@ from penncloud.lb.mail import MailBalancer
 from penncloud.lb.proxy import ProxySite
 from penncloud.lb.site import https_redirect_site, redirecting_site
 from penncloud.platform.config import Cluster, Lb, Role
-from penncloud.platform.connection_table import ConnectionTable
+from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.http_server import ClientChannel, ClientSite
@@ -49,7 +49,7 @@ class LbNode:
         self._frontends = Frontends(environment.reactor)
         self._mail = MailBalancer(environment, role, registry)
         self._connections = ConnectionTable[ClientChannel](
-            environment.max_clients // (2 if self._mail.is_enabled else 1)
+            min(environment.max_clients // (2 if self._mail.is_enabled else 1), MAX_CONNECTIONS)
         )
         self._site: ClientSite
         if role.mode == "proxy":

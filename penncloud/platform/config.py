@@ -197,7 +197,7 @@ class Lb(Role, frozen=True, kw_only=True):
     imaps_port: int = 0
     submission_port: int = 0
     submissions_port: int = 0
-    max_mail_connections_per_client: int = 200
+    max_mail_connections_per_client: int = 0
 
 
 class Agent(Section, frozen=True, kw_only=True):

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 from ipaddress import IPv6Address, ip_network
-from typing import Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
 from attrs import define, field
 
 C = TypeVar("C", bound=Hashable)
+
+# Connections of one kind in a process that has enough descriptors. One for HTTP may hold about 50 KiB before
+# its request is complete (headers and a small form), so this bounds memory as well.
+MAX_CONNECTIONS: Final = 4096
 
 
 def client_key(address: str) -> str:
@@ -52,12 +56,16 @@ class ConnectionTable(Generic[C]):
     def __len__(self) -> int:
         return len(self._connections)
 
-    def add(self, connection: C, address: str) -> C | None:
+    def __contains__(self, connection: C) -> bool:
+        return connection in self._connections
+
+    def add(self, connection: C, address: str, user: str = "") -> C | None:
         """Add a connection. Return the one that the caller must close, or None if there is room.
 
-        This is `connection` itself if the server is working for all others.
+        This is `connection` itself if the server is working for all others. Each `user` at an address
+        counts as a client of its own.
         """
-        key = client_key(address)
+        key = f"{client_key(address)} {user}"
         client = self._clients.setdefault(key, _Client(key))
         surplus: C | None = None
         if client.count >= self.limit_per_client:

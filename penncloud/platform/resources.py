@@ -61,9 +61,6 @@ def worker_count(configured: int | str) -> int:
     return min(len(os.sched_getaffinity(0)), memory_bytes // _WORKER_BYTES, MAX_WORKERS)
 
 
-# Client connections of one process. Each may hold about 50 KiB before its request is complete (headers and a
-# small form), so this bounds memory as well.
-_MAX_CLIENTS: Final = 4096
 # Descriptors for files, and for connections inside the cluster.
 _RESERVED_DESCRIPTORS: Final = 256
 
@@ -76,4 +73,4 @@ def raise_descriptor_limit() -> int:
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     # A balancer needs a second connection, to a frontend, for each client.
-    return max(1, min(_MAX_CLIENTS, (hard - _RESERVED_DESCRIPTORS) // 2))
+    return max(1, (hard - _RESERVED_DESCRIPTORS) // 2)

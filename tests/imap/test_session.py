@@ -5,13 +5,17 @@ from __future__ import annotations
 import base64
 from typing import Any
 
+from attrs import evolve
 from twisted.internet import reactor
 from twisted.internet.defer import Deferred
+from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
 from penncloud.imap import session
-from penncloud.platform.config import Imap
+from penncloud.imap.context import ImapContext
+from penncloud.platform.config import Cluster, Imap
 from penncloud.services.base.throttle import Limit
+from penncloud.services.cloud import Cloud
 from penncloud.services.identity import authentication
 from penncloud.services.identity.app_passwords import AppPasswords
 from penncloud.services.mail.mailbox_cleanup import clean_up
@@ -19,6 +23,7 @@ from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.store.table import Unavailable
 from tests.harness.memory_table import MemoryTable
 from tests.imap.world import HELLO, PASSWORD, ImapWorld, RawClient, SessionTestCase
+from tests.services.mail_world import MailWorld
 
 
 class LoginTests(SessionTestCase):
@@ -157,6 +162,36 @@ class ConnectionLimitTests(TestCase):
         await second.lost
         for client in (first, third):
             self.assertEqual(await client.command("NOOP"), ["OK Done"])
+
+    async def test_users_at_one_address_do_not_close_the_connections_of_others(self) -> None:
+        world = await ImapWorld.start(reactor, Imap(id="imap-1", max_connections_per_client=2))
+        self.addCleanup(lambda: Deferred.fromCoroutine(world.stop()))
+        users = [await world.client(name) for name in ("alice", "alice", "bob", "bob")]
+        first, *strangers = [await world.client("") for _ in range(3)]
+        await first.lost
+        for client in (*users, *strangers):
+            client.sendLine(b"a NOOP")
+            self.assertFalse(client.lost.called)
+            self.assertEqual(await client.line(), "a OK Done")
+
+    async def test_logins_from_one_address_wait_for_their_hashes(self) -> None:
+        mail = MailWorld(Clock())
+        names = [f"user{number}" for number in range(100)]
+        for name in names:
+            await mail.cloud.accounts.create(name, PASSWORD)
+        hashes = []
+
+        async def hash_later(f, *args):
+            hashes.append(Deferred())
+            await hashes[-1]
+            return f(*args)
+
+        environment = evolve(mail.cloud.environment, hash_in_thread=hash_later)
+        context = ImapContext(Cloud(mail.cloud.table, environment, Cluster()), Imap(), None)
+        logins = [Deferred.fromCoroutine(context.log_in(n, PASSWORD, "192.0.2.1")) for n in names]
+        while hashes:
+            hashes.pop(0).callback(None)
+        self.assertEqual([self.successResultOf(login).name for login in logins], names)
 
 
 class FolderTests(SessionTestCase):

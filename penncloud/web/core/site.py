@@ -14,7 +14,7 @@ from twisted.python.failure import Failure
 from twisted.web.http_headers import Headers
 
 from penncloud.platform import tracing
-from penncloud.platform.connection_table import ConnectionTable
+from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
 from penncloud.platform.http_server import ClientChannel, ClientSite
 from penncloud.platform.supervisor import GRACE_S
@@ -103,7 +103,7 @@ class WebSite(ClientSite):
             application.resource(),
             requestFactory=WebRequest,
             reactor=environment.reactor,
-            connections=ConnectionTable(environment.max_clients),
+            connections=ConnectionTable(min(environment.max_clients, MAX_CONNECTIONS)),
         )
         self.application = application
         self.environment = environment
