@@ -58,6 +58,12 @@ class BlockCache:
         """
         return size_bytes * 64 <= self._limit_bytes
 
+    def remove_kind(self, kind: type[Cached]) -> None:
+        """Remove all items of this class."""
+        for item in [each for each in self._queue if isinstance(each, kind)]:
+            del self._queue[item], item.items[item.cache_key]
+            self.size_bytes -= item.size_bytes
+
     def remove_all(self, items: dict[int, Any]) -> None:
         """Remove all items of a table."""
         for item in items.values():

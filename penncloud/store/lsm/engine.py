@@ -41,6 +41,7 @@ from penncloud.store.lsm.compaction import Compactor, Merger
 from penncloud.store.lsm.entry import Entry, Void, encode
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.flush import Flusher
+from penncloud.store.lsm.idle import IdleMemory
 from penncloud.store.lsm.lifecycle import TabletLifecycle, TabletRecovery
 from penncloud.store.lsm.manifest import Manifest, TabletState
 from penncloud.store.lsm.memtable import StoredCell
@@ -80,6 +81,7 @@ class Engine:
         self._flusher = Flusher(self._store, self._appender, self._compactor)
         self._collector = ValueCollector(self._store, self._flusher.request)
         self._scrubber = Scrubber(self._store, self._flusher)
+        self._idle_memory = IdleMemory(self._store, self._flusher)
         self._lifecycle = TabletLifecycle(
             self._store, self._appender, self._flusher, self._compactor
         )
@@ -304,6 +306,10 @@ class Engine:
                 flushed = self._flusher.request(tablet.tablet)
                 flushed.addErrback(lambda failure: failure.trap(PennCloudError))
         self._compactor.check()
+
+    def free_idle_memory(self) -> None:
+        """Flush memtables and empty the cache if they are not in use. Call this periodically."""
+        self._idle_memory.free()
 
     @property
     def compacting(self) -> bool:

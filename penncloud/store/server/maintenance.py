@@ -46,6 +46,7 @@ class Maintenance:
         self._retry_full_replicas()
         self._replace_damaged_copies()
         self._measure_tablets()
+        self._engine.free_idle_memory()
         self._replicas.log_leading()
         for driver in self._replicas.active:
             driver.tablet.check_leases()
