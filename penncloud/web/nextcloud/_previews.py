@@ -5,8 +5,6 @@ from __future__ import annotations
 from io import BytesIO
 from typing import Final
 
-from PIL import Image, ImageDraw, ImageFont
-
 from penncloud.platform.resources import static_dir
 from penncloud.services.files.entries import Entry, FilesError
 from penncloud.services.identity.accounts import is_valid_name
@@ -94,6 +92,9 @@ def avatar(request: WebRequest, name: str, size: int) -> bytes:
 
 def _draw_avatar(name: str, pixels: int) -> bytes:
     """Return a PNG with the initials of a name."""
+    # Most frontends never need these, and they take several megabytes.
+    from PIL import Image, ImageDraw, ImageFont
+
     image = Image.new("RGB", (pixels, pixels), _COLOURS[tone(name)])
     font = ImageFont.truetype(str(static_dir() / "vendor/inter/latin.woff2"), pixels * 2 // 5)
     font.set_variation_by_axes([_SEMIBOLD])
