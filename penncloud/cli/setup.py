@@ -22,7 +22,6 @@ from typing import Any, Final
 from penncloud.cli._cluster import with_table
 from penncloud.cli._command import DONE, FAILED, add_command
 from penncloud.cli.mail import record_checker, records_as_text, smtp_section
-from penncloud.cli.user import read_password
 from penncloud.deploy.configuration import (
     current_value,
     is_single,
@@ -39,6 +38,7 @@ from penncloud.platform.dns import DnsClient, LookupFailed, configured_resolver
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
+from penncloud.platform.typed_text import read_password
 from penncloud.services.base.addresses import BadAddress, ascii_domain
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificate_orders import OrderFailed

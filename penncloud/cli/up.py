@@ -19,7 +19,6 @@ from twisted.logger import globalLogBeginner
 
 from penncloud.cli._cluster import add_data_option
 from penncloud.cli._command import DONE, FAILED, add_command, run_command
-from penncloud.cli.user import read_password
 from penncloud.deploy.child import rotated_log
 from penncloud.deploy.configuration import Setting, current_value, is_single, parse_setting
 from penncloud.deploy.fork_client import ForkServer
@@ -33,9 +32,11 @@ from penncloud.deploy.topology import (
     Options,
 )
 from penncloud.platform.addresses import is_loopback
+from penncloud.platform.allocator import return_memory_when_idle
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import choose_reactor
+from penncloud.platform.typed_text import read_password
 from penncloud.services.base.addresses import BadAddress, parse_address
 from penncloud.services.identity.accounts import ADMIN
 from penncloud.services.identity.passwords import check_password
@@ -214,6 +215,7 @@ async def _run_cluster(
     try:
         log = rotated_log(str(_log_path(arguments, layout)), "text")
         globalLogBeginner.beginLoggingTo([log], redirectStandardIO=False)
+        return_memory_when_idle(environment.reactor)
         launcher = _create_launcher(environment, layout, arguments.single)
         cluster = LocalCluster(environment, layout, launcher, _print)
         stop = _stop_on_signals(environment.reactor, cluster)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import getpass
 import sys
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -18,7 +17,7 @@ from penncloud.deploy.configuration import public_url, read_topology
 from penncloud.deploy.layout import Layout
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.sizes import GB, parse_quota, quota_text
-from penncloud.platform.typed_text import read_stdin_line
+from penncloud.platform.typed_text import read_password
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import Account
 
@@ -109,20 +108,6 @@ def add_to(commands: Any) -> None:
 def _run_with_name(run: Callable[[argparse.Namespace], int], arguments: argparse.Namespace) -> int:
     arguments.name = get_user_name(arguments, arguments.name)
     return run(arguments)
-
-
-def read_password(name: str) -> str:
-    """Read a password from the terminal, or the first line of stdin. Raises ConfigurationError."""
-    if not sys.stdin.isatty():
-        line = read_stdin_line()
-        if line is None:
-            raise ConfigurationError("no password on stdin")
-        return line
-    while True:
-        password = getpass.getpass(f"New password for {name}: ")
-        if password == getpass.getpass("Repeat password: "):
-            return password
-        print("The passwords do not match. Try again.")
 
 
 def _add(arguments: argparse.Namespace) -> int:

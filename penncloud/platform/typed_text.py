@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import getpass
 import io
 import re
 import sys
@@ -64,6 +65,20 @@ def read_stdin_line() -> str | None:
         if not (is_legacy and is_misread(line)):
             return line if data else None
     raise ConfigurationError("the text on stdin is in an unknown encoding; use UTF-8")
+
+
+def read_password(name: str) -> str:
+    """Read a password from the terminal, or the first line of stdin. Raises ConfigurationError."""
+    if not sys.stdin.isatty():
+        line = read_stdin_line()
+        if line is None:
+            raise ConfigurationError("no password on stdin")
+        return line
+    while True:
+        password = getpass.getpass(f"New password for {name}: ")
+        if password == getpass.getpass("Repeat password: "):
+            return password
+        print("The passwords do not match. Try again.")
 
 
 def describe_lookalike(character: str) -> str:
