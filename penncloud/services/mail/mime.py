@@ -13,6 +13,7 @@ from itertools import pairwise
 
 from attrs import define, evolve, field, frozen
 
+from penncloud.platform.long_bytes import find_bytes
 from penncloud.services.base.charsets import limits_guesses
 from penncloud.services.mail import flowed, transfer_encodings
 from penncloud.services.mail.charset_labels import codec_of, decode_bytes, header_charset
@@ -201,7 +202,7 @@ class _Parser:
         self._begin(headers, self._start, body, "text/plain")
         at = body
         while self._open:
-            start = self._message.find(b"\n--", at - 1, self._stop) + 1
+            start = find_bytes(self._message, b"\n--", at - 1, self._stop) + 1
             if not start:
                 break
             self._budget.lines -= 1
