@@ -12,13 +12,11 @@ agent, so it keeps running if the fork server is killed. PADDING is room for its
 
 from __future__ import annotations
 
-import gc
 import json
 import os
 import socket
 import sys
 from importlib import import_module
-from pathlib import Path
 from types import ModuleType
 from typing import Final
 
@@ -26,7 +24,8 @@ from twisted.scripts._twistd_unix import ServerOptions
 
 import penncloud
 from penncloud.deploy.fork_client import CHANNEL_FD, MAX_MESSAGE_BYTES, READY
-from penncloud.platform.process import end_with_parent, set_command_line
+from penncloud.platform.allocator import fill_gaps
+from penncloud.platform.process import end_with_parent, freeze_heap, set_command_line
 
 # These import everything that the roles need.
 _MODULES: Final = (
@@ -39,6 +38,8 @@ _MODULES: Final = (
     "penncloud.store.coordinator.node",
     "penncloud.store.server.node",
     "penncloud.store.lsm.merge_process",
+    "penncloud.taps._data_guard",
+    "penncloud.web.job_metrics",
     "penncloud.web.node",
     "penncloud.web.workers",
     "penncloud.smtp.node",
@@ -75,17 +76,21 @@ def _import_all() -> None:
         import_module(name)
     del sys.modules[_REACTOR]
     list(ServerOptions().subCommands)  # imports the plugins
-    gc.collect()
-    gc.freeze()  # garbage collection in the servers would write to the shared memory
+    freeze_heap()  # garbage collection in the servers would write to the shared memory
+    fill_gaps()
 
 
-def _sources() -> dict[Path, int]:
-    """Return the modification time of each module of the installed program."""
-    modules = Path(penncloud.__file__).parent.rglob("*.py")
-    return {path: path.stat().st_mtime_ns for path in modules}
+def _sources() -> int:
+    """Return a hash of the names and modification times of the installed program's modules."""
+    total = 0
+    for directory, below, names in os.walk(penncloud.__path__[0]):
+        below[:] = [each for each in below if each != "__pycache__"]
+        for path in (f"{directory}/{name}" for name in names if name.endswith(".py")):
+            total += hash((path, os.stat(path).st_mtime_ns))
+    return total
 
 
-def _serve(channel: socket.socket, sources: dict[Path, int]) -> list[str]:
+def _serve(channel: socket.socket, sources: int) -> list[str]:
     """Handle requests until the agent closes the channel. Return an empty list.
 
     In each new process it returns, too, with the command line.

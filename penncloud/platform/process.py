@@ -18,6 +18,7 @@ from typing import Any, ClassVar, Final, TypeVar
 from twisted.internet.defer import Deferred, fail
 from twisted.python.threadpool import ThreadPool
 
+from penncloud.platform.allocator import keep_freed_memory
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import IdleQueue
@@ -28,11 +29,6 @@ _T = TypeVar("_T")
 
 # prctl(2): set the signal that this process receives when its parent ends.
 _PR_SET_PDEATHSIG: Final = 1
-# mallopt(3): allocations up to this size come from the heap, and so much free memory at its end is kept.
-_M_MMAP_THRESHOLD: Final = -3
-_M_TRIM_THRESHOLD: Final = -1
-_MAX_HEAP_ALLOCATION_BYTES: Final = 4 * 1024 * 1024
-_KEPT_FREE_BYTES: Final = 32 * 1024 * 1024
 # prctl(2): set whether descendants whose parent has ended become children of this process.
 _PR_SET_CHILD_SUBREAPER: Final = 36
 # While a thread computes, the reactor waits this long for the interpreter's lock after each system call. A
@@ -77,17 +73,6 @@ def real_environment(reactor: Any, credentials: Credentials | None = None) -> En
         credentials=credentials,
         give_way=IdleQueue(reactor).wait,
     )
-
-
-def keep_freed_memory() -> None:
-    """Let the C library reuse the memory of large values instead of returning it to the system each time.
-
-    Otherwise page faults take longer than copying the values. Only glibc has this setting.
-    """
-    mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
-    if mallopt is not None:
-        mallopt(_M_MMAP_THRESHOLD, _MAX_HEAP_ALLOCATION_BYTES)
-        mallopt(_M_TRIM_THRESHOLD, _KEPT_FREE_BYTES)
 
 
 def freeze_heap() -> None:

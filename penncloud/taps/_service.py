@@ -25,6 +25,7 @@ from twisted.python.failure import Failure
 from twisted.python.usage import UsageError
 
 from penncloud.platform.addresses import require_loopback
+from penncloud.platform.allocator import return_memory_when_idle
 from penncloud.platform.config import SECTIONS, Cluster, Role
 from penncloud.platform.disk import Disk
 from penncloud.platform.environment import Environment
@@ -179,6 +180,7 @@ class ServerProcess(Service):
         from twisted.internet import reactor
 
         use_monotonic_clock(reactor)
+        return_memory_when_idle(reactor)
         core: Any = reactor
         signal.signal(signal.SIGHUP, lambda *_: core.callFromThread(self._reload))
         self._manager = ServiceManager(reactor, self._server.id)

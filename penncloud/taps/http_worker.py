@@ -25,6 +25,7 @@ from twisted.internet.task import LoopingCall
 from twisted.logger import Logger, globalLogBeginner
 from twisted.python.failure import Failure
 
+from penncloud.platform.allocator import return_memory_when_idle
 from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.json_log import JsonLog
@@ -112,6 +113,7 @@ def main() -> None:
     except ConfigurationError as error:
         raise SystemExit(str(error)) from error
     freeze_heap()
+    return_memory_when_idle(reactor)
     signal.signal(signal.SIGQUIT, lambda *_: core.callFromThread(worker.drain))
     core.addSystemEventTrigger("before", "shutdown", worker.stop)
     core.callWhenRunning(worker.start)

@@ -23,6 +23,7 @@ from penncloud.deploy.layout import Layout
 from penncloud.deploy.local_cluster import LocalCluster, lock_directory
 from penncloud.deploy.topology import Options as ClusterOptions
 from penncloud.deploy.topology import Server
+from penncloud.platform.allocator import return_memory_when_idle
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.lockfile import DirectoryLock
@@ -176,6 +177,7 @@ class SingleService(Service):
         from twisted.internet import reactor
 
         use_monotonic_clock(reactor)
+        return_memory_when_idle(reactor)
         core: Any = reactor
         signal.signal(signal.SIGHUP, lambda *_: core.callFromThread(self._reload))
         self._manager = ServiceManager(reactor, "penncloud")
