@@ -71,7 +71,9 @@ class LeavingCase(FilesCase):
         await shares.share(self.trip, "cy", can_edit=True)
         theirs = await files.home("cy").create_folder(ROOT, "Cy's")
         await files.shares("cy").share(theirs, "ann", can_edit=True)
-        gift = await ann.create_file((await ann.lookup(["Cy's"])).id, "gift", b"from ann")
+        upload = await ann.upload((await ann.lookup(["Cy's"])).id, "gift")
+        await upload.write(b"from ann")
+        gift = await upload.finish()
         lock = Lock("token", ("Cy's", "gift"), True, False, "", self.world.time + 600, "ann")
         await (await ann.locks(["Cy's"])).add(lock)
         for favourite in (self.plan, gift):
