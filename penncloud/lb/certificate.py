@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
-from twisted.web._newclient import Request
-from twisted.web.client import readBody
-from twisted.web.http_headers import Headers
 
-from penncloud.lb.frontends import FrontendConnections, Frontends
+from penncloud.lb.connections import ConnectionEnded, FrontendConnections
+from penncloud.lb.frontends import Frontends
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.endpoints import address_text
@@ -36,17 +34,21 @@ class CertificateClient:
         frontend = self._frontends.next()
         if frontend is None:
             raise CertificateUnavailable(self._frontends.unavailable_reason())
-        headers = {
-            "host": [address_text(frontend.host, frontend.port)],
-            "accept": ["application/json"],
-            "authorization": [f"Bearer {frontend.proxy_token}"],
-        }
-        request: Any = Request(b"GET", CERTIFICATE_PATH.encode(), Headers(headers), None)
+        headers = [
+            (b"host", address_text(frontend.host, frontend.port).encode()),
+            (b"accept", b"application/json"),
+            (b"authorization", f"Bearer {frontend.proxy_token}".encode()),
+            (b"connection", b"close"),
+        ]
 
         async def get() -> tuple[int, bytes]:
-            connection = await self._connections.connect(frontend, reuse=False)
-            response = await connection.request(request)
-            return response.code, await readBody(response)
+            pieces: list[bytes] = []
+            connection = await self._connections.connect(frontend, can_repeat=True)
+            path = CERTIFICATE_PATH.encode()
+            response = await connection.request(b"GET", path, headers, 0, pieces.append)
+            if not await response.is_whole:
+                raise ConnectionEnded("the response is incomplete")
+            return response.code, b"".join(pieces)
 
         try:
             status, body = await Deferred.fromCoroutine(get()).addTimeout(_TIMEOUT_S, self._clock)

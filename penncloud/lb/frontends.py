@@ -1,4 +1,4 @@
-"""Assignment of clients to frontends, and connections to the frontends.
+"""Assignment of clients to frontends.
 
 A new client gets the next live, enabled frontend (round robin) and stays with it while that frontend is
 live. The assignment is stored in a cookie, so balancers need no state and any of them can serve any
@@ -9,23 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from hashlib import sha256
-from typing import Any, Final
+from typing import Any
 
-from twisted.internet.defer import Deferred
-from twisted.internet.interfaces import IStreamClientEndpoint
-from twisted.web.client import HTTPConnectionPool, _HTTP11ClientFactory
-
-from penncloud.lb.rotation import CONNECT_TIMEOUT_S, ServerRotation
-from penncloud.platform.cancellation import cancellable
-from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError
-from penncloud.platform.tls import TlsEndpoint
-from penncloud.rpc.endpoints import client_endpoint
+from penncloud.lb.rotation import ServerRotation
 from penncloud.store.client.directory import NodeInfo
-
-# Frontends close idle connections after a minute. The balancer has to be first.
-_IDLE_TIMEOUT_S: Final = 30
-_MAX_IDLE_CONNECTIONS: Final = 64
 
 
 class Frontends(ServerRotation):
@@ -67,60 +54,4 @@ class Frontends(ServerRotation):
         candidates = [node for node in self.available if node.id not in excluded]
         return max(
             candidates, key=lambda n: sha256(credentials + n.id.encode()).digest(), default=None
-        )
-
-
-class _QuietFactory(_HTTP11ClientFactory):
-    noisy = False
-
-
-class FrontendConnections:
-    """Pool of HTTP connections to the frontends.
-
-    A frontend that uses HTTPS has to present the certificate of a frontend of this cluster.
-    """
-
-    def __init__(self, environment: Environment) -> None:
-        self._environment = environment
-        self._reusable = self._pool(persistent=True)
-        self._single_use = self._pool(persistent=False)
-
-    def connect(self, frontend: NodeInfo, *, reuse: bool) -> Deferred[Any]:
-        """Return a connection for one request. Fails as the endpoint does, or with ConfigurationError.
-
-        The frontend may close a reused connection just when a request is sent, so use a new one for requests
-        that cannot be repeated.
-        """
-        pool = self._reusable if reuse else self._single_use
-        key = (frontend.id, frontend.incarnation, frontend.host, frontend.port)
-        connecting: Deferred[Any] = pool.getConnection(key, self._endpoint(frontend))
-        return cancellable(connecting)
-
-    def close(self) -> Deferred[Any]:
-        """Close the idle connections."""
-        closing: Deferred[Any] = self._reusable.closeCachedConnections()
-        return closing
-
-    def _pool(self, *, persistent: bool) -> HTTPConnectionPool:
-        pool = HTTPConnectionPool(self._environment.reactor, persistent)
-        pool.maxPersistentPerHost = _MAX_IDLE_CONNECTIONS
-        pool.cachedConnectionTimeout = _IDLE_TIMEOUT_S
-        # `ProxyRequest` retries, with another frontend.
-        pool.retryAutomatically = False
-        pool._factory = _QuietFactory
-        return pool
-
-    def _endpoint(self, frontend: NodeInfo) -> IStreamClientEndpoint:
-        environment = self._environment
-        endpoint = client_endpoint(
-            environment.reactor, frontend.host, frontend.port, CONNECT_TIMEOUT_S
-        )
-        if frontend.scheme != "https":
-            return endpoint
-        if environment.credentials is None:
-            raise ConfigurationError(
-                f"{frontend.id} uses HTTPS; set tls_dir in [cluster] so that its certificate can be verified"
-            )
-        return TlsEndpoint(
-            environment.reactor, environment.credentials, ("http",), endpoint, any_version=True
         )

@@ -39,14 +39,17 @@ _REPLACED: Final = frozenset(
         b"x-forwarded-port",
         b"x-forwarded-proto",
         b"x-real-ip",
+        b"x-request-id",
         PROXY_TOKEN_HEADER,
-        # Twisted sends its own framing and its own "100 Continue".
+        # The balancer sends its own framing and its own "100 Continue".
         b"content-length",
         b"expect",
     )
 )
 # `Connection` can name any header as hop-by-hop. A client must not remove these on the way.
 _ALWAYS_FORWARDED: Final = frozenset((b"host", b"cookie", b"authorization", b"x-csrf-token"))
+
+Header = tuple[bytes, bytes]
 
 
 @frozen
@@ -59,47 +62,42 @@ class Client:
 
 def request_headers(
     headers: Headers, client: Client, trusted: TrustedProxies, request_id: str, proxy_token: str
-) -> Headers:
+) -> list[Header]:
     """Return the headers of a request for the frontend that has `proxy_token`."""
-    forwarded = Headers()
-    removed = _hop_by_hop(headers) | _REPLACED
-    for name, values in headers.getAllRawHeaders():
-        if name.lower() not in removed:
-            forwarded.setRawHeaders(name, values)
-    addresses = [
-        address.strip()
-        for value in headers.getRawHeaders("x-forwarded-for", [])
-        for address in value.split(",")
+    removed = _hop_by_hop(headers.getRawHeaders(b"connection", [])) | _REPLACED
+    forwarded = [
+        (name, value)
+        for name, values in headers.getAllRawHeaders()
+        if name.lower() not in removed
+        for value in values
     ]
-    forwarded.setRawHeaders("x-forwarded-for", [trusted.client(client.address, addresses)])
-    is_trusted = client.address in trusted
+    address, is_trusted = client.address, client.address in trusted
+    if is_trusted:
+        values = b",".join(headers.getRawHeaders(b"x-forwarded-for", [])).decode("latin-1")
+        address = trusted.client(address, [each.strip() for each in values.split(",")])
+    forwarded.append((b"x-forwarded-for", address.encode()))
     for name, own_value in (
         (b"x-forwarded-proto", b"https" if client.is_secure else b"http"),
         (b"x-forwarded-host", headers.getRawHeaders(b"host", [b""])[0]),
     ):
         received = headers.getRawHeaders(name) if is_trusted else None
-        forwarded.setRawHeaders(name, [received[0] if received else own_value])
-    forwarded.setRawHeaders(b"x-request-id", [request_id.encode("ascii")])
+        forwarded.append((name, received[0] if received else own_value))
+    forwarded.append((b"x-request-id", request_id.encode("ascii")))
     if proxy_token:
-        forwarded.setRawHeaders(PROXY_TOKEN_HEADER, [proxy_token.encode("ascii")])
+        forwarded.append((PROXY_TOKEN_HEADER, proxy_token.encode("ascii")))
     return forwarded
 
 
-def response_headers(headers: Headers) -> list[tuple[bytes, Sequence[bytes]]]:
-    """Return the headers of a frontend's response that the client gets."""
-    removed = _hop_by_hop(headers)
-    return [
-        (name, values) for name, values in headers.getAllRawHeaders() if name.lower() not in removed
-    ]
+def response_headers(headers: Sequence[Header]) -> list[Header]:
+    """Return the headers of a frontend's response that the client gets. The names are in lower case."""
+    removed = _hop_by_hop([value for name, value in headers if name == b"connection"])
+    return [header for header in headers if header[0] not in removed]
 
 
-def _hop_by_hop(headers: Headers) -> frozenset[bytes]:
-    named = {
-        name.strip().lower()
-        for value in headers.getRawHeaders(b"connection", [])
-        for name in value.split(b",")
-    }
-    return _HOP_BY_HOP | (named - _ALWAYS_FORWARDED)
+def _hop_by_hop(connection: Sequence[bytes]) -> frozenset[bytes]:
+    """Return the names of the hop-by-hop headers, given the values of the header Connection."""
+    named = {name.strip().lower() for value in connection for name in value.split(b",")}
+    return _HOP_BY_HOP | (named - _ALWAYS_FORWARDED) if named else _HOP_BY_HOP
 
 
 @frozen
@@ -118,7 +116,7 @@ class TrustedProxies:
                 ) from error
 
     def __contains__(self, address: object) -> bool:
-        if not _is_address(str(address)):
+        if not self.networks or not _is_address(str(address)):
             return False
         found = ip_address(str(address))
         return any(found in ip_network(network, strict=False) for network in self.networks)

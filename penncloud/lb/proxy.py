@@ -13,21 +13,22 @@ from __future__ import annotations
 
 from typing import Any, Final, cast
 
+from attrs import frozen
 from prometheus_client import CollectorRegistry
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.interfaces import IDelayedCall, IPushProducer
-from twisted.internet.protocol import Protocol, connectionDone
 from twisted.logger import Logger
 from twisted.python.failure import Failure
-from twisted.web._newclient import Request as ForwardedRequest
-from twisted.web._newclient import RequestTransmissionFailed, ResponseNeverReceived
-from twisted.web.client import ResponseDone
-from twisted.web.http import NO_BODY_CODES, PotentialDataLoss
-from twisted.web.iweb import UNKNOWN_LENGTH, IBodyProducer
 from twisted.web.server import Request
 from zope.interface import implementer
 
-from penncloud.lb.frontends import FrontendConnections, Frontends
+from penncloud.lb.connections import (
+    ConnectionEnded,
+    FrontendConnection,
+    FrontendConnections,
+    Response,
+)
+from penncloud.lb.frontends import Frontends
 from penncloud.lb.headers import Client, TrustedProxies, request_headers, response_headers
 from penncloud.lb.site import HSTS, BadRequest, Balancer, DiscardedBody, origin_form, requested_host
 from penncloud.platform import tracing
@@ -62,60 +63,46 @@ class NoResponse(PennCloudError):
         self.status = status
 
 
-class ClientGone(PennCloudError):
-    """The client closed the connection before the end of its request."""
-
-
-@implementer(IBodyProducer)
+@implementer(IPushProducer)
 class RequestBody:
     """Body of a request: passes data from the client's connection to a frontend's."""
 
     def __init__(self, request: ProxyRequest, length: int | None) -> None:
-        self.length = UNKNOWN_LENGTH if length is None else length
+        self.length = length
         self.is_complete = False
         self._request = request
-        self._consumer: Any = None
+        self._connection: FrontendConnection | None = None
         self._buffer: list[bytes] = []
-        self._finished: Deferred[None] = Deferred()
         self._is_stopped = False
 
-    @property
-    def is_sending(self) -> bool:
-        """Whether a frontend may have received a part of it."""
-        return self._consumer is not None
+    def send_to(self, connection: FrontendConnection) -> None:
+        self._connection = connection
+        connection.register_body(self)
+        if self._buffer:
+            self._request.resume_client()
+            connection.write_body(b"".join(self._buffer))
+            self._buffer.clear()
+        if self.is_complete:
+            self.end()
 
     def data_received(self, data: bytes) -> None:
         if self._is_stopped:
             return
-        if self._consumer is None:
+        if self._connection is None:
             # This data came with the headers. Read no more until a frontend accepts it.
             self._buffer.append(data)
             self._request.pause_client()
         else:
-            self._consumer.write(data)
+            self._connection.write_body(data)
 
-    def end(self, error: PennCloudError | None = None) -> None:
-        """End the body: the client has sent everything, or closed the connection (`error`)."""
-        self.is_complete = error is None
-        if self._consumer is not None and not self._is_stopped:
+    def end(self) -> None:
+        """End the body: the client has sent everything."""
+        self.is_complete = True
+        if self._connection is not None and not self._is_stopped:
             self._is_stopped = True
-            if error is None:
-                self._finished.callback(None)
-            else:
-                self._finished.errback(error)
+            self._connection.end_body()
 
-    # IBodyProducer, for the frontend's connection.
-
-    def startProducing(self, consumer: Any) -> Deferred[None]:
-        self._consumer = consumer
-        for data in self._buffer:
-            consumer.write(data)
-        self._buffer.clear()
-        if self.is_complete:
-            self.end()
-        else:
-            self._request.resume_client()
-        return self._finished
+    # IPushProducer, for the frontend's connection.
 
     def pauseProducing(self) -> None:
         if not self._is_stopped:
@@ -133,31 +120,20 @@ class RequestBody:
 
 
 @implementer(IPushProducer)
-class _ResponseBody(Protocol):
-    """Body of a response. `is_whole` fires with whether it was complete when it ended."""
+@frozen
+class _ResponseFlow:
+    """Reads from a frontend only as fast as the client does."""
 
-    transport: Any
-
-    def __init__(self, request: ProxyRequest) -> None:
-        self._request = request
-        self.is_whole: Deferred[bool] = Deferred()
-
-    def dataReceived(self, data: bytes) -> None:
-        self._request.adjust_buffers(len(data))
-        self._request.write(data)
-
-    def connectionLost(self, reason: Failure = connectionDone) -> None:
-        if not self.is_whole.called:
-            self.is_whole.callback(reason.check(ResponseDone, PotentialDataLoss) is not None)
+    _transport: Any
 
     def pauseProducing(self) -> None:
-        self.transport.pauseProducing()
+        self._transport.pauseProducing()
 
     def resumeProducing(self) -> None:
-        self.transport.resumeProducing()
+        self._transport.resumeProducing()
 
     def stopProducing(self) -> None:
-        self.transport.stopProducing()
+        """Do nothing: the request cancels its forwarding when the client is gone."""
 
 
 class ProxyRequest(Request):
@@ -233,8 +209,6 @@ class ProxyRequest(Request):
         super().connectionLost(reason)
         if self._forwarding is not None:
             self._forwarding.cancel()
-        if self._body is not None:
-            self._body.end(ClientGone("the client closed the connection"))
 
     # Forwarding
 
@@ -263,7 +237,7 @@ class ProxyRequest(Request):
                 continue
             frontends.record_success(frontend)
             if frontend.id != assigned_id:
-                self._set_frontend_cookie(response.headers, frontend.id)
+                response.headers.append((b"set-cookie", self._frontend_cookie(frontend.id)))
             await self._send_response(frontend, response)
             return
         self.site.balancer.count("unavailable" if status == 503 else "bad_gateway")
@@ -271,12 +245,12 @@ class ProxyRequest(Request):
         self.write(self.site.balancer.no_response_page(self, status))
         self._finish_response()
 
-    async def _send_to(self, frontend: NodeInfo) -> Any:
+    async def _send_to(self, frontend: NodeInfo) -> Response:
         """Send the request to a frontend and return the headers of its response. Raises NoResponse."""
         can_repeat = self.method in _SAFE_METHODS and self._body is None
         try:
             connection = await self.site.connections_to_frontends.connect(
-                frontend, reuse=can_repeat
+                frontend, can_repeat=can_repeat
             )
         except CancelledError:
             raise
@@ -290,53 +264,44 @@ class ProxyRequest(Request):
             self._request_id,
             frontend.proxy_token,
         )
-        forwarded: Any = ForwardedRequest(
-            self.method, self.uri, headers, self._body, persistent=can_repeat
-        )
-        responding: Deferred[Any] = connection.request(forwarded)
-        timeout = _ResponseTimeout(self.site.environment.reactor, responding, self._body)
+        body = self._body
+        length = 0 if body is None else body.length
+        responding = connection.request(self.method, self.uri, headers, length, self._write_body)
+        if body is not None:
+            body.send_to(connection)
+        timeout = _ResponseTimeout(self.site.environment.reactor, responding, body)
         try:
             return await responding
-        except Exception as error:
-            if timeout.has_expired:
-                raise NoResponse(
-                    f"no response within {RESPONSE_TIMEOUT_S:g} s", can_retry=False, status=504
-                ) from error
-            if self._disconnected or _is_cancelled(error):
-                raise CancelledError from error
-            is_unsent = self._body is None or not self._body.is_sending
+        except ConnectionEnded as error:
+            raise NoResponse(f"no response: {error}", can_retry=can_repeat) from error
+        except CancelledError as error:
+            if not timeout.has_expired:
+                raise
             raise NoResponse(
-                f"no response: {error!r}", can_retry=is_unsent and self.method in _SAFE_METHODS
+                f"no response within {RESPONSE_TIMEOUT_S:g} s", can_retry=False, status=504
             ) from error
         finally:
             timeout.cancel()
 
-    def _set_frontend_cookie(self, headers: Any, frontend_id: str) -> None:
+    def _frontend_cookie(self, frontend_id: str) -> bytes:
         cookie = f"{FRONTEND_COOKIE}={frontend_id}; Path=/; HttpOnly; SameSite=Lax"
-        if self.isSecure():
-            cookie += "; Secure"
-        headers.addRawHeader("set-cookie", cookie)
+        return (f"{cookie}; Secure" if self.isSecure() else cookie).encode()
 
-    async def _send_response(self, frontend: NodeInfo, response: Any) -> None:
+    def _write_body(self, data: bytes) -> None:
+        self.adjust_buffers(len(data))
+        self.write(data)
+
+    async def _send_response(self, frontend: NodeInfo, response: Response) -> None:
         """Send headers and body of a frontend's response to the client."""
         self.setResponseCode(response.code, response.phrase)
-        for name, values in response_headers(response.headers):
-            self.responseHeaders.setRawHeaders(name, values)
-        has_body = self.method != b"HEAD" and response.code not in NO_BODY_CODES
-        if has_body and response.length is not UNKNOWN_LENGTH:
-            self.responseHeaders.setRawHeaders(b"content-length", [b"%d" % response.length])
+        for name, value in response_headers(response.headers):
+            self.responseHeaders.addRawHeader(name, value)
         if self.isSecure() and not self.responseHeaders.hasHeader(b"strict-transport-security"):
             self.responseHeaders.setRawHeaders(b"strict-transport-security", [HSTS])
         self._close_unless_received()
-        body = _ResponseBody(self)
-        self.registerProducer(body, True)
+        self.registerProducer(_ResponseFlow(self._frontend_transport), True)
         self.write(b"")
-        response.deliverBody(body)
-        try:
-            is_whole = await body.is_whole
-        except CancelledError:
-            body.transport.stopProducing()
-            raise
+        is_whole = await response.is_whole
         if is_whole:
             self.site.balancer.count("proxied")
             self.unregisterProducer()
@@ -428,13 +393,6 @@ class _ResponseTimeout:
             self._responding.cancel()
         else:
             self._start()
-
-
-def _is_cancelled(error: Exception) -> bool:
-    """Whether a request failed because it was cancelled. Twisted reports that in several ways."""
-    if isinstance(error, RequestTransmissionFailed | ResponseNeverReceived):
-        return any(reason.check(CancelledError) for reason in error.reasons)
-    return isinstance(error, CancelledError)
 
 
 class ProxySite(ClientSite):

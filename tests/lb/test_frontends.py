@@ -3,12 +3,13 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
-from twisted.internet.defer import CancelledError
+from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import Clock
 from twisted.internet.testing import MemoryReactorClock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.lb.frontends import FrontendConnections, Frontends
+from penncloud.lb.connections import FrontendConnections
+from penncloud.lb.frontends import Frontends
 from penncloud.lb.rotation import FIRST_BACKOFF_S, MAX_BACKOFF_S
 from penncloud.store.client.directory import NodeInfo, NodeState
 from tests.harness.environment import environment
@@ -155,6 +156,6 @@ class FrontendConnectionsTests(SynchronousTestCase):
     def test_cancel(self) -> None:
         """If a client leaves while its connection is set up, the error does not blame the frontend."""
         connections = FrontendConnections(environment(MemoryReactorClock()))
-        connecting = connections.connect(http(1), reuse=False)
+        connecting = Deferred.fromCoroutine(connections.connect(http(1), can_repeat=False))
         connecting.cancel()
         self.failureResultOf(connecting, CancelledError)

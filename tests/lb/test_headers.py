@@ -13,10 +13,10 @@ class HeaderTests(SynchronousTestCase):
         sent = request_headers(
             headers, Client("10.0.0.9", True), TrustedProxies(trusted), "r1", "token"
         )
-        return {
-            name.decode().lower(): [value.decode() for value in values]
-            for name, values in sent.getAllRawHeaders()
-        }
+        by_name: dict[str, list[str]] = {}
+        for name, value in sent:
+            by_name.setdefault(name.decode().lower(), []).append(value.decode())
+        return by_name
 
     def test_hop_by_hop(self) -> None:
         """Hop-by-hop headers and those named by `Connection` are removed, except cookies."""
@@ -31,8 +31,9 @@ class HeaderTests(SynchronousTestCase):
         for name in ("connection", "x-private", "upgrade", "te"):
             self.assertNotIn(name, sent)
         self.assertEqual((sent["cookie"], sent["accept"]), (["s=1"], ["*/*"]))
-        back = Headers({"Connection": ["x-own"], "X-Own": ["1"], "Set-Cookie": ["a=1", "b=2"]})
-        self.assertEqual(response_headers(back), [(b"Set-Cookie", [b"a=1", b"b=2"])])
+        cookies = [(b"set-cookie", b"a=1"), (b"set-cookie", b"b=2")]
+        back = [(b"connection", b"X-Own"), (b"x-own", b"1"), (b"keep-alive", b"timeout=1")]
+        self.assertEqual(response_headers(back + cookies), cookies)
 
     def test_headers_of_untrusted_clients(self) -> None:
         """Forwarding headers are used only if they come from a trusted proxy."""

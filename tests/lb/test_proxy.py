@@ -18,7 +18,7 @@ from twisted.python.failure import Failure
 from twisted.trial.unittest import TestCase
 from zope.interface import implementer
 
-from penncloud.lb import proxy
+from penncloud.lb import connections, proxy
 from penncloud.lb.certificate import CertificateClient, CertificateUnavailable
 from penncloud.lb.frontends import Frontends
 from penncloud.lb.node import LbNode
@@ -248,6 +248,47 @@ class PassingTests(ProxyCase):
                 await deferLater(reactor, 0.005)
         self.assertEqual([len(each.heads) for each in self.frontends], [3, 3])
         self.assertEqual([len(each.wires) for each in self.frontends], [1, 1])
+
+    async def test_changes_reuse_only_connections_that_are_kept_open(self) -> None:
+        await self.start()
+        one = self.frontend(lambda wire: wire.answer(answer))
+        promise = OK.replace(b"\r\n", b"\r\nKeep-Alive: timeout=1\r\n", 1)
+        for answer, kept_s, wires in ((OK, 300, 2), (promise, 300, 3), (promise, 0, 5)):  # noqa: B007
+            self.patch(connections, "_KEPT_OPEN_S", kept_s)
+            for _ in range(2):
+                self.assertNotIn(b"Keep-Alive", await self.ask(put(0)))
+            self.assertEqual(len(one.wires), wires)
+
+    async def test_chunked_response_after_an_interim_one(self) -> None:
+        await self.start()
+        one = self.frontend(
+            lambda wire: wire.answer(
+                b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+                b"2\r\nhi\r\n0\r\n\r\n"
+            )
+        )
+        for _ in range(2):
+            answer = await self.ask(get(), b"\r\n\r\n2\r\nhi\r\n0\r\n\r\n")
+            self.assertTrue(answer.startswith(b"HTTP/1.1 200 OK"))
+        self.assertEqual(len(one.wires), 1)
+
+    async def test_invalid_responses(self) -> None:
+        await self.start()
+        answers = [
+            b"hello\r\n\r\n",
+            b"HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n",
+            b"x" * 300_000,
+        ]
+        self.frontend(lambda wire: wire.answer(answers.pop()))
+        while answers:
+            self.assertIn(b"HTTP/1.1 502", await self.ask(put(0), b"</html>"))
+
+    async def test_data_behind_a_response_reaches_no_other_client(self) -> None:
+        await self.start()
+        one = self.frontend(lambda wire: wire.answer(OK + OK.replace(b"hi", b"no")))
+        for _ in range(2):
+            await self.ask(get())
+        self.assertEqual(len(one.wires), 2)
 
     async def test_responses_without_body(self) -> None:
         """The length of a response to HEAD is that of the missing body. A 304 response gets no length."""

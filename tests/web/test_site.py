@@ -186,6 +186,23 @@ class ConnectionTests(SynchronousTestCase):
         self.successResultOf(ending)
         self.assertEqual(self.clock.getDelayedCalls(), [])
 
+    def test_shutdown_keeps_the_promise_to_a_balancer(self) -> None:
+        """It may be sending a request that it cannot repeat."""
+        request = GET.replace(b"\r\n\r\n", b"\r\n" + self.BALANCER + b"\r\n")
+        (used_channel, used), (unused_channel, unused) = self.connect(), self.connect()
+        for channel in (used_channel, unused_channel):
+            channel.dataReceived(request)
+            self.answers.pop().callback(b"done")
+        self.assertIn(b"Keep-Alive: timeout=1", used.value())
+        ending = Deferred.fromCoroutine(self.site.end())
+        self.clock.advance(0.5)
+        used_channel.dataReceived(request)
+        self.clock.advance(0.5)
+        self.assertEqual((used.connected, unused.connected), (True, False))
+        self.answers.pop().callback(b"last")
+        self.assertTrue(used.value().endswith(b"last"))
+        self.successResultOf(ending)
+
     def test_shutdown_has_a_time_limit(self) -> None:
         """Requests that take longer than the grace period are aborted."""
         channel, transport = self.connect()

@@ -11,6 +11,7 @@ from twisted.internet.interfaces import IDelayedCall
 from twisted.internet.protocol import connectionDone
 from twisted.logger import Logger
 from twisted.python.failure import Failure
+from twisted.web.http import Request
 from twisted.web.http_headers import Headers
 
 from penncloud.platform import tracing
@@ -24,6 +25,8 @@ from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import SECURITY_HEADERS, HostNames, is_same_token
 
+# A load balancer can send a request that it cannot repeat on a connection that has been idle for less.
+_KEPT_OPEN_S: Final = 1
 # Other methods share one label, so that clients cannot create unlimited metrics.
 _METHODS: Final = frozenset(
     {b"GET", b"HEAD", b"POST", b"PUT", b"PATCH", b"DELETE", b"OPTIONS"}
@@ -37,6 +40,8 @@ class WebChannel(ClientChannel):
     site: WebSite
     requests: list[WebRequest]
     error_headers = ((b"server", b"PennCloud"), *SECURITY_HEADERS)
+    _idle_since_s = 0.0
+    _closing: IDelayedCall | None = None
 
     def connectionMade(self) -> None:
         self.site.channels.add(self)
@@ -44,6 +49,7 @@ class WebChannel(ClientChannel):
 
     def connectionLost(self, reason: Failure = connectionDone) -> None:
         self.site.channels.discard(self)
+        self._stop_closing()
         super().connectionLost(reason)
         self.site.channel_closed()
 
@@ -70,13 +76,35 @@ class WebChannel(ClientChannel):
                 headers.setRawHeaders(name, [value])
         if self.isSecure():
             headers.setRawHeaders(b"strict-transport-security", [b"max-age=31536000"])
+        if self.site.is_ending:
+            self.persistent = False
         if not self.persistent:
             headers.setRawHeaders(b"connection", [b"close"])
+        elif self._is_balancer:
+            headers.setRawHeaders(b"keep-alive", [b"timeout=%d" % _KEPT_OPEN_S])
         super().writeHeaders(version, code, reason, headers)
 
-    @property
-    def is_idle(self) -> bool:
-        return not self.requests
+    def requestDone(self, request: Request) -> None:
+        self._idle_since_s = self.site.reactor.seconds()
+        super().requestDone(request)
+        if self.site.is_ending:
+            self.close_if_idle()
+
+    def close_if_idle(self) -> None:
+        """Close the connection unless it has a request, but not before the promised time."""
+        if self.requests or not self.persistent:
+            return
+        remaining_s = self._idle_since_s + _KEPT_OPEN_S - self.site.reactor.seconds()
+        if self._is_balancer and remaining_s > 0:
+            self._stop_closing()
+            self._closing = self.callLater(remaining_s, self.close_if_idle)
+        else:
+            self.persistent = False
+            self.loseConnection()
+
+    def _stop_closing(self) -> None:
+        if self._closing is not None and self._closing.active():
+            self._closing.cancel()
 
 
 class WebSite(ClientSite):
@@ -184,16 +212,14 @@ class WebSite(ClientSite):
     async def end(self, timeout_s: float = GRACE_S, *, keep_idle: bool = False) -> None:
         """Complete the requests in progress, then close all connections. Abort them after `timeout_s`.
 
-        Idle connections are closed at once. With `keep_idle` they stay open until their next request or
-        their idle timeout, so that a client that is about to use one does not fail. A second call can
-        only shorten the time.
+        Idle connections are closed at once, those of balancers after `_KEPT_OPEN_S`. With `keep_idle` they
+        stay open until their next request or their idle timeout, so that a client that is about to use one
+        does not fail. A second call can only shorten the time.
         """
         self.is_ending = True
         if not keep_idle:
             for channel in list(self.channels):
-                channel.persistent = 0
-                if channel.is_idle:
-                    channel.loseConnection()
+                channel.close_if_idle()
         if not self.channels:
             return
         self._set_deadline(timeout_s)

@@ -1,0 +1,310 @@
+"""Connections to the frontends, and the client's side of HTTP/1.1 on them.
+
+Twisted's client takes more processor time for a request than all the rest of the balancer. This one
+relies on the checks of the balancer's server: `request` must get a valid method, target and headers.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from typing import Any, Final
+
+from attrs import define
+from twisted.internet.defer import Deferred, DeferredList
+from twisted.internet.interfaces import IPushProducer, IStreamClientEndpoint
+from twisted.internet.protocol import Factory, Protocol, connectionDone
+from twisted.python.failure import Failure
+from twisted.web.http import (
+    NO_BODY_CODES,
+    _ChunkedTransferDecoder,
+    _MalformedChunkedDataError,
+    toChunk,
+)
+
+from penncloud.lb.headers import Header
+from penncloud.lb.rotation import CONNECT_TIMEOUT_S
+from penncloud.platform.cancellation import cancellable
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.timeouts import Timeout
+from penncloud.platform.tls import TlsEndpoint
+from penncloud.rpc.endpoints import client_endpoint
+from penncloud.store.client.directory import NodeInfo
+
+# Frontends close idle connections after a minute. The balancer has to be first.
+_IDLE_TIMEOUT_S: Final = 30
+_MAX_IDLE_CONNECTIONS: Final = 64
+# A frontend that sends the header Keep-Alive keeps the connection for a second, even if it is stopped.
+_KEPT_OPEN_S: Final = 0.25
+_MAX_HEAD_BYTES: Final = 256 * 1024
+_STATUS_LINE: Final = re.compile(rb"HTTP/1\.([01]) ([1-5][0-9][0-9])(?: ([^\r\n]*))?")
+
+
+class ConnectionEnded(PennCloudError):
+    """The connection was lost before the headers of the response were complete, or they are invalid."""
+
+
+@define
+class Response:
+    """The head of a response. The names of the headers are in lower case.
+
+    `is_whole` fires at the end of the body, with whether it was complete. Cancelling it closes the
+    connection.
+    """
+
+    code: int
+    phrase: bytes
+    headers: list[Header]
+    is_whole: Deferred[bool]
+
+
+@define
+class _Exchange:
+    """The request that a connection carries."""
+
+    is_head: bool
+    is_chunked: bool
+    is_sent: bool
+    write: Callable[[bytes], None]
+    responding: Deferred[Response]
+    head: bytes = b""
+    response: Response | None = None
+    # Where the body of the response ends. If neither is set, it ends with the connection.
+    remaining_bytes: int | None = None
+    decoder: _ChunkedTransferDecoder | None = None
+    is_persistent: bool = False
+
+
+class FrontendConnection(Protocol):
+    """Carries one request after the other. `on_idle` is called when it is ready for the next one."""
+
+    transport: Any
+
+    def __init__(self, clock: Any, on_idle: Callable[[FrontendConnection], None]) -> None:
+        self._clock = clock
+        self._on_idle = on_idle
+        self._exchange: _Exchange | None = None
+        self._idle_timeout = Timeout(clock, self.close)
+        self._has_producer = False
+        self._is_promised = False
+        self._idle_since_s = 0.0
+        self.is_open = True
+        self.lost: Deferred[None] = Deferred()
+
+    @property
+    def is_kept_open(self) -> bool:
+        """Whether the frontend will not close the connection before a request that is sent now arrives."""
+        return self._is_promised and self._clock.seconds() - self._idle_since_s < _KEPT_OPEN_S
+
+    def request(
+        self,
+        method: bytes,
+        target: bytes,
+        headers: Iterable[Header],
+        length: int | None,
+        write: Callable[[bytes], None],
+    ) -> Deferred[Response]:
+        """Send the head of a request. Fails with ConnectionEnded. Cancelling it closes the connection.
+
+        length: of the body, or None if it is unknown. Unless it is 0, call `write_body` and `end_body`.
+        write: gets the body of the response, after the result has fired.
+        """
+        self._idle_timeout.stop()
+        lines = [b"%b %b HTTP/1.1" % (method, target), *map(b": ".join, headers)]
+        if length is None:
+            lines.append(b"Transfer-Encoding: chunked")
+        elif length or method in (b"POST", b"PUT"):
+            lines.append(b"Content-Length: %d" % length)
+        self.transport.write(b"\r\n".join(lines) + b"\r\n\r\n")
+        responding: Deferred[Response] = Deferred(self._cancel)
+        self._exchange = _Exchange(
+            method == b"HEAD", length is None, length == 0, write, responding
+        )
+        return responding
+
+    def register_body(self, producer: IPushProducer) -> None:
+        """Let `producer` be paused while the frontend does not read, and stopped if it needs no more."""
+        self._has_producer = True
+        self.transport.registerProducer(producer, True)
+
+    def write_body(self, data: bytes) -> None:
+        if self._exchange is not None and data:
+            if self._exchange.is_chunked:
+                self.transport.writeSequence(toChunk(data))
+            else:
+                self.transport.write(data)
+
+    def end_body(self) -> None:
+        if self._exchange is not None:
+            self._exchange.is_sent = True
+            if self._exchange.is_chunked:
+                self.transport.write(b"0\r\n\r\n")
+            if self._has_producer:
+                self._has_producer = False
+                self.transport.unregisterProducer()
+
+    def close(self) -> None:
+        if self.is_open:
+            self.is_open = False
+            self.transport.abortConnection()
+
+    def dataReceived(self, data: bytes) -> None:
+        exchange = self._exchange
+        if exchange is None or not self.is_open:
+            self.close()
+        elif exchange.response is not None:
+            self._body_received(exchange, data)
+        else:
+            head, separator, rest = (exchange.head + data).partition(b"\r\n\r\n")
+            exchange.head = b"" if separator else head
+            if separator:
+                self._head_received(exchange, head, rest)
+            elif len(head) > _MAX_HEAD_BYTES:
+                self.close()
+
+    def connectionLost(self, reason: Failure = connectionDone) -> None:
+        was_open, self.is_open = self.is_open, False
+        self._idle_timeout.close()
+        exchange, self._exchange = self._exchange, None
+        if exchange is not None and exchange.response is not None:
+            ends_here = exchange.remaining_bytes is None and exchange.decoder is None
+            exchange.response.is_whole.callback(ends_here and was_open)
+        elif exchange is not None:
+            text = reason.getErrorMessage() if was_open else "the response is invalid"
+            exchange.responding.errback(ConnectionEnded(text))
+        self.lost.callback(None)
+
+    def _head_received(self, exchange: _Exchange, head: bytes, rest: bytes) -> None:
+        first, *lines = head.split(b"\r\n")
+        status = _STATUS_LINE.fullmatch(first)
+        fields = (line.partition(b":") for line in lines)
+        headers = [(name.lower(), value.strip(b" \t")) for name, _, value in fields]
+        by_name = dict(headers)
+        length = by_name.get(b"content-length")
+        if status is None or not (length is None or (length.isdigit() and len(length) < 20)):
+            self.close()
+            return
+        code = int(status[2])
+        if code < 200:
+            self.dataReceived(rest)
+            return
+        if exchange.is_head or code in NO_BODY_CODES:
+            exchange.remaining_bytes = 0
+        elif by_name.get(b"transfer-encoding", b"").lower() == b"chunked":
+            exchange.decoder = _ChunkedTransferDecoder(exchange.write, self._response_ended)
+        elif length is not None:
+            exchange.remaining_bytes = int(length)
+        is_last = b"close" in by_name.get(b"connection", b"").lower()
+        exchange.is_persistent = status[1] == b"1" and not is_last
+        self._is_promised = b"keep-alive" in by_name
+        exchange.response = Response(code, status[3] or b"", headers, Deferred(self._cancel))
+        exchange.responding.callback(exchange.response)
+        if self._exchange is exchange:
+            self._body_received(exchange, rest)
+
+    def _body_received(self, exchange: _Exchange, data: bytes) -> None:
+        if exchange.decoder is not None:
+            try:
+                exchange.decoder.dataReceived(data)
+            except _MalformedChunkedDataError:
+                self.close()
+            return
+        rest = b""
+        if exchange.remaining_bytes is not None:
+            data, rest = data[: exchange.remaining_bytes], data[exchange.remaining_bytes :]
+            exchange.remaining_bytes -= len(data)
+        if data:
+            exchange.write(data)
+        if exchange.remaining_bytes == 0:
+            self._response_ended(rest)
+
+    def _response_ended(self, rest: bytes) -> None:
+        exchange, self._exchange = self._exchange, None
+        if exchange is None or exchange.response is None:
+            return  # It has been cancelled.
+        if rest or not (exchange.is_persistent and exchange.is_sent):
+            self.close()
+        else:
+            # A slow client may have paused it with the last piece.
+            self.transport.resumeProducing()
+            self._idle_since_s = self._clock.seconds()
+            self._idle_timeout.start(_IDLE_TIMEOUT_S)
+            self._on_idle(self)
+        exchange.response.is_whole.callback(True)
+
+    def _cancel(self, _: Deferred[Any]) -> None:
+        self._exchange = None
+        self.close()
+
+
+class FrontendConnections:
+    """Pool of connections to the frontends.
+
+    A frontend that uses HTTPS has to present the certificate of a frontend of this cluster.
+    """
+
+    def __init__(self, environment: Environment) -> None:
+        self._environment = environment
+        # By frontend, in the order in which they became idle.
+        self._idle: dict[tuple[object, ...], list[FrontendConnection]] = {}
+        self._is_closed = False
+
+    async def connect(self, frontend: NodeInfo, *, can_repeat: bool) -> FrontendConnection:
+        """Return a connection for one request. Fails as the endpoint does, or with ConfigurationError.
+
+        The frontend may close an idle connection just when a request is sent. So a request that cannot be
+        repeated gets one only if it `is_kept_open`.
+        """
+        key = frontend.id, frontend.incarnation, frontend.host, frontend.port
+        idle = self._idle.get(key)
+        if idle and idle[-1].is_open and (can_repeat or idle[-1].is_kept_open):
+            return idle.pop()
+        clock = self._environment.reactor
+        factory = Factory.forProtocol(
+            lambda: FrontendConnection(clock, lambda each: self._keep(key, each))
+        )
+        factory.noisy = False
+        connecting: Deferred[Any] = self._endpoint(frontend).connect(factory)
+        connection: FrontendConnection = await cancellable(connecting)
+        connection.lost.addCallback(lambda _: self._forget(key, connection))
+        return connection
+
+    async def close(self) -> None:
+        """Close the idle connections, and the others when they become idle."""
+        self._is_closed = True
+        idle = [each for connections in self._idle.values() for each in connections]
+        for connection in idle:
+            connection.close()
+        await DeferredList([each.lost for each in idle])
+
+    def _keep(self, key: tuple[object, ...], connection: FrontendConnection) -> None:
+        if self._is_closed:
+            connection.close()
+            return
+        idle = self._idle.setdefault(key, [])
+        idle.append(connection)
+        if len(idle) > _MAX_IDLE_CONNECTIONS:
+            idle.pop(0).close()
+
+    def _forget(self, key: tuple[object, ...], connection: FrontendConnection) -> None:
+        idle = self._idle.get(key, [])
+        if connection in idle:
+            idle.remove(connection)
+        if not idle:
+            self._idle.pop(key, None)
+
+    def _endpoint(self, frontend: NodeInfo) -> IStreamClientEndpoint:
+        environment = self._environment
+        endpoint = client_endpoint(
+            environment.reactor, frontend.host, frontend.port, CONNECT_TIMEOUT_S
+        )
+        if frontend.scheme != "https":
+            return endpoint
+        if environment.credentials is None:
+            raise ConfigurationError(
+                f"{frontend.id} uses HTTPS; set tls_dir in [cluster] so that its certificate can be verified"
+            )
+        return TlsEndpoint(
+            environment.reactor, environment.credentials, ("http",), endpoint, any_version=True
+        )
