@@ -8,11 +8,12 @@ server share a connection, so that notifications do not wait behind large replie
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Final
 
 from attrs import define, field
-from twisted.internet.defer import CancelledError, Deferred
+from twisted.internet.defer import CancelledError, Deferred, gatherResults
 from twisted.internet.defer import TimeoutError as DeferredTimeout
+from twisted.internet.task import LoopingCall, deferLater
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
@@ -26,8 +27,9 @@ from penncloud.store.wire.requests import encode_request
 
 REQUEST_TIMEOUT_S: Final = 5.0
 RETRY_S: Final = 0.2
-# WATCH is repeated at this interval, to notice servers that no longer respond.
+# One WATCH for each tablet is repeated at this interval, to notice servers that no longer respond.
 RENEW_S: Final = 10.0
+_NOT_WATCHED: Final = (Disconnected, RpcBusy, Unavailable, DeferredTimeout)
 
 
 @define(eq=False)
@@ -57,8 +59,8 @@ class _WatchedRow:
     subscriptions: list[_Subscription]
     address: str = ""
     task: Deferred[None] = field(factory=Deferred)
-    # The timer of the next WATCH, while the task waits for it.
-    timer: Any = None
+    # The task waits for this while the watch is established.
+    lost: Deferred[None] = field(factory=Deferred)
 
 
 class Watches:
@@ -72,6 +74,8 @@ class Watches:
         self._locator = locator
         self._rows: dict[bytes, _WatchedRow] = {}
         self._connections: dict[str, ServerConnection] = {}
+        self._renewal = LoopingCall(self._renew)
+        self._renewal.clock = self._reactor
 
     def watch(self, row: bytes, callback: Callable[[int], None]) -> _Subscription:
         subscription = _Subscription(self, row, callback)
@@ -80,6 +84,8 @@ class Watches:
             watched = self._rows[row] = _WatchedRow(row, [subscription])
             watched.task = Deferred.fromCoroutine(self._maintain(watched))
             watched.task.addErrback(self._task_failed, row)
+            if not self._renewal.running:
+                self._renewal.start(RENEW_S, now=False)
         else:
             watched.subscriptions.append(subscription)
             # The first call is made when a watch is established, but this row already has one.
@@ -95,6 +101,8 @@ class Watches:
         if watched.subscriptions:
             return
         del self._rows[watched.row]
+        if not self._rows:
+            self._renewal.stop()
         watched.task.cancel()
         connection = self._connections.get(watched.address)
         if connection is not None and connection.is_connected:
@@ -102,6 +110,8 @@ class Watches:
             reply.addErrback(lambda failure: failure.trap(Disconnected, RpcBusy) and None)
 
     def stop(self) -> None:
+        if self._renewal.running:
+            self._renewal.stop()
         rows, self._rows = self._rows, {}
         for watched in rows.values():
             watched.task.cancel()
@@ -117,15 +127,41 @@ class Watches:
             try:
                 address = await self._locator.primary(watched.row)
                 version = await self._send_watch(address, watched.row)
-            except (Disconnected, RpcBusy, Unavailable, DeferredTimeout):
-                watched.address = ""
+            except _NOT_WATCHED:
                 self._locator.invalidate()
-                await self._pause(watched, self._retry_s())
-                continue
-            if watched.address != address:
-                watched.address = address
+            else:
+                watched.address, watched.lost = address, Deferred()
                 self._notify(watched.row, version)
-            await self._pause(watched, RENEW_S)
+                await watched.lost
+            await deferLater(self._reactor, self._retry_s())
+
+    def _renew(self) -> None:
+        renewing = Deferred.fromCoroutine(self._renew_tablets())
+        renewing.addErrback(lambda failure: self.log.failure("cannot renew watches", failure))
+
+    async def _renew_tablets(self) -> None:
+        """Check for each tablet that its server still sends notifications."""
+        if not any(watched.address for watched in self._rows.values()):
+            return
+        tablet_map = await self._locator.map()
+        by_tablet: dict[int, list[_WatchedRow]] = {}
+        for watched in self._rows.values():
+            tablet = tablet_map.find(watched.row)
+            if tablet is None or tablet.primary != watched.address:
+                self._restart(watched)
+            elif watched.address:
+                by_tablet.setdefault(tablet.id, []).append(watched)
+        checks = [Deferred.fromCoroutine(self._renew_one(rows)) for rows in by_tablet.values()]
+        await gatherResults(checks, consumeErrors=True)
+
+    async def _renew_one(self, rows: list[_WatchedRow]) -> None:
+        # Not always the same one: the map may be from before a split.
+        chosen = self._environment.random.choice(rows)
+        try:
+            await self._send_watch(chosen.address, chosen.row)
+        except _NOT_WATCHED:
+            for watched in rows:
+                self._restart(watched)
 
     async def _send_watch(self, address: str, row: bytes) -> int:
         """Watch the row at this server and return the current version."""
@@ -145,16 +181,6 @@ class Watches:
             raise Unavailable(f"{address} does not accept the watch: {reply}")
         return reply.version
 
-    async def _pause(self, watched: _WatchedRow, seconds: float) -> None:
-        due: Deferred[None] = Deferred()
-        watched.timer = self._reactor.callLater(seconds, due.callback, None)
-        try:
-            await due
-        finally:
-            if watched.timer.active():
-                watched.timer.cancel()
-            watched.timer = None
-
     def _retry_s(self) -> float:
         """Return a random pause, so that clients do not reconnect at the same time."""
         return self._environment.random.uniform(RETRY_S / 2, RETRY_S)
@@ -166,10 +192,10 @@ class Watches:
 
     def _restart(self, watched: _WatchedRow) -> None:
         """Establish the watch again soon, because its server no longer sends notifications."""
-        watched.address = ""
-        self._locator.invalidate()
-        if watched.timer is not None:
-            watched.timer.reset(self._retry_s())
+        if watched.address and not watched.lost.called:
+            watched.address = ""
+            self._locator.invalidate()
+            watched.lost.callback(None)
 
     def _changed(self, message: Changed) -> None:
         watched = self._rows.get(message.row)
