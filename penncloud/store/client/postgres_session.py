@@ -4,6 +4,7 @@ Rows are distributed by their hash among `SHARDS` shards, which correspond to th
 The first connection creates these tables:
 
     shards     id, version: the number of mutations of the shard's rows
+    changes    shard, version, marks: the `row_mark` of each of the last mutations up to this version
     cells      shard, row, col, version, value
     sessions   name, seq, version, sums: the last mutation of each client session, and its result
 
@@ -53,6 +54,9 @@ from penncloud.store.wire.messages import (
 )
 
 SHARDS: Final = 256
+# The table `changes` has the marks of so many mutations of each shard, the latest first.
+MARKED_MUTATIONS: Final = 32
+MARK_BYTES: Final = 4
 # Connect to the primary only. A host that does not answer is given up after some seconds.
 _CONNECTION_OPTIONS: Final[Mapping[str, Any]] = {
     "target_session_attrs": "read-write",
@@ -75,14 +79,28 @@ _SCHEMA: Final = (
     " version bigint not null, sums bigint[] not null, used timestamptz not null default now())",
     f"insert into shards select id, 0 from generate_series(0, {SHARDS - 1}) as id"
     " on conflict do nothing",
+    "create table if not exists changes (shard int primary key, version bigint not null,"
+    " marks bytea not null)",
+    "insert into changes select id, 0, '' from shards on conflict do nothing",
 )
 _CLEANUP: Final = "delete from sessions where used < now() - interval '7 days'"
+# Databases of release 0.3 lack this table.
+_FIND_CHANGES: Final = "select shard from changes limit 0"
 
 GET: Final = "select version, value from cells where shard = %s and row = %b and col = %b"
 _GET_CELLS: Final = (
     "select col, version, value from cells where shard = %s and row = %b and col = any(%b)"
 )
-_LOCK_SHARD: Final = "update shards set version = version + 1 where id = %s returning version"
+# Servers of release 0.3 write no marks. After such a gap, the earlier ones would have wrong positions.
+_NEXT_VERSION: Final = f"""
+with shard as (update shards set version = version + 1 where id = %(shard)s returning version),
+     marked as (
+         update changes set version = shard.version, marks = substr(
+             %(mark)b::bytea || case when changes.version = shard.version - 1 then marks else '' end,
+             1, {MARKED_MUTATIONS * MARK_BYTES})
+         from shard where changes.shard = %(shard)s returning 1
+     )"""
+_LOCK_SHARD: Final = f"{_NEXT_VERSION} select version from shard"
 _PUT_CELLS: Final = """
 insert into cells select %s, %b, col, %s, value from unnest(%b::bytea[], %b::bytea[]) as new (col, value)
 on conflict (shard, row, col) do update set version = excluded.version, value = excluded.value"""
@@ -94,10 +112,9 @@ on conflict (name) do update
 set seq = excluded.seq, version = excluded.version, sums = excluded.sums, used = now()
 where sessions.seq < excluded.seq"""
 # Without a row in `session`, a repetition has already executed the mutation.
-_WRITE_VALUES: Final = """
-with shard as (update shards set version = version + 1 where id = %(shard)s returning version),
+_WRITE_VALUES: Final = f"""{_NEXT_VERSION},
      session as (
-         insert into sessions (name, seq, version, sums) select %(name)s, %(seq)s, version, '{}' from shard
+         insert into sessions (name, seq, version, sums) select %(name)s, %(seq)s, version, '{{}}' from shard
          on conflict (name) do update
          set seq = excluded.seq, version = excluded.version, sums = excluded.sums, used = now()
          where sessions.seq < excluded.seq
@@ -133,6 +150,11 @@ class Retry(PennCloudError):
 
 def shard_of(row: bytes) -> int:
     return row_hash(row) * SHARDS // HASH_SPACE
+
+
+def row_mark(row: bytes) -> bytes:
+    """Return the bytes by which a watch tells its row from the others of the shard."""
+    return row_hash(row).to_bytes(MARK_BYTES)
 
 
 class Session:
@@ -217,6 +239,7 @@ class Session:
                 _WRITE_VALUES,
                 {
                     "shard": shard_of(row),
+                    "mark": row_mark(row),
                     "row": row,
                     "cols": list(values),
                     "values": list(values.values()),
@@ -235,7 +258,7 @@ class Session:
         columns = _columns_to_read(mutation)
         with connection.pipeline() as pipeline:
             begin(connection)
-            locked = connection.execute(_LOCK_SHARD, (shard,))
+            locked = connection.execute(_LOCK_SHARD, {"shard": shard, "mark": row_mark(row)})
             earlier = cells = None
             if is_repeated:
                 earlier = connection.execute(_GET_RESULT, (self._name, self._seq))
@@ -293,6 +316,7 @@ def open_connection(url: str) -> Connection:
         _configure(connection)
         try:
             connection.execute(_CLEANUP)
+            connection.execute(_FIND_CHANGES)
         except errors.UndefinedTable:
             _create_schema(connection)
     except BaseException:

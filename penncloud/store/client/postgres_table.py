@@ -19,10 +19,12 @@ from penncloud.rpc.backoff import Backoff
 from penncloud.store.client.mutations import MutationMethods
 from penncloud.store.client.postgres_session import (
     GET,
+    MARK_BYTES,
     SHARDS,
     Connection,
     Retry,
     Session,
+    row_mark,
     scan_cells,
     shard_of,
 )
@@ -49,6 +51,9 @@ CONNECTIONS: Final = 8
 DEFAULT_DEADLINE_S: Final = 15.0
 # Interval at which the versions of watched rows are read.
 WATCH_INTERVAL_S: Final = 0.25
+_CHANGES: Final = """
+select id, shards.version, case when changes.version = shards.version then marks else '' end
+from shards join changes on shard = id where id = any(%s)"""
 _FIRST_PAUSE_S: Final = 0.01
 _LONGEST_PAUSE_S: Final = 0.5
 # Requests that wait for a connection.
@@ -60,15 +65,21 @@ _log = Logger()
 
 @define(eq=False)
 class _Watch:
-    """A watched row. `seen` is the version of its shard that was reported last, or -1."""
+    """A watched row. `seen` is the version of its shard that was checked last, or -1."""
 
     _watches: dict[_Watch, None]
     shard: int
+    mark: bytes
     callback: Callable[[int], None]
     seen: int = -1
 
     def stop(self) -> None:
         self._watches.pop(self, None)
+
+    def may_have_changed(self, version: int, marks: bytes) -> bool:
+        """`marks` are those of the last mutations up to `version`, the latest first."""
+        size = (version - self.seen) * MARK_BYTES
+        return self.seen < 0 or not 0 <= size <= len(marks) or self.mark in marks[:size]
 
 
 class PostgresTable(ReadMethods, MutationMethods):
@@ -171,32 +182,33 @@ class PostgresTable(ReadMethods, MutationMethods):
         return expect_page(await self._read(read, deadline_s))
 
     def watch(self, row: bytes, callback: Callable[[int], None]) -> Subscription:
-        watch = _Watch(self._watches, shard_of(row), callback)
+        watch = _Watch(self._watches, shard_of(row), row_mark(row), callback)
         self._watches[watch] = None
         if not self._watching.running:
             self._watching.start(WATCH_INTERVAL_S)
         return watch
 
     async def _check_watches(self) -> None:
-        """Call the callbacks of the shards whose version has changed."""
+        """Call the callbacks of the rows that may have changed."""
         if not self._watches:
             self._watching.stop()
             return
         shards = list({watch.shard for watch in self._watches})
 
-        def read(connection: Connection) -> dict[int, int]:
-            query = "select id, version from shards where id = any(%s)"
-            return dict(connection.execute(query, (shards,)).fetchall())
+        def read(connection: Connection) -> dict[int, tuple[int, bytes]]:
+            found = connection.cursor(binary=True).execute(_CHANGES, (shards,)).fetchall()
+            return {shard: (version, marks) for shard, version, marks in found}
 
         try:
-            versions = await self._read(read, None)
+            changes = await self._read(read, None)
         except PennCloudError as error:
             _log.warn("cannot check watched rows: {error}", error=str(error))
             return
         for watch in list(self._watches):
-            version = versions.get(watch.shard, watch.seen)
-            if version != watch.seen and watch in self._watches:
-                watch.seen = version
+            version, marks = changes.get(watch.shard, (watch.seen, b""))
+            has_changed = version != watch.seen and watch.may_have_changed(version, marks)
+            watch.seen = version
+            if has_changed and watch in self._watches:
                 with _log.failuresHandled("a watch callback failed"):
                     watch.callback(version)
 

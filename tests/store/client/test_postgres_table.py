@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
+from itertools import count, islice
 from typing import Any
 from unittest.mock import MagicMock
 
@@ -64,6 +65,35 @@ class PostgresTableTests(WithDatabase, table_contract.TableContract):
             " where application_name = 'penncloud' and datname = current_database() and random() < 0.1"
         )
 
+    async def watch_one_shard(self):
+        """Watch three rows of a shard. Return them, and a queue of the rows that are reported from now on."""
+        rows = (b"row%d" % number for number in count())
+        rows = list(islice((row for row in rows if postgres_session.shard_of(row) == 7), 3))
+        reported = DeferredQueue()
+        for row in rows:
+            self.addCleanup(self.table.watch(row, lambda _, row=row: reported.put(row)).stop)
+        self.assertEqual([await reported.get() for _ in rows], rows)
+        return rows, reported
+
+    async def test_watch_ignores_other_rows_of_its_shard(self):
+        rows, reported = await self.watch_one_shard()
+        await self.table.put(rows[1], b"c", b"v")
+        await self.table.mutate(rows[2], COUNT)
+        self.assertEqual([await reported.get(), await reported.get()], rows[1:])
+
+    async def test_watch_notices_a_mutation_of_release_0_3(self):
+        rows, reported = await self.watch_one_shard()
+        await self.table.put(rows[2], b"c", b"v")
+        self.assertEqual(await reported.get(), rows[2])
+        self.administrator.execute("update shards set version = version + 1 where id = 7")
+        await self.table.put(rows[2], b"c", b"v")
+        self.assertEqual([await reported.get() for _ in rows], rows)
+
+    async def test_database_of_release_0_3_gets_the_table_of_changes(self):
+        await self.table.put(b"row", b"c", b"1")
+        self.administrator.execute("drop table changes")
+        self.assertEqual(await self.connect().put(b"row", b"c", b"2"), 2)
+
     async def test_failed_connection(self) -> None:
         """A mutation that cannot connect at first is executed, although the previous one has a result."""
         await self.table.put(b"row", b"c", b"1")
@@ -126,7 +156,8 @@ class PostgresTableTests(WithDatabase, table_contract.TableContract):
         late = psycopg.connect(self.url, autocommit=True)
         values = {"cols": [b"c"], "values": [b"1"], "name": "session", "seq": 1}
         shard = postgres_session.shard_of(b"row")
-        late.execute(postgres_session._WRITE_VALUES, {"shard": shard, "row": b"row", **values})
+        row = {"shard": shard, "row": b"row", "mark": postgres_session.row_mark(b"row")}
+        late.execute(postgres_session._WRITE_VALUES, row | values)
         late.close()
         session.close()
         cell = await self.table.get(b"row", b"c")
