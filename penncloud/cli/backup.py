@@ -20,7 +20,8 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.rpc.errors import RpcError
 from penncloud.services.backups.contents import ContentsMissing, describe_gaps, verify_backup
 from penncloud.services.backups.create import create_backup, get_cluster_id
-from penncloud.services.backups.repository import BackupDamaged, Manifest, NoSuchBackup, Repository
+from penncloud.services.backups.files import BackupDamaged
+from penncloud.services.backups.repository import Manifest, NoSuchBackup, Repository
 from penncloud.services.backups.restore import (
     Target,
     check_data_version,

@@ -331,7 +331,7 @@ class BucketTests(TestCase):
 
     async def test_damaged_files_of_the_previous_backup_are_not_used(self) -> None:
         await self.cloud.upload("file", b"x" * 5000)
-        for pattern in ("packs/{}.pack", "backups/{}/*.cells"):
+        for pattern in ("packs/{}.pack", "layers/{}.*"):
             previous = await self.save()
             for name in {previous.name, *previous.packs}:
                 for path in self.repository.root.glob(pattern.format(name)):

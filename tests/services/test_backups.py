@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import errno
 import os
 import random
 from collections.abc import AsyncIterator, Sequence
@@ -16,12 +15,14 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked
 from penncloud.services.backups.create import create_backup, get_cluster_id
+from penncloud.services.backups.files import BackupDamaged, encode_frame
+from penncloud.services.backups.layers import MAX_LAYERS, MAX_OUTDATED, SavedCell
 from penncloud.services.backups.repository import (
     MIN_PACKED_BYTES,
-    BackupDamaged,
     Manifest,
     NoSuchBackup,
     Repository,
+    SavedTablet,
 )
 from penncloud.services.backups.restore import (
     NotEmpty,
@@ -43,10 +44,6 @@ from tests.harness.memory_table import MemoryTable
 from tests.web.frontend import environment_for
 
 VALUES = [b"", b"small", b"x" * (MIN_PACKED_BYTES - 1), b"y" * MIN_PACKED_BYTES, b"z" * 100_000]
-
-
-def _no_link(source: Path, target: Path) -> None:
-    raise OSError(errno.EPERM, "no links on this disk")
 
 
 class MemorySnapshot:
@@ -166,7 +163,7 @@ class CreateTests(BackupTestCase):
         repository = Repository(Path(self.mktemp()))
         repository.open_to_write()
         self.addCleanup(repository.close)
-        for name in ("backups", "packs"):
+        for name in ("backups", "layers", "packs"):
             self.assertEqual((repository.root / name).stat().st_mode & 0o777, 0o700)
 
     def test_second_backup_reads_only_new_values(self) -> None:
@@ -183,7 +180,7 @@ class CreateTests(BackupTestCase):
             self.assertEqual(self.repository.verify(manifest).cells, manifest.cells)
 
     def test_unchanged_tablets_are_not_read(self) -> None:
-        """Unchanged tablets are reused even without hard links, and outlive the previous backup."""
+        """Unchanged tablets are reused, and outlive the previous backup."""
         self.fill()
         before = MemorySnapshot(self.table, 3)
         first = self.save(before)
@@ -191,14 +188,12 @@ class CreateTests(BackupTestCase):
             b"new%d" % n for n in range(99) if row_hash(b"new%d" % n) >= before.tablets[2].lo
         )
         self.put(row, b"c", b"n" * MIN_PACKED_BYTES)
-        for link in (os.link, _no_link):
-            self.patch(os, "link", link)
-            snapshot = MemorySnapshot(self.table, 3)
-            snapshot.tablets[:2] = before.tablets[:2]
-            snapshot.lost = {1, 2}
-            second = self.save(snapshot)
-            self.assertEqual(second.cells, first.cells + 1)
-            self.assertEqual(self.repository.verify(second).hex(), second.digest)
+        snapshot = MemorySnapshot(self.table, 3)
+        snapshot.tablets[:2] = before.tablets[:2]
+        snapshot.lost = {1, 2}
+        second = self.save(snapshot)
+        self.assertEqual(second.cells, first.cells + 1)
+        self.assertEqual(self.repository.verify(second).hex(), second.digest)
         # Versions of different epochs cannot be compared.
         epochs = [evolve(tablet, epoch=2) for tablet in snapshot.tablets]
         snapshot.tablets = epochs
@@ -236,7 +231,7 @@ class CreateTests(BackupTestCase):
         self.assertEqual(self.repository.names(), [second.name])
         self.repository.verify(second)
         self.repository.remove(second.name)
-        self.assertEqual(list((self.repository.root / "packs").iterdir()), [])
+        self.assertEqual(list(self.repository.root.glob("*/*")), [])
         with self.assertRaises(NoSuchBackup):
             self.repository.latest()
 
@@ -249,22 +244,141 @@ class CreateTests(BackupTestCase):
         )
         self.failureResultOf(Deferred.fromCoroutine(work), SnapshotLost)
         self.assertEqual(self.repository.names(), [])
-        self.assertEqual(list((self.repository.root / "packs").iterdir()), [])
+        self.assertEqual(list(self.repository.root.glob("*/*")), [])
 
     def test_incomplete_backup_is_removed(self) -> None:
         self.fill()
         kept = self.save()
         incomplete = self.repository.create("20990101T000000Z")
-        incomplete.start_tablet(1)
+        incomplete.start_tablet(SavedTablet(1, 0, HASH_SPACE, 1, 1))
+        incomplete.add(SavedCell(b"r", b"c", 1, 0))
+        layer = incomplete.finish_tablet()
         incomplete.pack(b"v" * MIN_PACKED_BYTES)
         self.assertEqual(self.repository.names(), [kept.name])
         self.repository.remove_incomplete()
         self.assertEqual(len(list((self.repository.root / "packs").iterdir())), 1)
+        self.assertEqual(list(self.repository.root.glob(f"layers/{layer}*")), [])
 
     def test_cluster_id_is_stable_and_not_part_of_backups(self) -> None:
         name = self.run_now(get_cluster_id(self.table, self.environment))
         self.assertEqual(self.run_now(get_cluster_id(self.table, self.environment)), name)
         self.assertEqual(self.save().cells, 0)
+
+
+class ChangeTests(BackupTestCase):
+    """Later backups store only the cells that have changed."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.patch(os, "fsync", lambda _: None)
+
+    def write(self, numbers) -> None:
+        for number in numbers:
+            value = self.environment.entropy(200)
+            self.put(b"row%d" % (number % 20), b"%d" % number, value)
+
+    def saved(self, manifest: Manifest) -> dict[tuple[bytes, bytes], bytes]:
+        self.repository.verify(manifest)
+        cells = self.repository.all_cells(manifest.name, manifest.tablets)
+        return {(cell.row, cell.col): self.repository.value(cell) for cell in cells}
+
+    def save_one_tablet(self) -> Manifest:
+        return self.save(MemorySnapshot(self.table, 1))
+
+    def keep_only(self, kept: Manifest) -> list[int]:
+        """Remove the other backups, and return the sizes of the layers."""
+        for name in set(self.repository.names()) - {kept.name}:
+            self.repository.remove(name)
+        self.assertEqual(self.saved(kept), self.contents(self.table))
+        return [path.stat().st_size for path in self.repository.root.glob("layers/*")]
+
+    def test_size_depends_only_on_the_changes(self) -> None:
+        for count in (200, 2000):
+            self.write(range(count))
+            self.save()
+            self.write(range(10))
+            self.run_now(self.table.delete(b"row0", b"20"))
+            second = self.save()
+            self.assertLess(second.new_bytes, 2800)
+            self.assertEqual(self.saved(second), self.contents(self.table))
+
+    def test_new_epoch_or_split_needs_no_space(self) -> None:
+        self.write(range(100))
+        self.save_one_tablet()
+        for count in (1, 2):
+            snapshot = MemorySnapshot(self.table, count)
+            snapshot.tablets = [evolve(t, id=t.id + 5 * count, epoch=2) for t in snapshot.tablets]
+            later = self.save(snapshot)
+            self.assertEqual((later.new_bytes, later.cells), (0, 100))
+        self.keep_only(later)
+
+    def test_other_value_with_the_same_version_is_stored(self) -> None:
+        """That happens if a PostgreSQL database has been restored."""
+        self.put(b"r", b"c", b"one")
+        self.save_one_tablet()
+        self.table = MemoryTable()
+        self.put(b"r", b"c", b"two")
+        snapshot = MemorySnapshot(self.table, 1)
+        snapshot.tablets = [evolve(snapshot.tablets[0], epoch=2)]
+        self.assertEqual(self.saved(self.save(snapshot)), {(b"r", b"c"): b"two"})
+
+    def test_each_backup_keeps_its_contents_while_others_are_removed(self) -> None:
+        chance, expected = random.Random(5), {}
+        for step in range(15):
+            self.write(chance.sample(range(40), 6))
+            for number in chance.sample(range(40), 6):
+                self.run_now(self.table.delete(b"row%d" % (number % 20), b"%d" % number))
+            made = self.save(MemorySnapshot(self.table, 2 ** (step // 5)))
+            expected[made.name] = self.contents(self.table)
+            if step % 2:
+                removed = chance.choice(sorted(expected))
+                self.repository.remove(removed)
+                del expected[removed]
+        for name, contents in expected.items():
+            self.assertEqual(self.saved(self.repository.manifest(name)), contents)
+
+    def test_small_layers_are_merged_without_the_large_one(self) -> None:
+        self.write(range(100))
+        first = self.save_one_tablet()
+        for number in range(MAX_LAYERS):
+            self.write([100 + number])
+            latest = self.save_one_tablet()
+            self.assertLess(latest.new_bytes, first.new_bytes / 2)
+        self.assertEqual(len(self.keep_only(latest)), 2)
+
+    def test_space_of_overwritten_cells_is_freed(self) -> None:
+        for _ in range(10):
+            self.write(range(20))
+            latest = self.save_one_tablet()
+        self.assertLessEqual(len(self.keep_only(latest)), MAX_OUTDATED + 2)
+
+    def test_layers_below_a_damaged_one_are_kept(self) -> None:
+        self.write(range(20))
+        first = self.save_one_tablet()
+        self.write([20])
+        second = self.save_one_tablet()
+        [path] = self.repository.root.glob(f"layers/{second.name}*")
+        whole = path.read_bytes()
+        path.write_bytes(b"")
+        self.repository.remove(first.name)
+        path.write_bytes(whole)
+        self.assertEqual(self.saved(second), self.contents(self.table))
+
+    def test_backup_after_one_without_layers(self) -> None:
+        """Up to version 0.3, each backup had a file with all cells of each tablet."""
+        self.fill()
+        old = self.save_one_tablet()
+        directory = self.repository.root / "backups" / old.name
+        cells = list(self.repository.all_cells(old.name, old.tablets))
+        (directory / "1.cells").write_bytes(encode_frame(cells))
+        fields = msgspec.to_builtins(old)
+        del fields["tablets"][0]["layer"]
+        (directory / "manifest.json").write_bytes(msgspec.json.encode(fields))
+        self.repository.remove_incomplete()
+        self.assertEqual(self.saved(self.repository.latest()), self.contents(self.table))
+        snapshot = MemorySnapshot(self.table, 1)
+        self.keep_only(self.save(snapshot))
+        self.assertEqual(snapshot.values_read, 0)
 
 
 class RepositoryTests(BackupTestCase):
@@ -298,7 +412,7 @@ class RepositoryTests(BackupTestCase):
         self.fill()
         made = self.save()
         root = self.repository.root
-        files = [*root.glob("packs/*"), *root.glob("backups/*/*.cells")]
+        files = [*root.glob("packs/*"), *root.glob("layers/*")]
         self.assertGreater(len(files), 2)
         for path in files:
             whole = path.read_bytes()

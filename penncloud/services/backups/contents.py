@@ -4,20 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.backups.repository import Manifest, Repository, SavedCell
+from penncloud.services.backups.layers import CellName, SavedCell
+from penncloud.services.backups.repository import Manifest, Repository
 from penncloud.services.base.blobs import BlobRef, chunk_cells
 from penncloud.services.base.references import decode_or_none
 from penncloud.services.cloud import DECLARATIONS
 from penncloud.store.table import BLOB_ROWS
 
 _MAX_LISTED: Final = 20
-
-CellName: TypeAlias = tuple[bytes, bytes]
 
 
 @frozen

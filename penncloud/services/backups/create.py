@@ -2,7 +2,8 @@
 
 Only new data are read from the cluster. Within one epoch of a tablet every mutation increases its version, so
 a tablet with the same epoch and version as in the previous backup has not changed. In other tablets, large
-values are read only if the version of their cell has changed.
+values are read only if the version of their cell has changed, and only changed cells are stored (see
+`layers`).
 
 A bucket has no snapshots, so a file or mail that is deleted during the backup can lack its content. Then the
 backup continues with a new snapshot, and reads only what has changed. If contents are deleted again, it has
@@ -18,24 +19,24 @@ from datetime import UTC, datetime
 from typing import Final
 
 from attrs import define, field
+from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
 from penncloud.services.backups.contents import (
-    CellName,
     ContentsMissing,
     Gap,
     describe_gaps,
     find_gaps,
 )
+from penncloud.services.backups.files import BackupDamaged
+from penncloud.services.backups.layers import CellName, SavedCell
 from penncloud.services.backups.repository import (
     MIN_PACKED_BYTES,
-    BackupDamaged,
     BackupWriter,
     Digest,
     Manifest,
     NoSuchBackup,
     Repository,
-    SavedCell,
     SavedTablet,
 )
 from penncloud.services.base.concurrency import gather, retry_on_conflict
@@ -143,6 +144,19 @@ def _find_previous(
     return manifest
 
 
+def _state(tablet: TabletSnapshot | SavedTablet) -> tuple[int, int, int, int, int]:
+    """Return what is equal only for tablets with the same cells."""
+    return tablet.id, tablet.lo, tablet.hi, tablet.epoch, tablet.version
+
+
+def _previous_layer(tablet: TabletSnapshot, before: Iterable[SavedTablet]) -> str:
+    """Return the top layer of the tablet in the previous backup, or of that from which it was split."""
+    # The tablet that stands for a bucket has the lowest id, and its range contains all others.
+    containing = [t for t in before if t.lo <= tablet.lo and tablet.hi <= t.hi]
+    found = max(containing, key=lambda t: (t.id == tablet.id, t.id), default=None)
+    return (found and found.layer) or ""
+
+
 @define
 class _Backup:
     """A backup that is being written."""
@@ -158,22 +172,21 @@ class _Backup:
 
     async def write(self, snapshot: Snapshot) -> dict[CellName, Gap]:
         """Write all tablets, and return the missing cells."""
-        self.tablets = [SavedTablet(t.id, t.lo, t.hi, t.epoch, t.version) for t in snapshot.tablets]
-        self.digest = Digest()
-        previous = self._previous
-        if previous is not None:
-            changed = [tablet for tablet in previous.tablets if tablet not in self.tablets]
-            for cell in self._repository.all_cells(previous.name, changed):
-                if cell.packed is not None:
-                    self._known.setdefault((cell.row, cell.col), cell)
-        report_every = math.ceil(len(self.tablets) / _MAX_REPORTS)
+        self.tablets, self.digest = [], Digest()
+        before = self._previous.tablets if self._previous else []
+        states = set(map(_state, snapshot.tablets))
+        unchanged = {_state(t): t for t in before if _state(t) in states and t.layer is not None}
+        for cell in self._previous_cells(t for t in before if _state(t) not in unchanged):
+            if cell.packed is not None:
+                self._known.setdefault((cell.row, cell.col), cell)
+        report_every = math.ceil(len(snapshot.tablets) / _MAX_REPORTS)
         for number, tablet in enumerate(snapshot.tablets, 1):
-            if previous is not None and self.tablets[number - 1] in previous.tablets:
-                self._link_tablet(previous.name, tablet.id)
+            if _state(tablet) in unchanged:
+                self._keep_tablet(unchanged[_state(tablet)])
             else:
-                await self._add_tablet(snapshot, tablet)
+                await self._add_tablet(snapshot, tablet, _previous_layer(tablet, before))
             if number % report_every == 0:
-                total, cells = len(self.tablets), self.digest.cells
+                total, cells = len(snapshot.tablets), self.digest.cells
                 self._report(f"tablet {number} of {total}: {cells:,} cells so far")
         return find_gaps(self._cells, self._repository.value)
 
@@ -199,21 +212,27 @@ class _Backup:
     def _cells(self) -> Iterator[SavedCell]:
         return self._repository.all_cells(self._writer.name, self.tablets)
 
+    def _previous_cells(self, tablets: Iterable[SavedTablet]) -> Iterable[SavedCell]:
+        previous = self._previous
+        return self._repository.all_cells(previous.name, tablets) if previous else ()
+
     def _add_deleted_chunks(self, cells: Iterable[SavedCell]) -> None:
-        self.tablets.append(_DELETED_CHUNKS)
-        self._writer.start_tablet(_DELETED_CHUNKS.id)
+        self._writer.start_tablet(_DELETED_CHUNKS)
         for cell in cells:
             self._add(cell)
-        self._writer.finish_tablet()
+        self.tablets.append(replace(_DELETED_CHUNKS, layer=self._writer.finish_tablet()))
 
-    def _link_tablet(self, previous: str, tablet: int) -> None:
-        for saved in self._repository.cells(previous, tablet):
+    def _keep_tablet(self, tablet: SavedTablet) -> None:
+        for saved in self._previous_cells([tablet]):
             self._writer.use_pack_of(saved)
             self.digest.add_saved(saved)
-        self._writer.link_tablet(previous, tablet)
+        self.tablets.append(tablet)
 
-    async def _add_tablet(self, snapshot: Snapshot, tablet: TabletSnapshot) -> None:
-        self._writer.start_tablet(tablet.id)
+    async def _add_tablet(
+        self, snapshot: Snapshot, tablet: TabletSnapshot, previous_layer: str
+    ) -> None:
+        saved = SavedTablet(*_state(tablet))
+        self._writer.start_tablet(saved, previous_layer)
         async for page in snapshot.cells(tablet, MIN_PACKED_BYTES):
             unread: list[SnapshotCell] = []
             for cell in filter(is_saved, page):
@@ -228,7 +247,7 @@ class _Backup:
                 await self._read_and_add(
                     snapshot, tablet, unread[start : start + _CONCURRENT_READS]
                 )
-        self._writer.finish_tablet()
+        self.tablets.append(replace(saved, layer=self._writer.finish_tablet()))
 
     async def _read_and_add(
         self, snapshot: Snapshot, tablet: TabletSnapshot, cells: Sequence[SnapshotCell]

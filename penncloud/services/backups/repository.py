@@ -2,17 +2,15 @@
 
     FORMAT                     "penncloud backup 1"
     LOCK                       held while the directory is written to
-    backups/NAME/ID.cells      the cells of one tablet, in frames
     backups/NAME/manifest.json written last; a backup without it is incomplete
+    layers/NAME.ID.cells       the cells of tablet ID that backup NAME has added, see `layers`
     packs/NAME.pack            values of at least `MIN_PACKED_BYTES` that backup NAME has added
+    backups/NAME/ID.cells      instead of layers in backups of 0.3 and before: all cells of tablet ID
 
-A frame consists of the length and the CRC-32C of its payload (4 bytes each, big-endian) and the payload, a
-zstd-compressed msgpack list of up to `_FRAME_CELLS` `SavedCell`. A value in a pack is preceded by its CRC-32C
-(4 bytes).
+A value in a pack is preceded by its CRC-32C (4 bytes).
 
-Backups share data: a cell that has not changed refers to the value in an older pack, and the cells of a
-tablet that has not changed are a hard link to the file of the previous backup. Nevertheless each backup can
-be restored, verified and removed without the others. A pack is deleted when no backup refers to it.
+Backups share layers and packs. Nevertheless each backup can be restored, verified and removed without the
+others. A layer or pack is deleted when no backup refers to it.
 
 All other files are synced before the manifest is written.
 """
@@ -21,63 +19,55 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import os
 import shutil
 from collections.abc import Iterable, Iterator
+from itertools import chain
 from pathlib import Path
 from typing import BinaryIO, Final
 
-import google_crc32c
 import msgspec
-import zstandard
 
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
+from penncloud.services.backups.files import (
+    BackupDamaged,
+    checksum,
+    read_frames,
+    sync_and_close,
+    sync_directory,
+    write_atomically,
+)
+from penncloud.services.backups.layers import (
+    LayerWriter,
+    PackedValue,
+    SavedCell,
+    current_cells,
+    find_layers,
+    layer_path,
+)
 
 # Smaller values are stored with their cells.
 MIN_PACKED_BYTES: Final = 4096
 _FORMAT: Final = "penncloud backup 1\n"
-_FRAME_CELLS: Final = 1000
-_MAX_FRAME_BYTES: Final = 64 * 1024 * 1024
-_FRAME_HEADER_BYTES: Final = 8
 _CHECKSUM_BYTES: Final = 4
-
-
-class BackupDamaged(PennCloudError):
-    """A file of the backup is missing or damaged. The message names it."""
 
 
 class NoSuchBackup(PennCloudError):
     """The directory does not contain this backup, or no backup at all."""
 
 
-class PackedValue(msgspec.Struct, array_like=True, frozen=True):
-    """Location of a value: the name of the pack and the offset of the checksum."""
-
-    pack: str
-    offset: int
-
-
-class SavedCell(msgspec.Struct, array_like=True, frozen=True):
-    """A cell with either `value` or `packed`. `value_hash` is the SHA-256 of a packed value."""
-
-    row: bytes
-    col: bytes
-    version: int
-    size: int
-    value: bytes = b""
-    packed: PackedValue | None = None
-    value_hash: bytes = b""
-
-
 class SavedTablet(msgspec.Struct, frozen=True):
-    """A tablet at the time of the backup. `version` is the version of its latest mutation."""
+    """A tablet at the time of the backup. `version` is the version of its latest mutation.
+
+    `layer` is the name of its top layer, "" if it has no cells, and None in backups of 0.3 and before.
+    """
 
     id: int
     lo: int
     hi: int
     epoch: int
     version: int
+    layer: str | None = None
 
 
 class Manifest(msgspec.Struct, frozen=True):
@@ -149,10 +139,10 @@ class Repository:
             )
         self._lock = DirectoryLock(str(self.root))
         try:
-            (self.root / "backups").mkdir(mode=0o700, exist_ok=True)
-            (self.root / "packs").mkdir(mode=0o700, exist_ok=True)
+            for name in ("backups", "layers", "packs"):
+                (self.root / name).mkdir(mode=0o700, exist_ok=True)
             if not (self.root / "FORMAT").exists():
-                _write_atomically(self.root / "FORMAT", _FORMAT.encode())
+                write_atomically(self.root / "FORMAT", _FORMAT.encode())
         except OSError as error:
             raise ConfigurationError(f"{self.root}: not writable: {error.strerror}") from error
         self.remove_incomplete()
@@ -172,16 +162,34 @@ class Repository:
             raise ConfigurationError(f"{self.root} does not contain PennCloud backups")
 
     def remove_incomplete(self) -> None:
-        """Delete incomplete backups, and packs that no backup uses."""
+        """Delete incomplete backups, and packs and layers that no backup uses."""
         used: set[str] = set()
+        top_layers: set[str] = set()
         for path in (self.root / "backups").iterdir():
             if (path / "manifest.json").exists():
-                used.update(self.manifest(path.name).packs)
+                manifest = self.manifest(path.name)
+                used.update(manifest.packs)
+                top_layers.update(tablet.layer for tablet in manifest.tablets if tablet.layer)
             else:
                 shutil.rmtree(path)
         for pack in (self.root / "packs").iterdir():
             if pack.stem not in used:
                 pack.unlink()
+        self._remove_unused_layers(top_layers)
+
+    def _remove_unused_layers(self, top_layers: Iterable[str]) -> None:
+        directory = self.root / "layers"
+        unused = set(directory.iterdir())
+        try:
+            for top in top_layers:
+                for layer in find_layers(directory, top):
+                    if layer.path not in unused:
+                        break  # It has been reached from another top layer.
+                    unused.remove(layer.path)
+        except BackupDamaged:
+            return  # The damaged backup may need any layer, once its file has been repaired.
+        for path in unused:
+            path.unlink()
 
     def remove(self, name: str) -> None:
         """Delete a backup. Call `open_to_write` before. Raises NoSuchBackup."""
@@ -217,32 +225,18 @@ class Repository:
         except msgspec.MsgspecError as error:
             raise BackupDamaged(f"{path}: {error}") from error
 
-    def cells(self, name: str, tablet: int) -> Iterator[SavedCell]:
-        """Yield the cells of a tablet. Raises BackupDamaged."""
-        path = self._path(name) / f"{tablet}.cells"
-        decoder = msgspec.msgpack.Decoder(list[SavedCell])
-        decompressor = zstandard.ZstdDecompressor()
-        try:
-            with path.open("rb") as file:
-                while header := file.read(_FRAME_HEADER_BYTES):
-                    size = int.from_bytes(header[:4], "big")
-                    payload = file.read(size) if size <= _MAX_FRAME_BYTES else b""
-                    if len(header) < _FRAME_HEADER_BYTES or len(payload) != size:
-                        raise BackupDamaged(f"{path}: incomplete frame")
-                    if google_crc32c.value(payload) != int.from_bytes(header[4:], "big"):
-                        raise BackupDamaged(f"{path}: wrong checksum")
-                    yield from decoder.decode(
-                        decompressor.decompress(payload, max_output_size=_MAX_FRAME_BYTES)
-                    )
-        except OSError as error:
-            raise BackupDamaged(f"{path}: {error.strerror}") from error
-        except (zstandard.ZstdError, msgspec.MsgspecError) as error:
-            raise BackupDamaged(f"{path}: {error}") from error
+    def cells(self, name: str, tablet: SavedTablet) -> Iterator[SavedCell]:
+        """Yield the cells of a tablet, in no particular order. Raises BackupDamaged."""
+        if tablet.layer is None:
+            frames = read_frames(self._path(name) / f"{tablet.id}.cells", list[SavedCell])
+            return chain.from_iterable(frames)
+        layers = list(find_layers(self.root / "layers", tablet.layer))
+        return current_cells(layers, tablet.lo, tablet.hi)
 
     def all_cells(self, name: str, tablets: Iterable[SavedTablet]) -> Iterator[SavedCell]:
         """Yield the cells of several tablets. Raises BackupDamaged."""
         for tablet in tablets:
-            yield from self.cells(name, tablet.id)
+            yield from self.cells(name, tablet)
 
     def value(self, cell: SavedCell) -> bytes:
         """Return the value of a cell. Raises BackupDamaged."""
@@ -252,10 +246,10 @@ class Repository:
         try:
             with path.open("rb") as file:
                 file.seek(cell.packed.offset)
-                checksum, value = file.read(_CHECKSUM_BYTES), file.read(cell.size)
+                stored, value = file.read(_CHECKSUM_BYTES), file.read(cell.size)
         except OSError as error:
             raise BackupDamaged(f"{path}: {error.strerror}") from error
-        if len(value) != cell.size or google_crc32c.value(value) != int.from_bytes(checksum, "big"):
+        if len(value) != cell.size or checksum(value) != stored:
             raise BackupDamaged(f"{path}: the value at offset {cell.packed.offset} is damaged")
         return value
 
@@ -303,123 +297,71 @@ class BackupWriter:
 
     def __init__(self, root: Path, path: Path) -> None:
         self.name = path.name
-        self.new_bytes = 0
+        self._packed_bytes = 0
         self._root = root
         self._path = path
         self._pack_path = root / "packs" / f"{path.name}.pack"
         self._pack: BinaryIO = self._pack_path.open("xb")
         self._used_packs: set[str] = set()
-        self._cells: BinaryIO | None = None
-        self._frame: list[SavedCell] = []
-        self._compressor = zstandard.ZstdCompressor(level=3)
+        # The last one is that of the current tablet.
+        self._layers: list[LayerWriter] = []
 
-    def start_tablet(self, tablet: int) -> None:
-        self._cells = (self._path / f"{tablet}.cells").open("xb")
+    def start_tablet(self, tablet: SavedTablet, previous_layer: str = "") -> None:
+        """Begin a tablet. Only its differences from `previous_layer` are stored. Raises BackupDamaged."""
+        directory = self._root / "layers"
+        path = layer_path(directory, f"{self.name}.{tablet.id}")
+        previous = list(find_layers(directory, previous_layer))
+        self._layers.append(LayerWriter(path, tablet.lo, tablet.hi, previous))
 
-    def finish_tablet(self) -> None:
-        assert self._cells is not None
-        self._write_frame()
-        _sync_and_close(self._cells)
-        self._cells = None
+    def finish_tablet(self) -> str:
+        """Return the top layer of the current tablet."""
+        top = self._layers[-1].finish()
         # From now on, the repository can read the values of the tablet.
         self._pack.flush()
+        return top
 
     def discard_tablets(self) -> None:
-        """Delete the finished tablets. Their packed values can be used by the next ones."""
-        for path in self._path.glob("*.cells"):
-            path.unlink()
+        """Delete the tablets. Their packed values can be used by the next ones."""
+        while self._layers:
+            self._layers.pop().delete()
         self._used_packs.clear()
 
     def add(self, cell: SavedCell) -> None:
         """Add a cell to the current tablet."""
-        self._frame.append(cell)
+        self._layers[-1].add(cell)
         self.use_pack_of(cell)
-        if len(self._frame) >= _FRAME_CELLS:
-            self._write_frame()
 
     def use_pack_of(self, cell: SavedCell) -> None:
         """Record that the backup needs the pack with the cell's value."""
         if cell.packed is not None:
             self._used_packs.add(cell.packed.pack)
 
-    def link_tablet(self, previous: str, tablet: int) -> None:
-        """Use the cells of a tablet from a previous backup. Copy them if the disk has no hard links."""
-        source = self._path.parent / previous / f"{tablet}.cells"
-        target = self._path / source.name
-        try:
-            os.link(source, target)
-        except OSError:
-            with source.open("rb") as old, target.open("xb") as new:
-                shutil.copyfileobj(old, new)
-                self.new_bytes += new.tell()
-                _sync(new)
-
     def pack(self, value: bytes) -> PackedValue:
         """Write a value to the pack of this backup and return its location."""
         location = PackedValue(self._path.name, self._pack.tell())
-        self._pack.write(_checksum(value) + value)
-        self.new_bytes += len(value)
+        self._pack.write(checksum(value) + value)
+        self._packed_bytes += len(value)
         return location
 
     def finish(self, manifest: Manifest) -> Manifest:
         """Complete the backup. Return its manifest with `packs` and `new_bytes` filled in."""
         is_pack_empty = not self._pack.tell()
-        _sync_and_close(self._pack)
+        sync_and_close(self._pack)
         if is_pack_empty:
             self._pack_path.unlink()
+        new_bytes = self._packed_bytes + sum(layer.written_bytes for layer in self._layers)
         manifest = msgspec.structs.replace(
-            manifest, packs=sorted(self._used_packs), new_bytes=self.new_bytes
+            manifest, packs=sorted(self._used_packs), new_bytes=new_bytes
         )
-        for directory in (self._root / "packs", self._path, self._root / "backups"):
-            _sync_directory(directory)
+        for name in ("packs", "layers", "backups"):
+            sync_directory(self._root / name)
         text = msgspec.json.format(msgspec.json.encode(manifest), indent=2)
-        _write_atomically(self._path / "manifest.json", text + b"\n")
+        write_atomically(self._path / "manifest.json", text + b"\n")
         return manifest
 
     def abort(self) -> None:
         """Delete the incomplete backup."""
-        for file in (self._pack, self._cells):
-            if file is not None:
-                file.close()
+        self.discard_tablets()
+        self._pack.close()
         self._pack_path.unlink(missing_ok=True)
         shutil.rmtree(self._path)
-
-    def _write_frame(self) -> None:
-        assert self._cells is not None
-        frame, self._frame = self._frame, []
-        if frame:
-            payload = self._compressor.compress(msgspec.msgpack.encode(frame))
-            self._cells.write(len(payload).to_bytes(4, "big") + _checksum(payload) + payload)
-            self.new_bytes += len(payload)
-
-
-def _checksum(data: bytes) -> bytes:
-    checksum: int = google_crc32c.value(data)
-    return checksum.to_bytes(4, "big")
-
-
-def _sync(file: BinaryIO) -> None:
-    file.flush()
-    os.fsync(file.fileno())
-
-
-def _sync_and_close(file: BinaryIO) -> None:
-    with file:
-        _sync(file)
-
-
-def _sync_directory(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
-
-
-def _write_atomically(path: Path, content: bytes) -> None:
-    temporary = path.with_name(path.name + ".new")
-    with temporary.open("wb") as file:
-        file.write(content)
-        _sync(file)
-    temporary.replace(path)
-    _sync_directory(path.parent)

@@ -85,7 +85,7 @@ async def restore_backup(
     owned: dict[bytes, Feature] = {}
     row = b""
     for saved in manifest.tablets:
-        for cell in repository.cells(manifest.name, saved.id):
+        for cell in repository.cells(manifest.name, saved):
             if cell.row != row:
                 row = cell.row
                 for feature in target.features:
@@ -116,7 +116,7 @@ def check_data_version(
     for saved in manifest.tablets:
         if not saved.lo <= row_hash(migrations.ROW) < saved.hi:
             continue
-        for cell in repository.cells(manifest.name, saved.id):
+        for cell in repository.cells(manifest.name, saved):
             if (cell.row, cell.col) == (migrations.ROW, migrations.COLUMN):
                 begun = migrations.decode_version(repository.value(cell)).begun
                 if begun > latest:

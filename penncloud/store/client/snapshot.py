@@ -36,8 +36,7 @@ from penncloud.store.server.backup_messages import (
     SnapshotsTaken,
     TakeSnapshots,
 )
-from penncloud.store.table import Unavailable, after
-from penncloud.store.wire.limits import MAX_SCAN_CELLS
+from penncloud.store.table import PAGE_CELLS, Unavailable, after
 
 HOLD_S: Final = 1.0
 MAX_ATTEMPTS: Final = 10
@@ -179,7 +178,7 @@ class ClusterSnapshot:
         """
         row, col = b"", b""
         while True:
-            call = ReadSnapshot(tablet.snapshot, tablet.id, row, col, MAX_SCAN_CELLS, max_value)
+            call = ReadSnapshot(tablet.snapshot, tablet.id, row, col, PAGE_CELLS, max_value)
             page = await self._read(tablet, call)
             yield page.cells
             if not page.more:
