@@ -148,11 +148,17 @@ class _Copy:
             await self._begin()
         elif state.value == _VISIBLE:
             return
-        marks = self._mark("")
-        while found := (await table.scan(row, marks, prefix_stop(marks), limit=1)).cells:
-            # Conflict: another server has made this step.
-            with suppress(Conflict):
-                await self._advance(found[0])
+        start = marks = self._mark("")
+        while True:
+            found = (await table.scan(row, start, prefix_stop(marks), limit=1)).cells
+            if not found and start == marks:
+                break
+            # A step can add marks anywhere. Starting anew each time would step over all deleted ones.
+            start = found[0].col if found else marks
+            if found:
+                # Conflict: another server has made this step.
+                with suppress(Conflict):
+                    await self._advance(found[0])
         await self._show()
 
     async def _begin(self) -> None:

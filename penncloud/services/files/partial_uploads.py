@@ -34,7 +34,7 @@ from attrs import define, evolve
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.blobs import CHUNK_BYTES, BlobRef, BlobWriter
-from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.files.entries import AlreadyStored, BadName, Destination, Entry, FilesError
 from penncloud.services.files.home import Home
 from penncloud.services.files.space import FILES
@@ -51,6 +51,7 @@ from penncloud.store.table import (
     PutCell,
     SubOperation,
     Table,
+    after,
     prefix_stop,
     scan_all,
 )
@@ -443,9 +444,7 @@ class PartialUploads:
     async def store_part(self, part: PartWriter, blob: BlobRef) -> None:
         upload_column = _upload_column(part.upload.id)
         column = _part_column(part.upload, part.number)
-        upload, existing = await gather(
-            self._table.get(self._row, each) for each in (upload_column, column)
-        )
+        upload, existing = await self._table.get_many(self._row, (upload_column, column))
         if upload is None or upload.version != part.upload.version:
             await self.find(part.upload.id)
             raise ContinuedElsewhere
@@ -567,13 +566,14 @@ class PartialUploads:
 
         Then delete the upload. If it has created a file, that is done some days later, because of `find`.
         """
-        prefix = _part_prefix(ended)
+        start = prefix = _part_prefix(ended)
         more = True
         while more:
             page = await self._table.scan(
-                self._row, prefix, prefix_stop(prefix), limit=_DELETED_AT_ONCE
+                self._row, start, prefix_stop(prefix), limit=_DELETED_AT_ONCE
             )
-            more = page.more
+            if more := page.more:
+                start = after(page.cells[-1].col)
             operations: list[SubOperation] = []
             for cell in page.cells:
                 operations += [IfVersion(cell.col, cell.version), DeleteCell(cell.col)]

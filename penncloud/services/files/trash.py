@@ -18,7 +18,7 @@ from typing import Final
 import msgspec
 from attrs import evolve, frozen
 
-from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.files.entries import (
     ROOT,
     Entry,
@@ -248,10 +248,7 @@ class Trash:
         """Permanently delete entries of the trash. Missing entries are ignored."""
         columns = [_column(trash_id) for trash_id in trash_ids]
         for start in range(0, len(columns), _DELETED_AT_ONCE):
-            cells = await gather(
-                self._table.get(self._row, column)
-                for column in columns[start : start + _DELETED_AT_ONCE]
-            )
+            cells = await self._table.get_many(self._row, columns[start : start + _DELETED_AT_ONCE])
             await self._delete([_decode(cell) for cell in cells if cell is not None])
 
     async def empty(self) -> None:

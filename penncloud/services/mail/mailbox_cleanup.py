@@ -28,6 +28,7 @@ from penncloud.services.mail.training import TRAINING
 from penncloud.store.table import (
     DeleteCell,
     PutCell,
+    after,
     prefix_stop,
 )
 
@@ -71,10 +72,9 @@ async def _delete_expired(mailbox: Mailbox, folder_id: str) -> None:
     """Delete the messages that were added to a folder too long ago."""
     row, prefix = mailbox.row, message_prefix(folder_id)
     cutoff = row.now() - EXPIRE_DAYS * 86400
+    start = prefix
     while True:
-        page = await row.table.scan(
-            row.key, prefix, prefix_stop(prefix), limit=ENTRIES_PER_MUTATION
-        )
+        page = await row.table.scan(row.key, start, prefix_stop(prefix), limit=ENTRIES_PER_MUTATION)
         expired = []
         for cell in page.cells:
             _, entry = decode_message(cell)
@@ -84,13 +84,15 @@ async def _delete_expired(mailbox: Mailbox, folder_id: str) -> None:
         await mailbox.delete(folder_id, expired)
         if len(expired) < ENTRIES_PER_MUTATION:
             return
+        start = after(page.cells[-1].col)
 
 
 async def _delete_old_changes(row: MailboxRow) -> None:
     cutoff = row.now() - _KEEP_CHANGES_S
+    position = CHANGE
     while True:
         page = await row.table.scan(
-            row.key, CHANGE, prefix_stop(CHANGE), limit=_CHANGES_PER_MUTATION
+            row.key, position, prefix_stop(CHANGE), limit=_CHANGES_PER_MUTATION
         )
         old = [
             cell
@@ -101,3 +103,4 @@ async def _delete_old_changes(row: MailboxRow) -> None:
             return
         start = PutCell(CHANGE_START, b"%d" % old[-1].version)
         await row.write([start, *(DeleteCell(cell.col) for cell in old)])
+        position = after(old[-1].col)
