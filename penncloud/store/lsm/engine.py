@@ -53,6 +53,7 @@ from penncloud.store.lsm.sizes import Estimate, estimate, has_foreign_rows, spli
 from penncloud.store.lsm.snapshot import Snapshot
 from penncloud.store.lsm.store import Store
 from penncloud.store.lsm.tablet import ScannedCell
+from penncloud.store.lsm.tombstones import TombstoneRemover
 from penncloud.store.lsm.transfer import CheckpointExport, CheckpointImport
 from penncloud.store.lsm.value_collector import ValueCollector
 from penncloud.store.lsm.values import with_values
@@ -80,6 +81,7 @@ class Engine:
         self._compactor = Compactor(self._store, merger, self._compacted)
         self._flusher = Flusher(self._store, self._appender, self._compactor)
         self._collector = ValueCollector(self._store, self._flusher.request)
+        self._remover = TombstoneRemover(self._store, self._flusher.request, self.compact)
         self._scrubber = Scrubber(self._store, self._flusher)
         self._idle_memory = IdleMemory(self._store, self._flusher)
         self._lifecycle = TabletLifecycle(
@@ -405,7 +407,10 @@ class Engine:
 
         Values can be truncated to `max_value` bytes.
         """
-        return self._store.tablet(tablet).scan(row, start, stop, reverse, max_value)
+        found = self._store.tablet(tablet)
+        return found.scan(
+            row, start, stop, reverse, max_value=max_value, on_tombstones=self._remover.stepped_over
+        )
 
     def scan_tablet(
         self, tablet: int, row: bytes = b"", col: bytes = b"", max_value: int | None = None

@@ -23,7 +23,7 @@ again. From then on, the manifest says that the entries of the tablet start ther
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from typing import Final
 
 import msgspec
@@ -39,9 +39,9 @@ from penncloud.store.lsm.compaction import Compactor
 from penncloud.store.lsm.entry import Entry, encode_entries
 from penncloud.store.lsm.errors import NoSuchTablet, TableDamaged
 from penncloud.store.lsm.manifest import Manifest, TabletState
-from penncloud.store.lsm.memtable import Memtable
+from penncloud.store.lsm.memtable import Memtable, Slot, Tombstone
 from penncloud.store.lsm.merging import merged_runs
-from penncloud.store.lsm.sizes import deleted_bytes
+from penncloud.store.lsm.sizes import Deletions, find_deletions
 from penncloud.store.lsm.store import Store, build_table, meta_path, reference
 from penncloud.store.lsm.tablet import TabletStore
 
@@ -57,6 +57,14 @@ class _Job:
 
     tablet: TabletStore
     is_relocation: bool = False
+
+
+def _without_tombstones(
+    runs: Iterator[list[tuple[bytes, Slot]]], keys: Collection[bytes]
+) -> Iterator[list[tuple[bytes, Slot]]]:
+    """Drop the tombstones of keys that no table has, because they hide nothing."""
+    for run in runs:
+        yield [cell for cell in run if type(cell[1]) is not Tombstone or cell[0] not in keys]
 
 
 class Flusher(BackgroundWorker[_Job]):
@@ -193,10 +201,12 @@ class Flusher(BackgroundWorker[_Job]):
         provider = self._providers.get(tablet.tablet)
         blob = None if provider is None else provider()
         cells = sum(map(len, flushed))
-        deleted = await self._deleted_bytes(tablet, flushed)
+        deletions = await self._find_deletions(tablet, flushed)
         table = None
         if cells:
             runs = merged_runs([memtable.all_runs() for memtable in flushed])
+            if deletions.absent:
+                runs = _without_tombstones(runs, deletions.absent)
             table = await build_table(store, encode_runs(runs), cells)
         meta: int | None = None
         try:
@@ -214,7 +224,7 @@ class Flusher(BackgroundWorker[_Job]):
                     log_position=position,
                     meta=state.meta if meta is None else meta,
                     tables=state.tables if table is None else (reference(table), *state.tables),
-                    deleted_bytes=state.deleted_bytes + deleted,
+                    deleted_bytes=state.deleted_bytes + deletions.size_bytes,
                 )
                 return manifest.with_tablet(tablet.tablet, new)
 
@@ -233,18 +243,20 @@ class Flusher(BackgroundWorker[_Job]):
         store.update_memory_bytes()
         store.on_checkpoint(tablet.tablet, tablet.state)
 
-    async def _deleted_bytes(self, tablet: TabletStore, flushed: list[Memtable]) -> int:
-        """Estimate how much of the tablet's tables the flushed memtables delete."""
+    async def _find_deletions(self, tablet: TabletStore, flushed: list[Memtable]) -> Deletions:
+        """Return what the flushed memtables delete in the tablet's tables."""
         store = self._store
         # A compaction may replace the tables meanwhile.
         tables = [table.retain() for table in tablet.tables]
         try:
             block_bytes = store.options.block_bytes
-            return await deleted_bytes(flushed, tables, block_bytes, Pacer(store.clock))
+            found = await find_deletions(flushed, tables, block_bytes, Pacer(store.clock))
+            # A table that could not be opened may have any key.
+            return Deletions(found.size_bytes) if tablet.damage else found
         except TableDamaged as error:
             # The memtables can still be flushed.
             tablet.add_corrupt_block(error)
-            return 0
+            return Deletions()
         finally:
             for table in tables:
                 store.release_table(table)

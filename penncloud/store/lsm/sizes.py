@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from attrs import frozen
+from attrs import define, field, frozen
 
 from penncloud.store.lsm.background import Pacer
 from penncloud.store.lsm.bloom import probe_of
@@ -21,6 +21,8 @@ from penncloud.store.lsm.tablet import TabletStore
 
 # Assumed size of a deleted cell that shares its block with others.
 _SMALL_CELL_BYTES: Final = 256
+# Keys that are looked up in about the time that other steps of a `Pacer` take.
+_KEYS_PER_STEP: Final = 32
 
 
 @frozen
@@ -61,15 +63,24 @@ def estimate(tablet: TabletStore) -> Estimate:
     return Estimate(size + values, size, cells)
 
 
-async def deleted_bytes(
+@define
+class Deletions:
+    """What tombstones delete in tables: the estimated size, and the keys that are surely in none of them."""
+
+    size_bytes: int = 0
+    absent: set[bytes] = field(factory=set)
+
+
+async def find_deletions(
     memtables: Sequence[Memtable], tables: Sequence[Table], block_bytes: int, pacer: Pacer
-) -> int:
-    """Estimate the size of the cells in `tables` that are deleted by tombstones in `memtables`.
+) -> Deletions:
+    """Look up the keys of the tombstones of `memtables` in the filters of `tables`.
 
     `tables` are ordered from new to old. A cell larger than `block_bytes` has a block of its own, so its
     size is known. Raises TableDamaged.
     """
-    size = 0
+    size = checked = 0
+    absent = set()
     for memtable in memtables:
         for key in memtable.deleted:
             if not isinstance(memtable.get(key), Tombstone):
@@ -83,9 +94,12 @@ async def deleted_bytes(
                     if isinstance(slot, LargeCell):
                         size += size_of(slot.reference)
                     break
-            if pacer.due():
+            else:
+                absent.add(key)
+            checked += 1
+            if not checked % _KEYS_PER_STEP and pacer.due():
                 await pacer.rest()
-    return size
+    return Deletions(size, absent)
 
 
 def has_foreign_rows(tablet: TabletStore) -> bool:

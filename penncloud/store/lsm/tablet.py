@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import chain
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeAlias
 
 import msgspec
 from attrs import define, field
@@ -23,6 +23,11 @@ from penncloud.store.lsm.values import ValueReader
 
 # Corrupt blocks of a tablet that are logged.
 _MAX_REPORTED: Final = 100
+# A scan reports the tombstones that it steps over in portions of this size. Fewer do not matter.
+MANY_TOMBSTONES: Final = 64
+
+# Receives a tablet and a number of tombstones.
+OnTombstones: TypeAlias = Callable[["TabletStore", int], None]
 
 
 class Source(Protocol):
@@ -78,6 +83,8 @@ class TabletStore:
     tables: list[Table] = field(factory=list)
     # Number of entries that were committed since the last flush started.
     unflushed: int = 0
+    # Tombstones that scans have stepped over since the last removal, see `tombstones`.
+    tombstone_steps: int = 0
     # `Engine.void` is in progress: the log may already say that entries in `pending` are void.
     voiding: bool = False
     # The tablet is being split, dropped or replaced: appends are refused.
@@ -243,12 +250,21 @@ class TabletStore:
             raise self.add_corrupt_block(error) from error
 
     def scan(
-        self, row: bytes, start: bytes, stop: bytes, reverse: bool, max_value: int | None
+        self,
+        row: bytes,
+        start: bytes,
+        stop: bytes,
+        reverse: bool,
+        *,
+        max_value: int | None,
+        on_tombstones: OnTombstones,
     ) -> Iterator[ScannedCell]:
         """Return the cells of a row with start <= column < stop (empty: to the end)."""
         self.check()
         interval = row_interval(row, start, stop)
-        return scan_cells(self.sources, *interval, reverse, self, max_value=max_value)
+        return scan_cells(
+            self.sources, *interval, reverse, self, max_value=max_value, on_tombstones=on_tombstones
+        )
 
     def scan_from(self, row: bytes, col: bytes, max_value: int | None) -> Iterator[ScannedCell]:
         """Return the cells of the tablet from (row, col) on, in the order of keys."""
@@ -292,13 +308,16 @@ def scan_cells(
     owner: TabletStore,
     *,
     max_value: int | None = None,
+    on_tombstones: OnTombstones | None = None,
 ) -> Iterator[ScannedCell]:
     """Return the cells with first <= key < last.
 
     Only the first `max_value` bytes of large values are read. Raises TabletDamaged.
     """
     return chain.from_iterable(
-        _scan_runs(sources, first, last, reverse, owner, max_value=max_value)
+        _scan_runs(
+            sources, first, last, reverse, owner, max_value=max_value, on_tombstones=on_tombstones
+        )
     )
 
 
@@ -310,14 +329,17 @@ def _scan_runs(
     owner: TabletStore,
     *,
     max_value: int | None,
+    on_tombstones: OnTombstones | None,
 ) -> Iterator[list[ScannedCell]]:
     runs = merged_runs([source.runs(first, last, reverse) for source in sources], reverse)
     row, prefix, length = b"", ABOVE_ALL, 0
+    tombstones = 0
     try:
         for run in runs:
             cells: list[ScannedCell] = []
             for key, slot in run:
                 if type(slot) is Tombstone:
+                    tombstones += 1
                     continue
                 if not key.startswith(prefix):
                     row, col = unpack(key)
@@ -330,6 +352,9 @@ def _scan_runs(
                     # The value is read only when the caller wants this cell.
                     yield cells
                     cells = [owner.large_cell(row, key[length:], slot, max_value)]
+            if tombstones >= MANY_TOMBSTONES and on_tombstones is not None:
+                on_tombstones(owner, tombstones)
+                tombstones = 0
             yield cells
     except TableDamaged as error:
         raise owner.add_corrupt_block(error) from error
