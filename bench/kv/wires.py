@@ -19,8 +19,14 @@ class Wire(Protocol):
     def put(self, key: bytes, value: bytes, done: Done) -> None: ...
 
 
-class _Connection(asyncio.Protocol):
-    """Base class of all connections."""
+class _Connection(asyncio.BufferedProtocol):
+    """Base class of all connections.
+
+    They receive into one shared buffer. Otherwise asyncio maps and unmaps 256 KiB of memory for each reply,
+    which takes more processor time than the rest of a client.
+    """
+
+    _received: Final = memoryview(bytearray(256 * 1024))
 
     def __init__(self) -> None:
         self._done: Done | None = None
@@ -29,6 +35,15 @@ class _Connection(asyncio.Protocol):
 
     def connection_made(self, transport: Any) -> None:
         self.transport = transport
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._received
+
+    def buffer_updated(self, nbytes: int) -> None:
+        self.data_received(bytes(self._received[:nbytes]))
+
+    def data_received(self, data: bytes) -> None:
+        raise NotImplementedError
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._finish(False)

@@ -61,8 +61,9 @@ MAX_BLOCKED_BYTES: Final = 1024 * 1024
 READ_BYTES: Final = 64 * 1024
 
 _MUTATIONS: Final = frozenset((Put, CompareAndPut, CompareVersionAndPut, Delete, Mutate))
+_ROW_READS: Final = frozenset((Get, GetMany, Scan))
 # Requests that take effect in order if they refer to the same row.
-_ORDERED: Final = _MUTATIONS | {Get, GetMany, Scan}
+_ORDERED: Final = _MUTATIONS | _ROW_READS
 _MISPLACED_ID: Final = Error("RQID", "RQID must be followed by a mutation")
 
 
@@ -234,12 +235,12 @@ class KeyValueProtocol(LineReceiver):
         request_id, self._request_id = self._request_id, None
         trace_id, self._trace_id = self._trace_id, ""
         started_at = self._clock.seconds()
-        if kind is Get and request_id is None and request.row not in self._rows:
-            # The most frequent request. Usually it is answered immediately.
-            result = self._execute_read(request, trace_id)
-            if not isinstance(result, Deferred):
+        if kind in _ROW_READS and request_id is None and request.row not in self._rows:
+            # The most frequent requests. Usually they are answered immediately.
+            result: Any = self._execute_read(request, trace_id)
+            if type(result) is not Deferred:
                 self._reply(result)
-                self._log_slow("Get", trace_id, started_at, result)
+                self._log_slow(kind, trace_id, started_at, result)
                 return
             call = _Call(self, request, None, trace_id, started_at)
             self._calls.append(call)
@@ -298,7 +299,8 @@ class KeyValueProtocol(LineReceiver):
                     result = self._route(request)
         except Exception as error:  # noqa: BLE001 - one request must not affect others
             return self._error_reply(error, request, trace_id)
-        if isinstance(result, Deferred):
+        # `isinstance` is slow for a Deferred, which has an abstract base class.
+        if type(result) is Deferred:
             failed: Callable[[Failure], Reply]
             failed = lambda failure: self._error_reply(failure.value, request, trace_id)  # noqa: E731
             return result.addErrback(failed)
@@ -334,7 +336,7 @@ class KeyValueProtocol(LineReceiver):
             return
         call.reply = encode_reply(reply)
         self._unsent_bytes += len(call.reply)
-        self._log_slow(type(call.request).__name__, call.trace_id, call.started_at, reply)
+        self._log_slow(type(call.request), call.trace_id, call.started_at, reply)
         row = getattr(call.request, "row", None)
         if row in self._rows:
             self._release_row(row, call)
@@ -374,13 +376,13 @@ class KeyValueProtocol(LineReceiver):
             self._output.append(data)
             self._output_bytes += len(data)
 
-    def _log_slow(self, kind: str, trace_id: str, started_at: float, reply: Reply) -> None:
+    def _log_slow(self, kind: type, trace_id: str, started_at: float, reply: Reply) -> None:
         duration_s = self._clock.seconds() - started_at
         if duration_s >= self.slow_s:
             with tracing.context(trace_id):
                 self.log.info(
                     "{kind} took {ms} ms: {reply}",
-                    kind=kind,
+                    kind=kind.__name__,
                     ms=round(duration_s * 1000),
                     reply=type(reply).__name__,
                 )
