@@ -15,6 +15,7 @@ from penncloud.cli._command import DONE, FAILED, UNAVAILABLE, USAGE
 from penncloud.deploy.agent_client import AgentUnreachable
 from penncloud.deploy.layout import Layout
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.process import loading_code
 from penncloud.platform.resources import version
 from penncloud.platform.typed_text import first_lookalike
 from penncloud.rpc.errors import CallFailed
@@ -138,4 +139,7 @@ def _fail(error: object, code: int) -> int:
 
 
 def main() -> None:
-    sys.exit(run(sys.argv[1:]))
+    arguments = sys.argv[1:]
+    with loading_code():
+        top = parser(arguments[0] if arguments else "")
+    sys.exit(run_parser(top, arguments))

@@ -20,12 +20,14 @@ from importlib import import_module
 from types import ModuleType
 from typing import Final
 
+from OpenSSL import SSL
 from twisted.scripts._twistd_unix import ServerOptions
 
 import penncloud
 from penncloud.deploy.fork_client import CHANNEL_FD, MAX_MESSAGE_BYTES, READY
 from penncloud.platform.allocator import fill_gaps
-from penncloud.platform.process import end_with_parent, freeze_heap, set_command_line
+from penncloud.platform.process import end_with_parent, loading_code, set_command_line
+from penncloud.platform.resources import version
 
 # These import everything that the roles need.
 _MODULES: Final = (
@@ -72,11 +74,15 @@ def main() -> None:
 def _import_all() -> None:
     # Klein imports the reactor, but uses it only in `Klein.run`.
     sys.modules[_REACTOR] = ModuleType(_REACTOR)
-    for name in _MODULES:
-        import_module(name)
-    del sys.modules[_REACTOR]
-    list(ServerOptions().subCommands)  # imports the plugins
-    freeze_heap()  # garbage collection in the servers would write to the shared memory
+    # Garbage collection of these objects in the servers would write to the shared memory.
+    with loading_code():
+        for name in _MODULES:
+            import_module(name)
+        del sys.modules[_REACTOR]
+        list(ServerOptions().subCommands)  # imports the plugins
+        # Each server would fill the caches of these.
+        version()
+        SSL.Context(SSL.TLS_METHOD)
     fill_gaps()
 
 

@@ -34,6 +34,8 @@ _PR_SET_CHILD_SUBREAPER: Final = 36
 # While a thread computes, the reactor waits this long for the interpreter's lock after each system call. A
 # small request makes dozens of them, and Python's default is 5 ms.
 SWITCH_INTERVAL_S: Final = 0.0001
+# A threshold of the garbage collector that is not reached.
+_NEVER: Final = 2**31 - 1
 
 
 def use_monotonic_clock(reactor: Any) -> None:
@@ -73,6 +75,22 @@ def real_environment(reactor: Any, credentials: Credentials | None = None) -> En
         credentials=credentials,
         give_way=IdleQueue(reactor).wait,
     )
+
+
+@contextlib.contextmanager
+def loading_code() -> Iterator[None]:
+    """Import modules without full garbage collections, and exempt their objects from later ones.
+
+    These would find hardly any garbage, and take a sixth of the time.
+    """
+    thresholds = gc.get_threshold()
+    gc.set_threshold(*thresholds[:2], _NEVER)
+    try:
+        yield
+    finally:
+        gc.collect(1)
+        gc.freeze()
+        gc.set_threshold(*thresholds)
 
 
 def freeze_heap() -> None:

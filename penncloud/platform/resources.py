@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib.metadata
 import os
 import resource
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -39,6 +40,7 @@ def static_dir() -> Path:
     )
 
 
+@cache
 def version() -> str:
     """Return the version of the installed package, or "unknown" if it runs without installation."""
     try:

@@ -96,13 +96,13 @@ class RoleOptions(usage.Options):
 
     def _given(self, name: str, prefix: str) -> dict[str, Any]:
         """Return the keys of a section that options set."""
-        hints = get_type_hints(SECTIONS[name]) | dict(OLD_KEYS.get(name, {}))
         values = {}
         for key in [*_keys(SECTIONS[name]), *_old_keys(name)]:
             option = prefix + key.replace("_", "-")
             text = self[option]
             if text is None:
                 continue
+            hints = get_type_hints(SECTIONS[name]) | dict(OLD_KEYS.get(name, {}))
             given: Any = re.findall(r"[^\s,;]+", text) if get_origin(hints[key]) is list else text
             if is_size(key):
                 is_number = re.fullmatch(r"-?[0-9]+", text)
