@@ -13,6 +13,8 @@ this happens before the main loop computes its next timeout, so new timers are r
 Twisted also calls `callWithLogger` for each event, which creates a logging context. This reactor
 uses one context for all events of an iteration and replaces its content.
 
+Twisted wakes up for timers that were cancelled or postponed. This reactor sleeps until one is due.
+
 Twisted's own reactor tests pass with it (see `tests/platform`).
 """
 
@@ -20,6 +22,7 @@ from __future__ import annotations
 
 import errno
 import sys
+from heapq import heappop, heapreplace
 from select import EPOLLIN
 from typing import Any, Final
 
@@ -79,6 +82,18 @@ class PromptReactor(EPollReactor):
                 # Run the shutdown triggers before the main loop waits for events.
                 super().runUntilCurrent()
 
+    def timeout(self) -> float | None:
+        self._insertNewDelayedCalls()
+        timers = self._pendingTimedCalls
+        while timers and (timers[0].cancelled or timers[0].delayed_time > 0):
+            if timers[0].cancelled:
+                heappop(timers)
+                self._cancellations -= 1
+            else:
+                timers[0].activate_delay()
+                heapreplace(timers, timers[0])
+        return super().timeout()
+
     def doPoll(self, timeout: float | None) -> None:
         try:
             events = self._poller.poll(-1 if timeout is None else timeout, len(self._selectables))
@@ -96,6 +111,9 @@ class PromptReactor(EPollReactor):
                 if isinstance(selectable, Connection):
                     contexts[-1] = {_LOG_CONTEXT: {"system": selectable.logPrefix()}}
                     self._handle_event(selectable, fd, event)
+                elif selectable is self.waker:
+                    # Each finished sync of a disk wakes the reactor.
+                    self._handle_event(selectable, fd, event)
                 elif selectable is not None:
                     log.callWithLogger(selectable, self._doReadOrWrite, selectable, fd, event)
         finally:
@@ -105,7 +123,7 @@ class PromptReactor(EPollReactor):
 
     doIteration = doPoll
 
-    def _handle_event(self, connection: Connection, fd: int, event: int) -> None:
+    def _handle_event(self, connection: Any, fd: int, event: int) -> None:
         try:
             if event == EPOLLIN:
                 # The most frequent case: a fast version of `_doReadOrWrite`.

@@ -135,6 +135,14 @@ class PromptReactorTests(SynchronousTestCase):
         # The listening port and both ends. The client's end also waits until it is connected.
         self.assertLess(len(spy.told), 12)
 
+    def test_sleeps_past_cancelled_and_postponed_timers(self) -> None:
+        self.reactor.seconds = lambda: 0.0
+        cancelled, postponed, _ = (self.reactor.callLater(delay_s, list) for delay_s in (1, 2, 4))
+        self.assertEqual(self.reactor.timeout(), 1)
+        cancelled.cancel()
+        postponed.reset(3)
+        self.assertEqual(self.reactor.timeout(), 3)
+
     def test_endless_producer_does_not_block_others(self) -> None:
         endless = _EndlessProducer()
         rounds = [0]

@@ -39,6 +39,16 @@ class ServerReport:
     workers: Sequence[Worker] = ()
     revision: int = 0
 
+    def is_confirmed_by(self, pong: Pong) -> bool:
+        """Return whether another answer of the same process has nothing new, as in an idle cluster."""
+        changes = pong.replicas
+        return (
+            not (changes.changed or changes.removed)
+            and changes.revision == self.revision
+            and pong.mail == self.mail
+            and pong.workers == self.workers
+        )
+
     def updated(self, pong: Pong) -> ServerReport:
         """Return the report after another answer of the same process."""
         replicas, changes = self.replicas, pong.replicas

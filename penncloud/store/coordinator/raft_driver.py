@@ -27,6 +27,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import DiskError, DiskFull
+from penncloud.platform.periodic import aligned_delay_s
 from penncloud.rpc.errors import CallFailed, CallTimedOut, Disconnected, RpcBusy, RpcError
 from penncloud.rpc.registration import Reserved
 from penncloud.store.coordinator.commands import (
@@ -415,7 +416,7 @@ class RaftDriver:
         """
         tick_s = self.timing.tick_s
         if self.role == "leader":
-            delay_s = HEARTBEAT_TICKS * tick_s
+            delay_s = aligned_delay_s(self._clock.seconds(), self.timing.heartbeat_s)
         elif self.hears_leader:
             delay_s = SILENCE_TICKS * tick_s
         else:

@@ -14,13 +14,12 @@ from typing import Final
 import msgspec
 from attrs import define
 from twisted.internet.defer import Deferred
-from twisted.internet.task import LoopingCall
 from twisted.logger import Logger
-from twisted.python.failure import Failure
 
 from penncloud.platform import config
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.periodic import Periodic
 from penncloud.rpc.coordinators import MAX_RECONNECT_PAUSE_S
 from penncloud.rpc.errors import CallFailed, Disconnected, RpcBusy
 from penncloud.rpc.protocol import Calls, RpcProtocol
@@ -110,8 +109,7 @@ class Servers:
         self._ping_number = 0
         self._sent_results = PingResults("", {})
         self._results_at = 0.0
-        self._heartbeat = LoopingCall(self._ping_all)
-        self._heartbeat.clock = environment.reactor
+        self._heartbeat = Periodic(self._clock, self._heartbeat_s, self._ping_all)
 
     def serve(self, calls: Calls) -> None:
         calls.on_call(Register, self._register)
@@ -132,11 +130,11 @@ class Servers:
         self._expect_registered()
         self._announce_coordinators()
         should_ping = self._is_running and not self._raft.hears_leader
-        if should_ping and not self._heartbeat.running:
+        if should_ping and not self._heartbeat.is_running:
             for session in self.sessions.values():
                 session.report = None  # may be old
-            self._heartbeat.start(self._heartbeat_s).addErrback(self._on_ping_error)
-        elif not should_ping and self._heartbeat.running:
+            self._heartbeat.start(now=True)
+        elif not should_ping:
             self._heartbeat.stop()
 
     def _expect_registered(self) -> None:
@@ -321,10 +319,6 @@ class Servers:
         if changed:
             self._on_change()
 
-    def _on_ping_error(self, failure: Failure) -> None:
-        self.log.failure("a round of pings failed; continuing", failure)
-        self._heartbeat.start(self._heartbeat_s, now=False).addErrback(self._on_ping_error)
-
     def _pong(self, connection: RpcProtocol, pong: Pong) -> None:
         session = self._by_connection.get(connection)
         if session is None:
@@ -333,6 +327,8 @@ class Servers:
         if not self.detector.answer(session.id, pong.incarnation, now):
             return
         previous = session.report
+        if before == "live" and previous is not None and previous.is_confirmed_by(pong):
+            return
         report = (previous or ServerReport(session.incarnation, {})).updated(pong)
         session.report = report
         if before != "live":

@@ -19,10 +19,9 @@ from collections.abc import Callable
 from itertools import takewhile
 from typing import Any, Final
 
-from twisted.internet.task import LoopingCall
 from twisted.logger import Logger
-from twisted.python.failure import Failure
 
+from penncloud.platform.periodic import Periodic
 from penncloud.rpc.registration import Assign, ReplicaChanges
 from penncloud.store.lsm.engine import TabletRecovery
 from penncloud.store.lsm.manifest import TabletState
@@ -79,8 +78,9 @@ class Replicas:
         self._fast_path = FastPath(context, self.schedule, on_stored)
         # How many tablets this server leads. None: this was logged since the last assignment.
         self._leading: int | None = None
-        self._heartbeat = LoopingCall(self._send_heartbeats)
-        self._heartbeat.clock = context.clock
+        self._heartbeat = Periodic(
+            context.clock, context.options.heartbeat_s, self._send_heartbeats
+        )
         context.engine.on_checkpoint(self._checkpointed)
 
     # -- lifecycle ----------------------------------------------------------------------------
@@ -104,18 +104,12 @@ class Replicas:
 
     def start(self) -> None:
         """Start heartbeats and ticks."""
-        running = self._heartbeat.start(self._context.options.heartbeat_s, now=False)
-        running.addErrback(self._heartbeat_failed)
+        self._heartbeat.start()
         self._schedule_tick()
-
-    def _heartbeat_failed(self, failure: Failure) -> None:
-        self.log.failure("a heartbeat failed; continuing", failure)
-        self.start()
 
     def stop(self) -> None:
         self.is_stopped = True
-        if self._heartbeat.running:
-            self._heartbeat.stop()
+        self._heartbeat.stop()
         for call in (self._run_call, self._tick_call):
             if call is not None:
                 call.cancel()
@@ -372,7 +366,7 @@ class Replicas:
             self._schedule_tick()
 
     def _schedule_tick(self) -> None:
-        if self._active and self._tick_call is None and self._heartbeat.running:
+        if self._active and self._tick_call is None and self._heartbeat.is_running:
             interval_s = self._context.options.heartbeat_s / 2
             self._tick_call = self._clock.callLater(interval_s, self._tick)
 

@@ -17,11 +17,12 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 from twisted.internet.defer import Deferred
-from twisted.internet.task import LoopingCall, deferLater
+from twisted.internet.task import deferLater
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.periodic import Periodic
 from penncloud.rpc.registration import Proposed, ProposeSplit, Reserved, ReserveTablets
 from penncloud.store.server.context import ServerContext
 from penncloud.store.server.proposals import CALL_TIMEOUT_S
@@ -59,24 +60,15 @@ class Splitter:
         self._is_compacting = False
         # Next check of all tablets. Otherwise only those are checked that are not idle.
         self._check_all_at = 0.0
-        self._loop = LoopingCall(self._check)
-        self._loop.clock = context.clock
+        self._loop = Periodic(context.clock, CHECK_INTERVAL_S, self._check)
 
     def start(self, call: Call) -> None:
         """Start to check tablets. `call` calls the coordinators."""
         self._call = call
-        self._start_loop()
-
-    def _start_loop(self) -> None:
-        self._loop.start(CHECK_INTERVAL_S, now=False).addErrback(self._loop_failed)
-
-    def _loop_failed(self, failure: Failure) -> None:
-        self.log.failure("cannot check tablets; trying again", failure)
-        self._start_loop()
+        self._loop.start()
 
     def stop(self) -> None:
-        if self._loop.running:
-            self._loop.stop()
+        self._loop.stop()
 
     def _check(self) -> None:
         now = self._context.clock.seconds()
