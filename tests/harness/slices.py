@@ -11,14 +11,14 @@ from penncloud.platform.long_work import SLICE_S
 
 
 class _SlowReactor:
-    """A reactor on which each piece of work takes a part of a slice."""
+    """A reactor whose clock advances only by the items that are counted."""
 
     def __init__(self, reactor: Any, slices: Slices) -> None:
         self._reactor = reactor
         self._slices = slices
 
     def seconds(self) -> float:
-        return float(self._reactor.seconds() + self._slices.total * SLICE_S / Slices.ITEMS)
+        return self._slices.total * SLICE_S / Slices.ITEMS
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._reactor, name)

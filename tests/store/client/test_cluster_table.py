@@ -16,7 +16,15 @@ from penncloud.platform.environment import Environment
 from penncloud.store.client import cluster_table
 from penncloud.store.client.cluster_table import ClusterTable
 from penncloud.store.client.connection import SILENCE_TIMEOUT_S, STALLED_S
-from penncloud.store.table import InvalidRequest, StorageFailed, StorageFull, Table, Unavailable
+from penncloud.store.table import (
+    InvalidRequest,
+    PutCell,
+    StorageFailed,
+    StorageFull,
+    Table,
+    Unavailable,
+    scan_all,
+)
 from penncloud.store.wire.messages import (
     Busy,
     Error,
@@ -29,6 +37,7 @@ from penncloud.store.wire.messages import (
     TraceId,
     Unknown,
 )
+from tests.harness.slices import Slices
 from tests.store.client.scripted_server import DROP, LOSE, SILENT, ScriptedServer
 from tests.store.table_contract import TableContract, raised
 
@@ -45,14 +54,14 @@ def environment() -> Environment:
 
 
 class _ServerTestCase(TestCase):
-    def serve(self) -> ClusterTable:
+    def serve(self, given: Environment | None = None) -> ClusterTable:
         """Start a scripted server and return a table that uses it."""
         self.server = ScriptedServer()
         net: Any = reactor
         port: Any = net.listenTCP(0, self.server, interface="127.0.0.1")
         self.server.address = f"127.0.0.1:{port.getHost().port}"
         self.addCleanup(port.stopListening)
-        table = ClusterTable(environment(), Cluster(coordinators=[self.server.address]))
+        table = ClusterTable(given or environment(), Cluster(coordinators=[self.server.address]))
         table.start()
         self.addCleanup(self._wait_for_disconnection)
         self.addCleanup(table.stop)
@@ -90,6 +99,22 @@ class ClusterTableContract(_ServerTestCase, TableContract):
 
     def make_table(self) -> Table:
         return self.serve()
+
+
+class LongScanTests(_ServerTestCase):
+    async def test_only_long_scans_give_way_between_their_pages(self) -> None:
+        slices = Slices(environment())
+        table = self.serve(slices.environment)
+        for pages in (1, 2, 4):
+            row = b"%d" % pages
+            for page in range(pages):
+                await table.mutate(row, [PutCell(b"%d/%d" % (page, n), b"") for n in range(250)])
+            slices.reset()
+            async for _ in scan_all(table, row):
+                slices.count()
+            await table.scan(row, limit=50)
+            self.assertEqual(slices.pauses, pages - 1)
+            self.assertLessEqual(slices.longest, 500)
 
 
 class RetryTests(_ServerTestCase):

@@ -1,0 +1,89 @@
+"""Commands for many messages give way after a number of them that does not depend on the folder."""
+
+from twisted.internet import reactor, tcp
+from twisted.internet.task import Clock
+
+from penncloud.imap.syntax import format_sequence_set, paced_sequence_set
+from penncloud.platform.environment import Environment
+from penncloud.platform.long_work import CHUNK_ITEMS
+from penncloud.services.mail import mailbox_reader
+from tests.harness.environment import environment
+from tests.harness.slices import Slices
+from tests.imap.world import HELLO, ImapWorld, SessionTestCase
+from tests.services import mail_world
+
+BATCH = 20
+
+
+class GivingWayTests(SessionTestCase):
+    """An item is a message that is read from the store, or something that is written to the client."""
+
+    async def setUp(self):
+        def counting(**fields):
+            self.slices = Slices(Environment(**fields))
+            return self.slices.environment
+
+        def write(transport, data):
+            self.slices.count()
+            original_write(transport, data)
+
+        async def selected(*arguments):
+            cells = await original_selected(*arguments)
+            self.slices.count(len(cells))
+            return cells
+
+        original_write, original_selected = tcp.Server.write, mailbox_reader.MailboxReader._selected
+        self.patch(mail_world, "Environment", counting)
+        self.patch(tcp.Server, "write", write)
+        self.patch(mailbox_reader.MailboxReader, "_selected", selected)
+        self.patch(mailbox_reader, "_MESSAGES_PER_READ", BATCH)
+        self.world = await ImapWorld.start(reactor)
+
+    async def select(self, name, size):
+        await self.world.deliver(HELLO, name)
+        mailbox = self.world.mailbox(name)
+        while (count := (await mailbox.folder("inbox")).messages) < size:
+            await mailbox.copy("inbox", range(1, min(count, size - count) + 1), "inbox")
+        client = await self.world.client(name)
+        await client.command("SELECT INBOX")
+        return client
+
+    async def longest(self, client, command):
+        self.slices.reset()
+        *_, status = await client.command(command)
+        self.assertTrue(status.startswith("OK"), (command, status))
+        return self.slices.longest
+
+    async def test_long_commands(self):
+        for name, size in (("alice", 160), ("bob", 320)):
+            client, other = await self.select(name, size), await self.select(name, size)
+            for session, command, bound in (
+                (client, "FETCH 1:* FLAGS", 3 * BATCH),
+                (client, "FETCH 1:* RFC822.SIZE", 3 * BATCH),
+                (client, "STORE 1:* +FLAGS (\\Deleted)", 110),
+                (other, "NOOP", 3 * BATCH),
+                (client, "COPY 1:* Archive", 3 * BATCH),
+                (client, "MOVE 1:100 Trash", 3 * BATCH),
+                (client, "EXPUNGE", 3 * BATCH),
+            ):
+                self.assertLessEqual(await self.longest(session, command), bound, (size, command))
+
+    async def test_many_commands_at_once(self):
+        client = await self.world.client()
+        for size in (100, 400):
+            self.slices.reset()
+            client.transport.write(b"a NOOP\r\n" * size)
+            for _ in range(size):
+                self.assertEqual(await client.line(), "a OK Done")
+            self.assertLessEqual(self.slices.longest, 2 * BATCH)
+
+    async def test_short_commands_do_not_wait(self):
+        client = await self.select("bob", 5)
+        for command in ("SELECT INBOX", "FETCH 1:* FLAGS", "STORE 1:* FLAGS (\\Seen)", "NOOP") * 5:
+            await self.longest(client, command)
+            self.assertEqual(self.slices.pauses, 0, command)
+
+    async def test_a_long_sequence_set_has_the_shortest_form(self):
+        for numbers in ([], range(1, 3 * CHUNK_ITEMS), [n for n in range(2000) if n % 7]):
+            text = await paced_sequence_set(environment(Clock()), numbers)
+            self.assertEqual(text, format_sequence_set(numbers))
