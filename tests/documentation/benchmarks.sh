@@ -9,4 +9,5 @@ python -m bench.kv --quick --systems penncloud --clients 1 --loads get --failove
 python -m bench.mail --messages 16 --pages 80
 python -m bench.mail_search --messages 20
 python -m bench.webdav --megabytes 1 --files 2
+python -m bench.fairness --items 20 --single
 python -m bench.write_path --clients 1 --seconds 0.01
