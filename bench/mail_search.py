@@ -31,7 +31,7 @@ from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.search.query import parse_query
-from penncloud.services.mail.search.substrings import find_texts
+from penncloud.services.mail.search.substrings import Text, find_texts
 from penncloud.services.mail.summary import summarize
 from penncloud.store.table import Table, scan_all
 from tests.processes.cluster import RunningCluster
@@ -53,7 +53,7 @@ class CountingTable:
         self._table = table
 
     def __getattr__(self, name: str) -> Any:
-        if name in ("get", "scan"):
+        if name in ("get", "get_many", "get_with_ranges", "scan"):
             self.reads += 1
         return getattr(self._table, name)
 
@@ -148,9 +148,10 @@ async def _measure(table: Table, environment: Environment, messages: int) -> Non
         print("| " + " | ".join(map(str, [*cells, counting.reads])) + " |")
     for label, text in {"rare": words[30_000][1:], "frequent": words[0]}.items():
         started = time.monotonic()
-        found = await find_texts(index, environment, "inbox", [(text, True)])
+        everywhere = Text(text, ("body", "head", "header"))
+        found = await find_texts(index, environment, "inbox", [everywhere])
         seconds = time.monotonic() - started
-        count = len(found.matches[text, True].certain) if found else 0
+        count = len(found.matches[everywhere].certain) if found else 0
         print(f"IMAP, a {label} text within words: {count:,} found in {1000 * seconds:,.0f} ms")
 
 
