@@ -5,8 +5,9 @@
     python -m bench.day --users 20 --messages 2000 --files 2000 --setups single
 
 Each user has a mail program in IMAP IDLE and a sync client, and every tenth one a browser. First they
-connect, as after a restart. Then they send the mix that docs/running/sizing.md describes. All have the same
-address, as in an office. Every answer is checked; the exit code is 1 if one is wrong or missing.
+connect, as after a restart. Then they send the mix that docs/running/sizing.md describes. At last the jobs
+run that this has requested for some minutes later. All users have the same address, as in an office. Every
+answer is checked; the exit code is 1 if one is wrong or missing.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.day import image
-from bench.day.setups import SETUPS, Servers, in_child, seed, start_seeded
+from bench.day.setups import SETUPS, Servers, in_child, run_requested_jobs, seed, start_seeded
 from bench.day.workload import Day, Organisation, Record
 from bench.idle import Usage, server_usage
 from penncloud.platform.resources import raise_descriptor_limit
@@ -91,12 +92,14 @@ def _prepare(organisation: Organisation, setup: str, directory: Path) -> None:
 async def _measure(
     organisation: Organisation, setup: str, servers: Servers, arguments: argparse.Namespace
 ) -> int:
-    """Print the figures of both phases, and return the number of errors."""
+    """Print the figures of each phase, and return the number of errors."""
     day = Day(organisation, servers, arguments.speed)
     try:
         errors = await _phase(f"{setup}: arrival", day, servers, day.arrive(arguments.arrival))
         print(f"mail programs that had to connect again: {day.reconnections:,}")
-        return errors + await _phase(f"{setup}: work", day, servers, day.work(arguments.seconds))
+        errors += await _phase(f"{setup}: work", day, servers, day.work(arguments.seconds))
+        jobs = asyncio.to_thread(run_requested_jobs, servers)
+        return errors + await _phase(f"{setup}: jobs for this work", day, servers, jobs)
     finally:
         await day.leave()
 
@@ -111,7 +114,8 @@ async def _phase(title: str, day: Day, servers: Servers, requests: Awaitable[Non
     await running
     seconds = time.monotonic() - began
     print(f"\n## {title}, {seconds:,.0f} s\n")
-    _print_latencies(record)
+    if record.latencies or record.errors:
+        _print_latencies(record)
     _print_usage(samples, seconds)
     for kind, errors in record.errors.items():
         print(f"first error of {kind}: {errors[0]}")

@@ -13,25 +13,28 @@ import os
 import shutil
 import socket
 import subprocess
+import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Final, cast
 
 from attrs import frozen
+from twisted.internet.task import deferLater
 from twisted.names import dns
 
 from bench.day import image
 from bench.idle import server_pids
-from penncloud.cli._cluster import with_table
+from penncloud.cli._cloud import with_cloud
 from penncloud.cli._main import parser as commands
 from penncloud.deploy.configuration import read_topology
-from penncloud.platform.environment import Environment
+from penncloud.services.base.jobs import NoSuchJob
+from penncloud.services.cloud import Cloud
 from penncloud.store.client.store_table import StoreTable
-from penncloud.store.table import Table
 from tests.processes.cluster import RunningCluster, free_ports
 
 SETUPS: Final = ("single", "cluster", "postgres")
@@ -55,11 +58,19 @@ class Servers:
 
 def in_child(work: Callable[[], object]) -> None:
     """Call a function in a process of its own, which can run a reactor and then returns its memory."""
-    child = multiprocessing.get_context("fork").Process(target=work, daemon=True)
+    child = multiprocessing.get_context("spawn").Process(target=work, daemon=True)
     child.start()
     child.join()
     if child.exitcode:
         raise SystemExit(child.exitcode)
+
+
+def _with_cloud(cluster: RunningCluster, command: Callable[[Cloud], Awaitable[int]]) -> None:
+    in_child(partial(_run_command, cluster.layout.root, command))
+
+
+def _run_command(data: Path, command: Callable[[Cloud], Awaitable[int]]) -> None:
+    sys.exit(with_cloud(commands("job").parse_args(["job", "list", f"--data={data}"]), command))
 
 
 def seed(setup: str, directory: Path, cells: Path) -> None:
@@ -68,19 +79,32 @@ def seed(setup: str, directory: Path, cells: Path) -> None:
     shutil.rmtree(running, ignore_errors=True)
     running.mkdir(parents=True)
     with _start(setup, running) as servers:
-        data = f"--data={servers.cluster.layout.root}"
-
-        async def load(table: Table, _: Environment) -> int:
-            await image.load(cells, cast(StoreTable, table))
-            return 0
-
-        def run() -> None:
-            raise SystemExit(with_table(commands("job").parse_args(["job", "list", data]), load))
-
-        in_child(run)
+        _with_cloud(servers.cluster, partial(_load, cells))
     with _start(setup, running) as servers:
         _wait_until_settled(servers.cluster)
     running.rename(directory / "seeded")
+
+
+async def _load(cells: Path, cloud: Cloud) -> int:
+    await image.load(cells, cast(StoreTable, cloud.table))
+    return 0
+
+
+def run_requested_jobs(servers: Servers) -> None:
+    """Let the frontends run the jobs for the users' changes now instead of in minutes, and wait for them."""
+    _with_cloud(servers.cluster, _run_requested_jobs)
+
+
+async def _run_requested_jobs(cloud: Cloud) -> int:
+    jobs, now = cloud.jobs, cloud.environment.now
+    for kind in jobs.owner_kinds:
+        for key in [key async for key, job in jobs.all(kind) if job.requests]:
+            with suppress(NoSuchJob):
+                await jobs.retry(kind, key)
+    for kind in jobs.owner_kinds:
+        while any(job.due <= now() for job in await jobs.first_due(kind, 1)):
+            await deferLater(cloud.environment.reactor, 0.5)
+    return 0
 
 
 @contextmanager
