@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from itertools import accumulate, chain
+from itertools import chain
 from typing import Final
 
-import msgspec
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
@@ -20,7 +19,7 @@ from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.places import find_uids
-from penncloud.services.mail.search.segments import Segment, unpack
+from penncloud.services.mail.search.segments import Segment, decode_block, decode_numbers
 from penncloud.services.mail.search.terms import HAS_MORE, only
 from penncloud.services.mail.search.words import MAX_WORD_CHARS, indexed_words
 from penncloud.store.table import Conflict
@@ -88,13 +87,13 @@ async def _find(
     for word in words[1:]:
         if len(found) > _FEW_HITS:
             found &= await with_any(f"head:{word}", f"header:{word}")
-    return found | await with_any(HAS_MORE)
+    return found | await with_any(HAS_MORE) if segment.has_more else found
 
 
 def _numbers(blocks: set[bytes], terms: Sequence[str]) -> set[int]:
     found: set[int] = set()
     for block in blocks:
-        postings = unpack(block, dict[str, msgspec.Raw])
+        postings = decode_block(block)
         for term in postings.keys() & terms:
-            found.update(accumulate(msgspec.msgpack.decode(postings[term], type=list[int])))
+            found.update(decode_numbers(postings[term]))
     return found

@@ -13,6 +13,8 @@ segments that are never published are deleted by a later update.
 
 from __future__ import annotations
 
+import heapq
+from array import array
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from itertools import chain, groupby
@@ -21,7 +23,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.platform.long_work import paced
+from penncloud.platform.long_work import chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.listings import delete_listings, store_listings
@@ -46,13 +48,13 @@ from penncloud.services.mail.search.segments import (
     Segment,
     SegmentReader,
     SegmentWriter,
+    decode_block,
     encode_documents,
     encode_terms,
     merge_terms,
     segment_prefix,
-    unpack,
 )
-from penncloud.services.mail.search.terms import TermRange, id_term, path_terms, terms_of
+from penncloud.services.mail.search.terms import HAS_MORE, TermRange, id_term, path_terms, terms_of
 from penncloud.store.table import (
     Conflict,
     DeleteCell,
@@ -233,7 +235,7 @@ class MailIndex:
 
         def find() -> set[str]:
             blocks = {block for each in found for block in chain(*each.values())}
-            terms = chain.from_iterable(unpack(each, dict[str, msgspec.Raw]) for each in blocks)
+            terms = chain.from_iterable(map(decode_block, blocks))
             return {each for each in terms if each.partition(" ")[0] in ids}
 
         return await self._environment.run_in_thread(find)
@@ -245,7 +247,7 @@ class MailIndex:
         ordered = sorted(new, reverse=True)
         segments: list[Segment] = []
         documents: list[Document] = []
-        postings: Postings = defaultdict(list)
+        postings: Postings = defaultdict(bytearray)
         run_in_thread = self._environment.run_in_thread
         batches = in_batches(ordered, lambda each: new[each][0].size)
         async for batch in paced(self._environment, batches):
@@ -254,11 +256,11 @@ class MailIndex:
             await run_in_thread(_add_terms, postings, len(documents), terms)
             documents += batch
             if len(postings) > _MAX_NEW_TERMS or batch[-1] is ordered[-1]:
-                segment = Segment(self._new_id(), len(documents))
+                segment = Segment(self._new_id(), len(documents), HAS_MORE in postings)
                 await writer.add(encode_documents(segment.id, documents))
                 await writer.add(await run_in_thread(encode_terms, segment.id, postings))
                 segments.append(segment)
-                documents, postings = [], defaultdict(list)
+                documents, postings = [], defaultdict(bytearray)
         return segments
 
     async def read(self, message_id: str) -> bytes:
@@ -324,15 +326,12 @@ class MailIndex:
             old = await gather(map(self.segments.all_documents, sources))
         except Conflict:
             return False
-        existing = await self._existing({id_ for documents in old for _, id_ in documents})
-        documents = sorted(
-            {each for each in chain.from_iterable(old) if each[1] in existing}, reverse=True
-        )
-        numbers = {document: number for number, document in enumerate(documents)}
-        new_numbers = [[numbers.get(each, -1) for each in one] for one in old]
-        merged = Segment(self._new_id(), len(documents))
+        run_in_thread = self._environment.run_in_thread
+        existing = await self._existing(id_ for documents in old for _, id_ in documents)
+        documents, new_numbers = await run_in_thread(_renumber, old, existing)
+        merged = Segment(self._new_id(), len(documents), any(each.has_more for each in sources))
         writer = SegmentWriter(self._table, self.row)
-        await writer.add(encode_documents(merged.id, documents))
+        await writer.add(await run_in_thread(encode_documents, merged.id, documents))
         largest = max(sources, key=lambda each: each.documents)
         start: str | None = ""
         while documents and start is not None:
@@ -340,9 +339,7 @@ class MailIndex:
             terms = TermRange(start, "\U0010ffff" if stop is None else stop)
             blocks = await gather(self.segments.read_terms(each, terms) for each in sources)
             await writer.add(
-                await self._environment.run_in_thread(
-                    merge_terms, merged.id, terms, blocks, new_numbers
-                )
+                await run_in_thread(merge_terms, merged.id, terms, blocks, new_numbers)
             )
             start = stop
         if not await self._replace(sources, [merged] if documents else [], writer):
@@ -351,13 +348,14 @@ class MailIndex:
         await self._delete_segments(sources)
         return True
 
-    async def _existing(self, ids: Collection[str]) -> set[str]:
+    async def _existing(self, ids: Iterable[str]) -> set[str]:
         """Return those of the messages that are in the mailbox."""
-        existing = set(await find_places(self._mailbox, ids))
-        # Look up the others one by one, because the scan may have missed messages that were just moved.
-        missing = [each for each in ids if each not in existing]
-        for start in range(0, len(missing), SINGLE_LOOKUPS):
-            existing.update(await find_places(self._mailbox, missing[start:][:SINGLE_LOOKUPS]))
+        existing: set[str] = set()
+        for part in chunks(await paced_sorted(self._environment, ids), 2 * SINGLE_LOOKUPS):
+            existing.update(await find_places(self._mailbox, set(part)))
+            # Look up the others one by one, because a scan can miss messages that were just moved.
+            for missing in chunks(set(part) - existing, SINGLE_LOOKUPS):
+                existing.update(await find_places(self._mailbox, set(missing)))
         return existing
 
     @retry_on_conflict
@@ -452,8 +450,19 @@ def _terms(document: Document, copies: Sequence[Entry], message: bytes) -> set[s
 def _add_terms(postings: Postings, start: int, messages: Iterable[set[str]]) -> None:
     """Add the terms of messages, whose numbers begin with `start`."""
     for number, terms in enumerate(messages, start):
+        encoded = array("I", [number]).tobytes()
         for term in terms:
-            postings[term].append(number)
+            postings[term] += encoded
+
+
+def _renumber(
+    old: Sequence[Sequence[Document]], existing: Set[str]
+) -> tuple[list[Document], list[list[int]]]:
+    """Return the existing messages of several segments, and the argument `new_numbers` of `merge_terms`."""
+    distinct = (each for each, _ in groupby(heapq.merge(*old, reverse=True)))
+    documents = [each for each in distinct if each[1] in existing]
+    numbers = {document: number for number, document in enumerate(documents)}
+    return documents, [[numbers.get(each, -1) for each in one] for one in old]
 
 
 def _progress(state: IndexState, status: FolderStatus) -> Progress:

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from itertools import chain
 from typing import Final
 
-from penncloud.platform.long_work import chunks, paced
+from penncloud.platform.long_work import chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.mailbox_cells import at_prefix
 from penncloud.services.mail.mailbox_reader import MailboxReader
@@ -19,6 +19,7 @@ from penncloud.store.wire.limits import MAX_GET_RANGES, MAX_SCAN_CELLS
 SINGLE_LOOKUPS: Final = 200
 # More are read as a range, as long as at least one of so many cells is needed.
 _MAX_CELLS_PER_ID: Final = 4
+_CONCURRENT_LOOKUPS: Final = 8 * MAX_GET_RANGES
 
 
 async def find_places(
@@ -26,13 +27,14 @@ async def find_places(
 ) -> Mapping[str, list[tuple[str, int]]]:
     """Return the folders and UIDs of those of the messages that are in a mailbox."""
     found: dict[str, list[tuple[str, int]]] = defaultdict(list)
-    prefixes = sorted(map(at_prefix, ids))
-    async for part in paced(mailbox.row.environment, chunks(prefixes, 2 * SINGLE_LOOKUPS)):
+    environment = mailbox.row.environment
+    prefixes = await paced_sorted(environment, map(at_prefix, ids))
+    async for part in paced(environment, chunks(prefixes, 2 * SINGLE_LOOKUPS)):
         cells, remaining = await _scan(mailbox, part) if len(ids) > SINGLE_LOOKUPS else ([], part)
-        looked_up = await gather(
-            _look_up(mailbox, each) for each in chunks(remaining, MAX_GET_RANGES)
-        )
-        for cell in chain(cells, *looked_up):
+        async for some in paced(environment, chunks(remaining, _CONCURRENT_LOOKUPS)):
+            reads = (_look_up(mailbox, each) for each in chunks(some, MAX_GET_RANGES))
+            cells += chain(*await gather(reads))
+        for cell in cells:
             _, id_, _, folder_id, uid = cell.col.decode().split("/")
             if id_ in ids:
                 found[id_].append((folder_id, int(uid, 16)))

@@ -138,7 +138,7 @@ class MailSearch:
             if not isinstance(each, InFolder | InState)
         }
         ranges = {each for lookup in lookups.values() for each in chain(*lookup.groups)}
-        if any(isinstance(each, Contains) for each in lookups):
+        if segment.has_more and any(isinstance(each, Contains) for each in lookups):
             ranges.add(only(HAS_MORE))
         blocks = await self._index.segments.read_ranges(segment, ranges)
         return await self._environment.run_in_thread(_match, segment, condition, lookups, blocks)
@@ -329,7 +329,7 @@ def _match(
     for each, lookup in lookups.items():
         groups = [set[int]().union(*(numbers[terms] for terms in group)) for group in lookup.groups]
         found = set.intersection(*groups)
-        incomplete = numbers[only(HAS_MORE)] if isinstance(each, Contains) else set()
+        incomplete = numbers.get(only(HAS_MORE), set()) if isinstance(each, Contains) else set()
         hits[each] = Hits(found if lookup.is_exact else set(), found | incomplete)
     everything = Everything(segment.documents)
     possible = combine(condition, hits, everything).possible

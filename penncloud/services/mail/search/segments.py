@@ -8,8 +8,12 @@ Terms are stored in blocks. Each block has a second cell with only its terms, fo
 
 from __future__ import annotations
 
+import heapq
+from array import array
+from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
-from itertools import accumulate, chain, groupby
+from itertools import accumulate, groupby
 from operator import sub
 from typing import Any, Final
 
@@ -17,7 +21,7 @@ import msgspec
 import zstandard
 
 from penncloud.platform.environment import Environment
-from penncloud.platform.long_work import Pace
+from penncloud.platform.long_work import Pace, chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.search.terms import TermRange
 from penncloud.store.table import (
@@ -39,21 +43,30 @@ _BLOCK_BYTES: Final = 48 * 1024
 # Cells and bytes that one mutation writes.
 _CELLS_PER_WRITE: Final = 200
 _BYTES_PER_WRITE: Final = 1024 * 1024
+_TERMS_PER_SORT: Final = 5000
+_encode: Final = msgspec.msgpack.Encoder().encode
+_decode_differences: Final = msgspec.msgpack.Decoder(list[int]).decode
+
 _TERMS: Final = b"terms/"
 _WORDS: Final = b"words/"
 
 # Date in Unix seconds, and id of the message.
 Document = tuple[int, str]
-Postings = dict[str, list[int]]
+# The numbers of each term as the bytes of an `array("I")`. So many lists would hold up the garbage collector.
+Postings = dict[str, bytearray]
 # The date of a document that only adds the Return-Path of another copy of a message.
 ONLY_PATH: Final = -(2**62)
 
 
 class Segment(msgspec.Struct, frozen=True):
-    """Id of a segment, which begins with its time, and number of its messages."""
+    """Id of a segment, which begins with its time, and number of its messages.
+
+    `has_more`: it may have the term `HAS_MORE`. Few do, and searches save a read in the others.
+    """
 
     id: str
     documents: int
+    has_more: bool = False
 
 
 def segment_prefix(segment_id: str) -> bytes:
@@ -63,15 +76,18 @@ def segment_prefix(segment_id: str) -> bytes:
 def encode_documents(segment_id: str, documents: Sequence[Document]) -> list[PutCell]:
     """Return the cells for a segment's messages, newest first."""
     return [
-        PutCell(_documents_column(segment_id, start), pack(documents[start:][:DOCUMENTS_PER_CELL]))
+        PutCell(
+            _documents_column(segment_id, start),
+            pack(documents[start : start + DOCUMENTS_PER_CELL]),
+        )
         for start in range(0, len(documents), DOCUMENTS_PER_CELL)
     ]
 
 
-def encode_terms(segment_id: str, postings: Mapping[str, list[int]]) -> list[PutCell]:
-    """Return the cells for terms. The numbers of each term are sorted."""
+def encode_terms(segment_id: str, postings: Postings) -> list[PutCell]:
+    """Return the cells for terms."""
     cells: list[PutCell] = []
-    block: Postings = {}
+    block: dict[str, msgspec.Raw] = {}
     size = 0
 
     def finish() -> None:
@@ -80,23 +96,34 @@ def encode_terms(segment_id: str, postings: Mapping[str, list[int]]) -> list[Put
             cells.append(PutCell(prefix + _TERMS + first, pack(block)))
             cells.append(PutCell(prefix + _WORDS + first, pack("\n".join(block).encode())))
 
-    for term in sorted(postings):
-        numbers = postings[term]
+    # In parts, because other threads wait for `sorted`.
+    for term in heapq.merge(*map(sorted, chunks(postings, _TERMS_PER_SORT))):
+        numbers = sorted(array("I", postings[term]))
         if size + len(numbers) > _BLOCK_BYTES:
             finish()
             block, size = {}, 0
-        block[term] = [numbers[0], *map(sub, numbers[1:], numbers)]
+        block[term] = msgspec.Raw(_encode([numbers[0], *map(sub, numbers[1:], numbers)]))
         size += len(term) + len(numbers)
     finish()
     return cells
 
 
-def decode_terms(blocks: Iterable[bytes], terms: TermRange) -> Iterator[tuple[str, list[int]]]:
+def decode_block(block: bytes) -> dict[str, msgspec.Raw]:
+    """Return the terms of a block. Their values are for `decode_numbers`, which few of them need."""
+    terms: dict[str, msgspec.Raw] = unpack(block, dict[str, msgspec.Raw])
+    return terms
+
+
+def decode_numbers(value: bytes | msgspec.Raw) -> Iterator[int]:
+    return accumulate(_decode_differences(value))
+
+
+def decode_terms(blocks: Iterable[bytes], terms: TermRange) -> Iterator[tuple[str, Iterator[int]]]:
     """Yield the terms of a range with their sorted numbers. `blocks` is the result of `read_terms`."""
-    for value in blocks:
-        for term, differences in unpack(value, Postings).items():
-            if terms.start <= term < terms.stop:
-                yield term, list(accumulate(differences))
+    for block in map(decode_block, blocks):
+        ordered = list(block)
+        for term in ordered[bisect_left(ordered, terms.start) : bisect_left(ordered, terms.stop)]:
+            yield term, decode_numbers(block[term])
 
 
 def merge_terms(
@@ -109,15 +136,12 @@ def merge_terms(
 
     `new_numbers` has the new number of each message of each segment, or -1 if the message is left out.
     """
-    merged: Postings = {}
+    merged: Postings = defaultdict(bytearray)
     for each, renumbered in zip(blocks, new_numbers, strict=True):
         for term, numbers in decode_terms(each, terms):
-            merged.setdefault(term, []).extend(map(renumbered.__getitem__, numbers))
-    kept = {
-        term: sorted(number for number in numbers if number >= 0)
-        for term, numbers in merged.items()
-    }
-    return encode_terms(segment_id, {term: numbers for term, numbers in kept.items() if numbers})
+            if kept := [new for number in numbers if (new := renumbered[number]) >= 0]:
+                merged[term] += array("I", kept)
+    return encode_terms(segment_id, merged)
 
 
 class SegmentReader:
@@ -138,13 +162,17 @@ class SegmentReader:
 
     async def all_documents(self, segment: Segment) -> list[Document]:
         """Raises Conflict if the segment is deleted."""
+        documents: list[Document] = []
         starts = range(0, segment.documents, DOCUMENTS_PER_CELL)
-        return list(chain(*await gather(self.documents(segment, start) for start in starts)))
+        async for start in paced(self._environment, starts):
+            documents += await self.documents(segment, start)
+        return documents
 
     async def ids(self, segment: Segment, numbers: Set[int]) -> dict[int, str]:
         """Return the ids of some messages by number. Raises Conflict if the segment is deleted."""
         ids: dict[int, str] = {}
-        for cell, wanted in groupby(sorted(numbers), lambda number: number // DOCUMENTS_PER_CELL):
+        ordered = await paced_sorted(self._environment, numbers)
+        for cell, wanted in groupby(ordered, lambda number: number // DOCUMENTS_PER_CELL):
             documents = await self.documents(segment, cell * DOCUMENTS_PER_CELL)
             ids.update((number, documents[number % DOCUMENTS_PER_CELL][1]) for number in wanted)
         return ids

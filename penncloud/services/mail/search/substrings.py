@@ -8,17 +8,16 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
-from itertools import accumulate, chain
+from itertools import chain
 from typing import Final, NamedTuple
 
-import msgspec
 from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.search.index import MailIndex
-from penncloud.services.mail.search.segments import Segment, unpack
+from penncloud.services.mail.search.segments import Segment, decode_block, decode_numbers
 from penncloud.services.mail.search.terms import HAS_MORE, beginning_with, only
 from penncloud.services.mail.search.words import MAX_PART_CHARS, searched_words
 from penncloud.store.table import Conflict
@@ -27,7 +26,6 @@ from penncloud.store.table import Conflict
 _MAX_WORDS: Final = 8
 # Checking one message takes about as long as decoding this many bytes of numbers.
 _BYTES_PER_CHECK: Final = 2000
-_decode_numbers: Final = msgspec.msgpack.Decoder(list[int]).decode
 
 
 class Text(NamedTuple):
@@ -103,7 +101,9 @@ async def _find(
         for field in text.fields:
             by_field[field].update(parts)
     searched = {beginning_with(f"{field}:"): parts for field, parts in by_field.items()}
-    blocks = await index.segments.read_with_words(segment, {**searched, only(HAS_MORE): {HAS_MORE}})
+    if segment.has_more:
+        searched[only(HAS_MORE)] = {HAS_MORE}
+    blocks = await index.segments.read_with_words(segment, searched)
     if not blocks:
         return
     numbers = await environment.run_in_thread(_find_numbers, blocks, by_field, words)
@@ -121,10 +121,9 @@ def _find_numbers(
     found: dict[tuple[str, str], list[bytes]] = defaultdict(list)  # by field and word
     incomplete: set[int] = set()
     for block in blocks:
-        # Most terms do not match, so their numbers are not decoded.
-        terms = unpack(block, dict[str, msgspec.Raw])
+        terms = decode_block(block)
         if HAS_MORE in terms:
-            incomplete = _numbers([terms[HAS_MORE]])
+            incomplete = set(decode_numbers(terms[HAS_MORE]))
         for word in searched:
             for term in [each for each in terms if word in each]:
                 field, _, value = term.partition(":")
@@ -154,5 +153,5 @@ def _with_all(words: Iterable[Sequence[bytes]]) -> set[int]:
 def _numbers(terms: Iterable[bytes]) -> set[int]:
     found: set[int] = set()
     for each in terms:
-        found.update(accumulate(_decode_numbers(each)))
+        found.update(decode_numbers(each))
     return found
