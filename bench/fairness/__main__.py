@@ -5,9 +5,9 @@
 One user has a mailbox and a folder with this number of items. During each of her long requests, another user
 fetches a message by IMAP and a file by WebDAV, again and again, from the same servers.
 
-The wait is the processor time that all servers together use during such a small request, minus what it needs
-alone. Unlike the time on the clock, this depends little on other programs on the machine. It is an upper
-bound: it includes work that runs on another core meanwhile.
+The wait is the processor time that a server uses during such a small request, minus what the request needs
+alone. Unlike the time on the clock, it depends little on other programs on the machine. In a cluster, it is
+that of the busiest server. The last column has the sum of all servers, which work at the same time.
 """
 
 from __future__ import annotations
@@ -19,10 +19,11 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from itertools import cycle
 from multiprocessing.connection import Connection
+from operator import sub
 from pathlib import Path
 from typing import Any, Final
 
@@ -39,6 +40,9 @@ _OTHER_ITEMS: Final = 10
 # Between small requests. A wait can be longer by this time than it is measured.
 _GAP_S: Final = 0.004
 _CALIBRATIONS: Final = 30
+_HEADER: Final = """\
+| long request | its processor time, s | small requests | median wait, ms | 99 % | longest | in all servers |
+|---|---|---|---|---|---|---|"""
 
 
 def main() -> None:
@@ -63,10 +67,7 @@ def main() -> None:
         with _cloud(directory, arguments.items, is_single=arguments.single) as cluster:
             _compile_templates(cluster)
             meter = _Meter(cluster, is_alone=arguments.alone)
-            print(
-                "| long request | processor s | small requests | median wait, ms | 99 % | longest |"
-            )
-            print("|---|---|---|---|---|---|")
+            print(_HEADER)
             with closing(meter):
                 for group in arguments.only.split(","):
                     GROUPS[group](Work(cluster, arguments.items, meter.measure))
@@ -151,17 +152,29 @@ class _Meter:
         yield
         self._pipe.send("stop")
         waits_s, own_s = self._pipe.recv()
-        figures = [f"{self._processor_s() - began_s - own_s:.2f}", f"{len(waits_s):,}"]
-        figures += [f"{_percentile(waits_s, share) * 1000:.0f}" for share in (0.5, 0.99, 1)]
-        print(f"| {name} | {' | '.join(figures)} |", flush=True)
+        used_s = sum(self._processor_s()) - sum(began_s) - own_s
+        longest_s = sorted(map(max, waits_s)) or [0.0]
+        figures_s = [
+            statistics.median(longest_s),
+            longest_s[len(longest_s) * 99 // 100],
+            longest_s[-1],
+            max(map(sum, waits_s), default=0.0),
+        ]
+        figures = " | ".join(f"{each * 1000:.0f}" for each in figures_s)
+        print(f"| {name} | {used_s:.2f} | {len(waits_s):,} | {figures} |", flush=True)
 
-    def _processor_s(self) -> float:
-        return sum(map(time.clock_gettime, self._clocks))
+    def _processor_s(self) -> list[float]:
+        """Return the processor time of each server."""
+        return list(map(time.clock_gettime, self._clocks))
 
-    def _time(self, request: Callable[[], object]) -> float:
+    def _time(self, request: Callable[[], object]) -> list[float]:
         began_s = self._processor_s()
         request()
-        return self._processor_s() - began_s
+        return list(map(sub, self._processor_s(), began_s))
+
+    def _cost(self, request: Callable[[], object]) -> list[float]:
+        times_s = [self._time(request) for _ in range(_CALIBRATIONS)]
+        return [statistics.median(each) for each in zip(*times_s, strict=True)]
 
     def _serve(self, pipe: Connection) -> None:
         self._pipe.close()
@@ -172,9 +185,7 @@ class _Meter:
         imap.run("EXAMINE INBOX")
         path = "/".join(history.file_path(0))
         requests = (lambda: imap.run("FETCH 1 BODY.PEEK[]"), lambda: dav.run("GET", path))
-        costs_s = [
-            statistics.median(self._time(each) for _ in range(_CALIBRATIONS)) for each in requests
-        ]
+        costs_s = list(map(self._cost, requests))
         pipe.send("ready")
         while True:
             # Meanwhile, the servers would close idle connections.
@@ -184,16 +195,12 @@ class _Meter:
             waits_s, own_s = [], 0.0
             for request, cost_s in cycle(zip(requests, costs_s, strict=True)):
                 if not self._is_alone:
-                    waits_s.append(max(self._time(request) - cost_s, 0))
-                    own_s += cost_s
+                    waits_s.append(list(map(sub, self._time(request), cost_s)))
+                    own_s += sum(cost_s)
                 if pipe.poll(None if self._is_alone else _GAP_S):
                     break
             pipe.recv()
             pipe.send((waits_s, own_s))
-
-
-def _percentile(values: Sequence[float], share: float) -> float:
-    return sorted(values)[min(int(len(values) * share), len(values) - 1)] if values else 0.0
 
 
 if __name__ == "__main__":
