@@ -11,6 +11,7 @@ from attrs import frozen
 
 from penncloud.imap.structure import envelope_addresses
 from penncloud.imap.syntax import Arguments, BadCommand
+from penncloud.platform.long_work import sorted_in_runs
 from penncloud.services.mail.headers import Headers, parse_date
 from penncloud.services.mail.mailbox_cells import Entry, message_size
 
@@ -85,7 +86,7 @@ class Order:
 
     def values(self, entry: Entry, headers: Headers) -> Sequence[Any]:
         """Return the values of a message for the keys."""
-        return [_KEYS[name](entry, headers) for name in self.keys]
+        return tuple(_KEYS[name](entry, headers) for name in self.keys)
 
 
 def parse_order(arguments: Arguments) -> Order:
@@ -109,5 +110,5 @@ def sort_messages(values: Mapping[int, Sequence[Any]], order: Order) -> list[int
     # Sorting is stable, so the last key comes first.
     for position, is_reversed in reversed(list(enumerate(order.keys.values()))):
         column = {number: each[position] for number, each in values.items()}
-        numbers.sort(key=column.__getitem__, reverse=is_reversed)
+        numbers = sorted_in_runs(numbers, column.__getitem__, reverse=is_reversed)
     return numbers

@@ -7,9 +7,11 @@ from collections.abc import Mapping
 from itertools import pairwise
 from typing import Final
 
-from attrs import define, field, frozen
+import msgspec
+from attrs import define, field
 
 from penncloud.imap.sorting import base_subject, sent_time
+from penncloud.platform.long_work import no_garbage_collection, sorted_in_runs
 from penncloud.services.mail.headers import Headers
 from penncloud.services.mail.mailbox_cells import Entry
 
@@ -17,8 +19,7 @@ from penncloud.services.mail.mailbox_cells import Entry
 MAX_LOOP_STEPS: Final = 5_000_000
 
 
-@frozen
-class ThreadFields:
+class ThreadFields(msgspec.Struct, frozen=True, gc=False):
     """The values of a message by which it is threaded. `references` are its ancestors, oldest first."""
 
     message_id: str
@@ -61,10 +62,13 @@ def _subject(node: _Node) -> str:
     return fields.subject
 
 
+@no_garbage_collection()
 def format_threads(messages: Mapping[int, ThreadFields]) -> str:
     """Return the threads of messages, which are given by their numbers, as nested lists."""
-    roots = sorted(_without_placeholders(_link(messages)), key=_position)
-    return "".join(map(_format, sorted(_merge_by_subject(roots), key=_position)))
+    roots = sorted_in_runs(_without_placeholders(_link(messages)), _position)
+    roots = sorted_in_runs(_merge_by_subject(roots), _position, reverse=True)
+    # Freeing all threads at once would keep the interpreter's lock for long.
+    return "".join(_format(roots.pop()) for _ in range(len(roots)))
 
 
 def _link(messages: Mapping[int, ThreadFields]) -> list[_Node]:
@@ -86,7 +90,8 @@ def _link(messages: Mapping[int, ThreadFields]) -> list[_Node]:
             child.parent = parent
             parents.add(parent)
 
-    for number, fields in sorted(messages.items()):
+    for number in sorted(messages):
+        fields = messages[number]
         # Of several messages with one identifier, the first keeps it.
         if fields.message_id and by_id[fields.message_id].fields is None:
             node = by_id[fields.message_id]
@@ -103,6 +108,7 @@ def _link(messages: Mapping[int, ThreadFields]) -> list[_Node]:
     roots: list[_Node] = []
     for node in (*by_id.values(), *without_id):
         (node.parent.children if node.parent else roots).append(node)
+        node.parent = None  # no cycles
     return roots
 
 
@@ -161,7 +167,7 @@ def _format(root: _Node) -> str:
             words.append(f"{node.number} " if node.children else str(node.number))
         if len(node.children) == 1:
             pending += node.children
-        else:
-            for child in sorted(node.children, key=_position, reverse=True):
+        elif node.children:
+            for child in sorted_in_runs(node.children, _position, reverse=True):
                 pending += [")", child, "("]
     return "".join(words)

@@ -15,9 +15,11 @@ enough: a small request needs a turn for each message on its way, and would meet
 
 from __future__ import annotations
 
+import gc
 import heapq
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from contextlib import contextmanager
 from itertools import islice
 from typing import Any, Final, TypeVar
 
@@ -96,10 +98,31 @@ async def paced_sorted(
     *,
     reverse: bool = False,
 ) -> list[_T]:
-    """Return what `sorted` returns. That would keep the interpreter's lock to its end, even in a thread."""
+    """Return what `sorted` returns."""
     order: dict[str, Any] = {"key": key, "reverse": reverse}
     runs = [sorted(chunk, **order) async for chunk in paced(environment, chunks(items))]
     return runs[0] if len(runs) == 1 else await paced_list(environment, heapq.merge(*runs, **order))
+
+
+def sorted_in_runs(
+    items: Iterable[_T], key: Callable[[_T], Any], *, reverse: bool = False
+) -> list[_T]:
+    """Return what `sorted` returns, for threads. That would keep the interpreter's lock to its end."""
+    runs = [sorted(chunk, key=key, reverse=reverse) for chunk in chunks(items, 2 * CHUNK_ITEMS)]
+    return runs[0] if len(runs) == 1 else list(heapq.merge(*runs, key=key, reverse=reverse))
+
+
+@contextmanager
+def no_garbage_collection() -> Iterator[None]:
+    """For a computation that holds many objects without cycles, which each full collection would visit.
+
+    The first of several that ends enables collections again, so they are not put off without end.
+    """
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.enable()
 
 
 class IdleQueue:

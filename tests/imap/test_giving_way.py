@@ -1,9 +1,13 @@
 """Commands for many messages give way after a number of them that does not depend on the folder."""
 
+import gc
+
 from twisted.internet import reactor, tcp
 from twisted.internet.task import Clock
+from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.imap.syntax import format_sequence_set, paced_sequence_set
+from penncloud.imap.threads import ThreadFields, format_threads
 from penncloud.platform.environment import Environment
 from penncloud.platform.long_work import CHUNK_ITEMS
 from penncloud.services.mail import mailbox_reader
@@ -87,3 +91,16 @@ class GivingWayTests(SessionTestCase):
         for numbers in ([], range(1, 3 * CHUNK_ITEMS), [n for n in range(2000) if n % 7]):
             text = await paced_sequence_set(environment(Clock()), numbers)
             self.assertEqual(text, format_sequence_set(numbers))
+
+
+class ThreadTests(SynchronousTestCase):
+    def test_threading_messages_causes_no_collections_and_leaves_no_cycles(self):
+        messages = {
+            n: ThreadFields(str(n), (str(n // 2),), str(n), False, n) for n in range(1, 3000)
+        }
+        gc.collect()
+        collections = gc.get_stats()[0]["collections"]
+        format_threads(messages)
+        self.assertLessEqual(gc.get_stats()[0]["collections"], collections + 1)
+        self.assertTrue(gc.isenabled())
+        self.assertLess(gc.collect(), 100)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import socket
+from operator import itemgetter
 
 from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.protocol import Factory, Protocol
@@ -17,6 +18,7 @@ from penncloud.platform.long_work import (
     IdleQueue,
     paced,
     paced_sorted,
+    sorted_in_runs,
 )
 from penncloud.platform.prompt_reactor import PromptReactor
 from tests.harness.environment import environment
@@ -61,6 +63,15 @@ class SliceTests(SynchronousTestCase):
                 expected = sorted(items, key=lambda item: item[0], reverse=reverse)
                 self.assertEqual(self.successResultOf(sort), expected)
                 self.assertLessEqual(self.slices.longest, 4 * CHUNK_ITEMS)
+
+
+class ThreadTests(SynchronousTestCase):
+    def test_a_sort_in_runs_is_stable(self):
+        for size in (0, 7, 5 * CHUNK_ITEMS):
+            items = [(number * 37 % 50, number) for number in range(size)]
+            for reverse in (False, True):
+                expected = sorted(items, key=itemgetter(0), reverse=reverse)
+                self.assertEqual(sorted_in_runs(items, itemgetter(0), reverse=reverse), expected)
 
 
 class _Turns:
