@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import Any
+from typing import Any, Final
 
 from attrs import define, field, frozen
 from jinja2 import Environment as Templates
@@ -11,6 +11,7 @@ from jinja2 import Environment as Templates
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.environment import Environment
+from penncloud.platform.long_work import chunks, paced
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.admin import Administration
 from penncloud.services.cluster.cell_browser import CellBrowser
@@ -22,6 +23,9 @@ from penncloud.web.core.endpoints import Endpoint
 from penncloud.web.core.events import Events
 from penncloud.web.core.rendering import create_templates
 from penncloud.web.core.request import WebRequest
+
+# Of the output of a template. A row of a table is about two.
+_PIECES_PER_STEP: Final = 16
 
 
 @frozen
@@ -104,8 +108,21 @@ class WebContext:
         """
         if problem:
             request.setResponseCode(problem_status)
+        common = self._begin_page(request, problem)
+        return self.templates.get_template(template).render(common | values).encode()
+
+    async def long_page(self, request: WebRequest, template: str, **values: Any) -> bytes:
+        """Render a template with hundreds of rows like `page`, and give way meanwhile."""
+        common = self._begin_page(request, "")
+        pieces = self.templates.get_template(template).generate(common | values)
+        parts = paced(self.environment, chunks(pieces, _PIECES_PER_STEP))
+        return "".join(["".join(part) async for part in parts]).encode()
+
+    def _begin_page(self, request: WebRequest, problem: str) -> dict[str, Any]:
+        """Set the content type, and return the values that all templates can use."""
+        request.setHeader(b"content-type", b"text/html; charset=utf-8")
         session = request.session
-        common: dict[str, Any] = {
+        return {
             "problem": problem,
             "session": session,
             "csrf": request.csrf,
@@ -116,8 +133,6 @@ class WebContext:
             "is_redirected": not request.is_proxied,
             "domain": self.cluster.domain,
         }
-        request.setHeader(b"content-type", b"text/html; charset=utf-8")
-        return self.templates.get_template(template).render(common | values).encode()
 
 
 class Pages:
