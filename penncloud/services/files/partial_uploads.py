@@ -572,10 +572,10 @@ class PartialUploads:
             page = await self._table.scan(
                 self._row, start, prefix_stop(prefix), limit=_DELETED_AT_ONCE
             )
-            if more := page.more:
-                start = after(page.cells[-1].col)
+            more = page.more
             operations: list[SubOperation] = []
             for cell in page.cells:
+                start = after(cell.col)
                 operations += [IfVersion(cell.col, cell.version), DeleteCell(cell.col)]
                 part = _part(cell)
                 if ended.state == "cancelled":

@@ -9,9 +9,10 @@ be read while the cluster is used.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Sequence
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, TypeVar
 
 from attrs import frozen
+from msgspec import Struct
 from twisted.internet.defer import Deferred, gatherResults
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
@@ -21,7 +22,7 @@ from penncloud.platform.config import Cluster, parse_address
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.client import RpcClient
-from penncloud.rpc.errors import RpcError
+from penncloud.rpc.errors import Disconnected, RpcError
 from penncloud.store.placement.tablets import HASH_SPACE, TabletMap
 from penncloud.store.server.backup_messages import (
     CloseSnapshots,
@@ -42,6 +43,8 @@ HOLD_S: Final = 1.0
 MAX_ATTEMPTS: Final = 10
 _RETRY_S: Final = 1.0
 _READ_TIMEOUT_S: Final = 15.0
+
+_T = TypeVar("_T")
 
 
 class MapSource(Protocol):
@@ -194,7 +197,7 @@ class ClusterSnapshot:
 
     async def _read(self, tablet: TabletSnapshot, call: ReadSnapshot | ReadCell) -> SnapshotPage:
         try:
-            return await self._client(tablet.server).call(call, SnapshotPage, _READ_TIMEOUT_S)
+            return await self._call(tablet.server, call, SnapshotPage, _READ_TIMEOUT_S)
         except RpcError as error:
             raise SnapshotLost(f"tablet {tablet.id} at {tablet.server}: {error}") from error
 
@@ -215,11 +218,22 @@ class ClusterSnapshot:
 
         async def call(server: str, message: ReleaseWrites | CloseSnapshots) -> None:
             try:
-                await self._client(server).call(message, Done, HOLD_S)
+                await self._call(server, message, Done, HOLD_S)
             except RpcError as error:
                 self.log.info("{server}: {why}", server=server, why=str(error))
 
         await gatherResults([Deferred.fromCoroutine(call(*each)) for each in calls])
+
+    async def _call(self, server: str, message: Struct, answer: type[_T], timeout_s: float) -> _T:
+        """Make a call that can be repeated.
+
+        A server closes the connection while the caller computes for some seconds, but keeps the snapshot.
+        """
+        client = self._client(server)
+        try:
+            return await client.call(message, answer, timeout_s)
+        except Disconnected:
+            return await client.call(message, answer, timeout_s)
 
     def _client(self, server: str) -> RpcClient:
         if server not in self._clients:

@@ -14,6 +14,7 @@ from penncloud.platform.config import Cluster, Coordinator, Storage
 from penncloud.platform.process import real_environment
 from penncloud.platform.real_disk import RealDisk
 from penncloud.store.client.cluster_table import ClusterTable
+from penncloud.store.client.snapshot import ClusterSnapshot
 from penncloud.store.coordinator.node import CoordinatorNode
 from penncloud.store.placement.tablets import row_hash
 from penncloud.store.server.node import StorageNode
@@ -94,6 +95,16 @@ class StoredTableContract(TableContract):
             # After a failover on a busy machine, the coordinator balances the primaries again.
             while not node._router.served_tablets:
                 await deferLater(self.environment.reactor, 0.05)
+
+    async def test_snapshot_outlives_its_connections(self) -> None:
+        """Servers close the connections of a backup that is busy with its files for some seconds."""
+        await self.table.put(b"row", b"c", b"v")
+        snapshot = await ClusterSnapshot.take(self.environment, self.cluster, self.table)
+        self.addCleanup(lambda: Deferred.fromCoroutine(snapshot.close()))
+        [tablet] = [each for each in snapshot.tablets if each.lo <= row_hash(b"row") < each.hi]
+        reading = Deferred.fromCoroutine(snapshot.value(tablet, b"row", b"c"))
+        snapshot._clients[tablet.server].connection.drop("nothing received")
+        self.assertEqual(await reading, b"v")
 
     async def test_restart(self) -> None:
         """Requests wait while a server is restarted."""
