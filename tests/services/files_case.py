@@ -11,13 +11,14 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.files.entries import ROOT, Entry
 from penncloud.services.files.feature import FilesFeature
-from penncloud.services.files.index import PREFIXES, index_columns
+from penncloud.services.files.index import LATEST, ORDER, STARRED, index_columns
 from tests.harness.clouds import cloud_on
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import environment_for
 
 _T = TypeVar("_T")
 ROW = b"files/ann"
+INDEX_PREFIXES = (ORDER, LATEST, STARRED)
 
 
 class FilesWorld:
@@ -56,7 +57,7 @@ class FilesWorld:
         """Check that the index has the cells of all entries, and no others."""
         tree = self.files.tree(owner)
         expected = [each async for entry in tree.all_entries() for each in index_columns(entry)]
-        found = [each for each in self.table.columns(tree.row) if each.startswith(PREFIXES)]
+        found = [each for each in self.table.columns(tree.row) if each.startswith(INDEX_PREFIXES)]
         assert sorted(found) == sorted(expected), set(found) ^ set(expected)
 
     async def content(self, entry: Entry) -> bytes:
@@ -89,7 +90,7 @@ class FilesCase(SynchronousTestCase):
     def columns(self) -> list[bytes]:
         """Return the columns of the user's files, without the index and the list of recent uploads."""
         columns = self.world.table.columns(ROW)
-        return [col for col in columns if not col.startswith((b"recent/", *PREFIXES))]
+        return [col for col in columns if not col.startswith((b"recent/", *INDEX_PREFIXES))]
 
     def fails(self, coroutine: Coroutine[Any, Any, Any], kind: type[BaseException]) -> Any:
         """Return the exception of a coroutine."""

@@ -1,4 +1,4 @@
-"""What polling the root and purging a folder cost at two sizes."""
+"""The ETag of a root with shares, and what purging a folder costs at two sizes."""
 
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import Item
@@ -39,20 +39,6 @@ class RootEtagTests(FilesCase):
         self.assertEqual(etag, self.run_now(other.root()).etag)
         return etag
 
-    def test_more_shares_take_no_more_reads(self):
-        reads = []
-        for name in ("get", "scan"):
-            method = getattr(UnreliableTable, name)
-            self.patch(
-                UnreliableTable, name, lambda *a, f=method, **k: reads.append(a) or f(*a, **k)
-            )
-        for added in (0, 36):
-            self.share(added)
-            self.etag()
-            reads.clear()
-            self.run_now(self.bob.root())
-            self.assertEqual(len(reads), 6)
-
     def test_changes_of_contents_and_rights_change_it(self):
         first, second, third, _ = self.shared
         # Revoking a grant leaves the mount, as a server does that fails in between.
@@ -87,8 +73,10 @@ class RootEtagTests(FilesCase):
         self.run_now(grants.give("files", "ann", "b", "team", can_edit=False))
         for owner in ("ann", "team", "nobody"):
             for user in ("ann", "bob", "carl"):
-                singly = {i for i in items if self.run_now(grants.right("files", owner, i, user))}
-                self.assertEqual(self.run_now(grants.readable("files", owner, items, user)), singly)
+                singly = {
+                    (owner, i): self.run_now(grants.right("files", owner, i, user)) for i in items
+                }
+                self.assertEqual(self.run_now(grants.rights("files", {owner: items}, user)), singly)
 
 
 class PurgeTests(FilesCase):

@@ -7,7 +7,7 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.files import sorting
 from penncloud.services.files.entries import ROOT
-from penncloud.services.files.sorting import KnownOrders, list_sorted
+from penncloud.services.files.sorting import list_sorted
 from tests.services.files_case import FilesCase
 
 
@@ -36,20 +36,18 @@ class NaturalKeyTests(SynchronousTestCase):
 
 
 class LargeFolderTests(FilesCase):
+    """Before the index is complete."""
+
     def setUp(self):
         super().setUp()
         self.patch(sorting, "_BLOCK_ENTRIES", 10)
-        self.patch(sorting, "_RUN_ENTRIES", 3)
-        self.known = KnownOrders()
         self.all = [f"run{number}.txt" for number in range(1, 121)]
         for name in random.Random(1).sample(self.all, len(self.all)):
             self.run_now(self.world.upload(ROOT, name, b""))
 
     def page(self, cursor=None, limit=7, **options):
         listing = self.run_now(
-            list_sorted(
-                self.home, ROOT, "name", cursor=cursor, limit=limit, known=self.known, **options
-            )
+            list_sorted(self.home, ROOT, "name", cursor=cursor, limit=limit, **options)
         )
         return [entry.name for entry in listing.entries], listing.cursor
 
@@ -66,13 +64,6 @@ class LargeFolderTests(FilesCase):
         _, cursor = self.page()
         self.run_now(self.world.upload(ROOT, "run0050b.txt", b""))
         self.assertEqual(self.pages(cursor), [*self.all[7:50], "run0050b.txt", *self.all[50:]])
-
-    def test_later_pages_read_only_a_part_of_the_folder(self):
-        _, cursor = self.page(limit=60)
-        reads, original = [], self.home.list
-        self.patch(self.home, "list", lambda *given: reads.append(given) or original(*given))
-        self.assertEqual(self.page(cursor)[0], self.all[60:67])
-        self.assertLessEqual(len(reads), 4)
 
     def test_a_huge_folder_is_listed_completely_in_the_order_of_the_store(self):
         self.patch(sorting, "MAX_NATURAL", 50)

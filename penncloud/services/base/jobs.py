@@ -216,7 +216,7 @@ class Jobs:
 
     async def find_all(self, kind: JobKind, keys: Sequence[str]) -> list[Job | None]:
         cells = await self._table.get_many(kind.row, [_JOB + key.encode() for key in keys])
-        return [cell and _decode(cell.value) for cell in cells]
+        return [None if cell is None else _decode(cell.value) for cell in cells]
 
     async def first_due(
         self, kind: JobKind, limit: int, following: bytes = b"", *, only_failing: bool = False

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Awaitable
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal, NamedTuple, TypeVar
 
 import msgspec
 from attrs import frozen
@@ -114,6 +114,14 @@ class Folder:
     def is_within(self, folder_id: str) -> bool:
         """Return whether this is the folder with the given id or below it."""
         return folder_id == ROOT or any(folder_id == ancestor for ancestor, _ in self.path)
+
+
+class Location(NamedTuple):
+    """Where an entry is stored."""
+
+    folder_id: str
+    kind: Kind
+    name: str
 
 
 class FilesError(PennCloudError):

@@ -13,7 +13,7 @@ from typing import Final
 from penncloud.services.base.concurrency import gather
 from penncloud.services.files.entries import FAVOURITE, Entry
 from penncloud.services.files.file_tree import FileTree, Item
-from penncloud.services.files.index import is_starred
+from penncloud.services.files.index import STARRED, is_starred
 from penncloud.store.table import prefix_stop, scan_all
 
 FAVOURITES: Final = b"favourite/"
@@ -60,6 +60,13 @@ class Favourites:
         cells = scan_all(self._tree.table, self._tree.row, FAVOURITES)
         self._marked = {cell.col async for cell in cells}
         self._read_until = prefix_stop(FAVOURITES)
+
+    async def candidates(self) -> list[str]:
+        """Read all marks. Return ids among which are all favourites, if the tree `is_indexed`."""
+        await self.load_all()
+        cells = scan_all(self._tree.table, self._tree.row, STARRED)
+        starred = [cell.col.removeprefix(STARRED).decode() async for cell in cells]
+        return sorted({*self.ids, *starred})
 
     async def mark(self, entry: Entry, *, is_favourite: bool) -> None:
         """Add an entry to the favourites, or remove it. Raises NoSuchEntry."""

@@ -12,7 +12,8 @@ from penncloud.services.common import Common
 from penncloud.services.files import inheritance
 from penncloud.services.files.deletion import delete_owner
 from penncloud.services.files.export import export_files
-from penncloud.services.files.migrations import count_folder_sizes, count_used
+from penncloud.services.files.index import INDEX
+from penncloud.services.files.migrations import build_index, count_folder_sizes, count_used
 from penncloud.services.files.references import FileReferences
 from penncloud.services.files.service import Files
 from penncloud.services.files.sharing import NOTICE_LIMIT
@@ -111,10 +112,7 @@ class FilesFeature(Feature):
         return {CLEANUP: self._clean_up}
 
     def migrations(self) -> Mapping[Migration, Conversion]:
-        return {
-            _USED: lambda owner: count_used(self.files.tree(owner)),
-            _FOLDER_SIZES: lambda owner: count_folder_sizes(self.files.tree(owner)),
-        }
+        return {**self._counters(), INDEX: lambda owner: build_index(self.files.tree(owner))}
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
         for grant in await self._common.grants.received(self.name, group, is_group=True):
@@ -142,9 +140,15 @@ class FilesFeature(Feature):
         await delete_owner(self.files, owner)
         await self._common.throttle.forget(NOTICE_LIMIT, owner)
 
+    def _counters(self) -> Mapping[Migration, Conversion]:
+        return {
+            _USED: lambda owner: count_used(self.files.tree(owner)),
+            _FOLDER_SIZES: lambda owner: count_folder_sizes(self.files.tree(owner)),
+        }
+
     async def _clean_up(self, owner: str) -> float | None:
         due = await self.files.clean_up(owner)
         # Older servers understand these conversions, so owners who are active need not wait for them to go.
-        for migration, convert in self.migrations().items():
+        for migration, convert in self._counters().items():
             await self._common.migrations.ensure(migration, owner, convert)
         return due

@@ -126,6 +126,18 @@ async def with_sizes(
     return (*sized, *entries[len(folders) :])
 
 
+async def changed_subfolders(table: Table, row: bytes, folder_id: str, since: float) -> list[str]:
+    """Return the names of the subfolders whose contents have changed since a time, or at an unknown one."""
+    names: dict[bytes, None] = {}
+    async for cell in scan_all(table, row, sizes_prefix(folder_id)):
+        name = cell.col.rpartition(b"/")[2]
+        if not name.endswith(b"\0"):
+            names[name] = None
+        elif float(cell.value) < since:
+            names.pop(name[:-1], None)
+    return [name.decode() for name in names]
+
+
 async def counter_versions(table: Table, row: bytes, folder_id: str) -> dict[bytes, int]:
     """Return the versions of the counters of the subfolders of a folder, or with "" of all folders."""
     prefix = sizes_prefix(folder_id) if folder_id else b"size/"

@@ -6,7 +6,6 @@ import hashlib
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
 from typing import Any
 
 import msgspec
@@ -27,8 +26,9 @@ from penncloud.services.files.entries import (
     NoSuchEntry,
     NotOwner,
     clean_name,
+    if_exists,
 )
-from penncloud.services.files.file_tree import BatchResult, FileTree, Item
+from penncloud.services.files.file_tree import BatchResult, Item
 from penncloud.services.files.paths import UPLOAD, Needs
 from penncloud.services.files.places import SEPARATOR, Place, Places
 from penncloud.services.files.restored_folders import reunite
@@ -97,6 +97,10 @@ class Home(Transfers):
         """The user's own trash. What is deleted in a shared folder is in the trash of its owner."""
         return self._own.trash
 
+    @property
+    def places(self) -> Places:
+        return self._places
+
     # -- reading ---------------------------------------------------------------------------------------
 
     async def read_ahead(self, names: Sequence[str], needs: Needs, folder_id: str = ROOT) -> None:
@@ -111,7 +115,7 @@ class Home(Transfers):
     async def root(self) -> Entry:
         """Return the root with its total size, and an ETag that includes everything shared with the user.
 
-        This takes two reads, and a few for each owner who shares something. `lookup` also returns its time.
+        This takes two reads, and three for each owner who shares something. `lookup` also returns its time.
         """
         root, etags = await both(self._own.root(), self._shared_etags())
         if not etags:
@@ -159,8 +163,8 @@ class Home(Transfers):
 
     async def editable_owners(self) -> Sequence[str]:
         """Return the users who let this user change some of their files."""
-        entries = await self._shared_entries()
-        return sorted({entry.owner for entry in entries if not entry.is_read_only})
+        shared = await self._places.read_shared(await self._own.mounts())
+        return sorted({place.tree.user for place, _ in shared.values() if place.can_edit})
 
     async def resolve(self, names: Sequence[str]) -> Folder | Entry:
         """Return the folder or file at a path from the root."""
@@ -190,9 +194,7 @@ class Home(Transfers):
         """Return the file or folder with this name, or None. Raises BadName."""
         place = await self._places.place(folder_id)
         entry = await place.tree.find(place.folder_id, name)
-        if entry is not None and entry.owner:
-            return await self._shared_entry(entry)
-        return None if entry is None else place.seen(entry)
+        return entry and await self._as_seen(place, entry)
 
     async def find_id_prefix(self, id_prefix: str) -> tuple[Folder, Entry]:
         """Return the file or folder whose id begins with `id_prefix`, and its folder."""
@@ -201,22 +203,27 @@ class Home(Transfers):
             seen = await self._as_seen(Place(self._own, folder.id), entry)
             if seen is not None:
                 return folder, seen
-        for shared in await self._own.mounts():
-            with suppress(NoSuchEntry):
-                place = await self._places.shared(shared)
-                folder, entry = await place.tree.find_id(await place.tree.complete_id(id_prefix))
-                if folder.is_within(shared):
-                    return await self.folder(place.seen_id(folder.id)), place.seen(entry)
+        mounts = await self._own.mounts()
+        trees = [self._trees.tree(owner) for owner in sorted(set(mounts.values()))]
+        ids = await gather(if_exists(tree.complete_id(id_prefix)) for tree in trees)
+        for tree, entry_id in zip(trees, ids, strict=True):
+            found = await if_exists(tree.find_id(entry_id)) if entry_id else None
+            if found is None:
+                continue
+            folder, entry = found
+            for shared, _ in folder.path:
+                with suppress(NoSuchEntry):
+                    if mounts.get(shared) == tree.user:
+                        place = await self._places.shared(shared)
+                        return await self.folder(place.seen_id(folder.id)), place.seen(entry)
         raise NoSuchEntry("there is no such file or folder")
 
     async def list(self, folder_id: str, cursor: str | None = None, limit: int = 200) -> Listing:
         """Return up to `limit` entries: folders first, then files, in alphabetical order."""
         place = await self._places.place(folder_id)
         listing = await place.tree.list(place.folder_id, cursor, limit)
-        if any(entry.owner for entry in listing.entries):
-            found = await gather(self._as_seen(place, entry) for entry in listing.entries)
-            return evolve(listing, entries=tuple(entry for entry in found if entry is not None))
-        return evolve(listing, entries=tuple(map(place.seen, listing.entries)))
+        seen = await self._places.seen(place, listing.entries)
+        return evolve(listing, entries=tuple(filter(None, seen)))
 
     async def locks(self, names: Sequence[str], *, is_new: bool = False) -> Locks:
         """Return the locks for a path, which need not exist: those of the owner of its files.
@@ -253,8 +260,7 @@ class Home(Transfers):
     async def trashed(self, cursor: str | None = None, limit: int = 200) -> TrashPage:
         """Return a page of the user's trash, without what is no longer shared with the user."""
         page = await self._own.trash.entries(cursor, limit)
-        place = Place(self._own, ROOT)
-        seen = await gather(self._as_seen(place, each.entry) for each in page.entries)
+        seen = await self._places.seen(Place(self._own, ROOT), [e.entry for e in page.entries])
         entries = (each for each, entry in zip(page.entries, seen, strict=True) if entry)
         return evolve(page, entries=tuple(entries))
 
@@ -266,9 +272,8 @@ class Home(Transfers):
         """Return the files that were uploaded or replaced last, newest first, with their folders."""
         own = Place(self._own, ROOT)
         found = [(own, upload) for upload in await self._own.recent_uploads(limit)]
-        shared_ids = await self._own.mounts()
         by_owner: defaultdict[str, dict[str, Place]] = defaultdict(dict)
-        for place in filter(None, await gather(map(self._places.find_shared, shared_ids))):
+        for place, _ in await self._places.mounted():
             by_owner[place.tree.user][place.shared] = place
         shared = await gather(
             self._trees.tree(owner).recent_uploads(limit, places)
@@ -293,15 +298,13 @@ class Home(Transfers):
             folder, mounted = await self._own.find_id(place.shared)
         except NoSuchEntry:
             return None  # The user has removed it.
-        entry = await self._shared_entry(mounted)
+        entry = await self._as_seen(place, mounted)
         return None if entry is None else (folder, entry)
 
     async def search(self, query: str, limit: int) -> Sequence[tuple[Folder, Entry]]:
         """Return entries whose names contain all words of `query`, with their folders."""
         places = [Place(self._own, ROOT)]
-        for entry in await self._shared_entries():
-            if entry.is_folder:
-                places.append(await self._places.place(entry.id))
+        places += [place for place, entry in await self._places.mounted() if entry.is_folder]
         found: list[tuple[Folder, Entry]] = []
         for place in places:
             names = self._trees.names
@@ -480,50 +483,24 @@ class Home(Transfers):
 
     def _renamed(self, place: Place, entry: Entry, names: Sequence[str]) -> Entry:
         """Return the entry at a path as the user sees it. A shared one in the root has a name of its own."""
-        seen = place.seen(entry)
-        if place.shared and len(names) == 1:
-            return msgspec.structs.replace(seen, name=names[0], folder=ROOT, owner=place.tree.user)
-        return seen
+        is_in_root = place.shared and len(names) == 1
+        return place.seen_in_root(entry, names[0]) if is_in_root else place.seen(entry)
 
     async def _as_seen(self, place: Place, entry: Entry) -> Entry | None:
-        return await self._shared_entry(entry) if entry.owner else place.seen(entry)
-
-    async def _shared_entry(self, mounted: Entry) -> Entry | None:
-        """Return a shared entry of the root with its content, or None if access has ended."""
+        """Return an entry as the user sees it, or None if it is shared and access has ended."""
+        if not entry.owner:
+            return place.seen(entry)
         try:
-            place = await self._places.shared(mounted.id)
-            _, entry = await place.tree.find_id(mounted.id)
+            place = await self._places.shared(entry.id)
+            _, original = await place.tree.find_id(entry.id)
         except NoSuchEntry:
             return None
-        return self._renamed(place, await place.tree.with_size(entry), [mounted.name])
+        return place.seen_in_root(await place.tree.with_size(original), entry.name)
 
     async def _shared_etags(self) -> Sequence[str]:
         """Return the ETags of everything that is shared with the user, as the user sees them."""
-
-        async def find(tree: FileTree, entry_id: str) -> str:
-            try:
-                _, entry = await tree.find_id(entry_id)
-            except NoSuchEntry:
-                return ""
-            return Place(tree, entry_id, entry_id).seen(await tree.with_size(entry)).etag
-
-        async def read(owner: str, entry_ids: Sequence[str]) -> dict[str, str]:
-            readable = await self._trees.shares(owner).readable(entry_ids, self._user)
-            tree = self._trees.tree(owner)
-            return await self._trees.shared_etags.read(tree, list(readable), partial(find, tree))
-
-        by_owner = defaultdict(list)
-        for entry_id, owner in (await self._own.mounts()).items():
-            by_owner[owner].append(entry_id)
-        found = await gather(read(*each) for each in by_owner.items())
-        by_id = sorted(each for etags in found for each in etags.items())
-        return [etag for _, etag in by_id if etag]
-
-    async def _shared_entries(self) -> Sequence[Entry]:
-        """Return everything that is shared with the user."""
-        mounts = await self._own.mounts()
-        entries = await gather(self._shared_entry(Entry(each, "", "folder", 0)) for each in mounts)
-        return [entry for entry in entries if entry is not None]
+        shared = await self._places.read_shared(await self._own.mounts())
+        return [place.seen(entry).etag for place, entry in map(shared.__getitem__, sorted(shared))]
 
 
 async def list_all(files: Tree | Home, folder_id: str) -> AsyncIterator[Entry]:

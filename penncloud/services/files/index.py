@@ -25,7 +25,7 @@ from typing import Final, Literal
 from penncloud.services.base.media_types import media_type
 from penncloud.services.base.migrations import Migration
 from penncloud.services.base.natural_order import natural_key
-from penncloud.services.files.entries import FAVOURITE, Entry
+from penncloud.services.files.entries import FAVOURITE, MAX_NAME_BYTES, Entry, Location
 
 Order = Literal["name", "size", "modified"]
 
@@ -35,11 +35,12 @@ LATEST: Final = b"latest/"
 MEDIA: Final = LATEST + b"media/"
 OTHER: Final = LATEST + b"other/"
 STARRED: Final = b"starred/"
-PREFIXES: Final = (ORDER, LATEST, STARRED)
 # Cells that one entry can have.
 MAX_INDEX_CELLS: Final = 5
 # A column has at most 1024 bytes, and also contains the name.
 _KEY_BYTES: Final = 600
+MAX_KEY_BYTES: Final = _KEY_BYTES + 1 + MAX_NAME_BYTES
+NUMBER_BYTES: Final = 17
 _SIGN_BIT: Final = 1 << 63
 _ALL_BITS: Final = (1 << 64) - 1
 
@@ -72,14 +73,17 @@ def files_prefix(folder_id: str, order: Order) -> bytes:
 
 
 def name_key(name: str) -> bytes:
-    """Return the KEY of a name. `indexed_name` finds the name at its end."""
+    """Return the KEY of a name. It ends with a slash and the name."""
     key = natural_key(name)
     return key if len(key) <= _KEY_BYTES else key[:_KEY_BYTES] + b"/" + name.encode()
 
 
-def indexed_name(column: bytes) -> str:
-    """Return the name of the entry to which a column of `ORDER` or `LATEST` leads."""
-    return column.rpartition(b"/")[2].decode()
+def indexed_location(column: bytes) -> Location:
+    """Return the entry to which a column of `ORDER` or `LATEST` leads."""
+    parts = column.split(b"/")
+    if column.startswith(LATEST):
+        return Location(parts[3].decode(), "file", parts[4].decode())
+    return Location(parts[1].decode(), "folder" if parts[2] == b"d" else "file", parts[-1].decode())
 
 
 def number_key(number: float) -> bytes:

@@ -1,28 +1,56 @@
-"""Computing the counters that version 0.2 did not have.
+"""Computing the counters that version 0.2 did not have, and the index that version 0.3 did not have.
 
-Each conversion sums up the whole tree, and writes the result on the condition that the counter is unchanged.
-Every change adds to that counter, if only 0. An empty cell records that the conversion is complete.
+The conversion of a counter sums up the whole tree, and writes the result on the condition that the counter is
+unchanged. Every change adds to that counter, if only 0. An empty cell records that this is complete.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Sequence
 from typing import Final
 
+from penncloud.platform.long_work import Pace
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import USED
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.folder_sizes import ROOT_SIZE, size_column
+from penncloud.services.files.index import (
+    LATEST,
+    MAX_INDEX_CELLS,
+    ORDER,
+    index_columns,
+    indexed_location,
+)
+from penncloud.services.files.lookups import read_entries
 from penncloud.services.files.partial_uploads import part_sizes
 from penncloud.services.files.trash import all_trashed
-from penncloud.services.files.tree import Tree
+from penncloud.services.files.tree import (
+    ENTRIES,
+    Tree,
+    WritableTree,
+    decode_entry,
+    entry_column,
+    if_unchanged,
+    put_node,
+)
 from penncloud.services.files.versions import all_versions
-from penncloud.store.table import IfVersion, PutCell, scan_all
+from penncloud.store.table import (
+    Cell,
+    DeleteCell,
+    IfVersion,
+    PutCell,
+    SubOperation,
+    after,
+    prefix_stop,
+    scan_all,
+)
 
 _USED_IS_COUNTED: Final = b"counted"
 _SIZES_ARE_COUNTED: Final = b"sizes-counted"
 # One mutation may have 256 sub-operations.
 _COUNTED_AT_ONCE: Final = 250
+_INDEXED_AT_ONCE: Final = 250 // (2 + MAX_INDEX_CELLS)
 
 
 @retry_on_conflict
@@ -56,6 +84,55 @@ async def count_folder_sizes(tree: Tree) -> None:
         changes = [*roots, *cells[start : start + _COUNTED_AT_ONCE]]
         result = await tree.table.mutate(tree.row, [IfVersion(ROOT_SIZE, version), *changes])
         version = result.version
+
+
+async def build_index(tree: WritableTree) -> None:
+    """Give each entry its index and its node, and delete the index of entries that are gone or have changed.
+
+    Those are left if a server of version 0.3 changes what a later one has written. Each write has the
+    condition that the entry is as it was read. All other changes keep the index right once it is.
+    """
+    pace = Pace(tree.environment)
+    # A stray cell of `STARRED` does no harm: searches check the entry.
+    for prefix in (ENTRIES, ORDER, LATEST):
+        start: bytes | None = prefix
+        while start is not None:
+            start = await _index_page(tree, prefix, start)
+            await pace.step()
+
+
+@retry_on_conflict
+async def _index_page(tree: Tree, prefix: bytes, start: bytes) -> bytes | None:
+    """Check some entries or some cells of the index. Return where to go on, or None at the end."""
+    page = await tree.table.scan(tree.row, start, prefix_stop(prefix), limit=_INDEXED_AT_ONCE)
+    check = _add_missing if prefix == ENTRIES else _delete_stray
+    if operations := await check(tree, page.cells):
+        await tree.table.mutate(tree.row, operations)
+    return after(page.cells[-1].col) if page.more else None
+
+
+async def _add_missing(tree: Tree, cells: Sequence[Cell]) -> list[SubOperation]:
+    entries = [decode_entry(cell.col.split(b"/", 2)[1].decode(), cell) for cell in cells]
+    needed = [
+        (entry, put)
+        for entry in entries
+        for put in (put_node(entry, entry.folder), *(PutCell(c, b"") for c in index_columns(entry)))
+    ]
+    stored = await tree.table.get_many(tree.row, [put.col for _, put in needed], max_value=0)
+    missing = [each for each, cell in zip(needed, stored, strict=True) if cell is None]
+    conditions = dict.fromkeys(if_unchanged(entry) for entry, _ in missing)
+    return [*conditions, *(put for _, put in missing)]
+
+
+async def _delete_stray(tree: Tree, cells: Sequence[Cell]) -> list[SubOperation]:
+    locations = [indexed_location(cell.col) for cell in cells]
+    operations: list[SubOperation] = []
+    entries = await read_entries(tree, locations)
+    for cell, location, entry in zip(cells, locations, entries, strict=True):
+        if entry is None or cell.col not in index_columns(entry):
+            version = 0 if entry is None else entry.version
+            operations += [IfVersion(entry_column(*location), version), DeleteCell(cell.col)]
+    return operations
 
 
 async def sum_used(tree: Tree) -> int:

@@ -7,7 +7,8 @@ and SHARED that of the shared folder through which the user sees it. The right t
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import groupby
 from typing import Final
@@ -15,6 +16,7 @@ from typing import Final
 import msgspec
 from attrs import evolve, frozen
 
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.files.entries import (
     ROOT,
     AlreadyStored,
@@ -27,7 +29,9 @@ from penncloud.services.files.entries import (
     if_exists,
 )
 from penncloud.services.files.file_tree import BatchResult, FileTree, Item
+from penncloud.services.files.lookups import Locator
 from penncloud.services.files.paths import Needs
+from penncloud.services.files.space import FILES
 from penncloud.services.files.tree import MOUNTS
 from penncloud.services.files.trees import Trees
 from penncloud.services.identity.grants import Right
@@ -62,6 +66,10 @@ class Place:
     def seen_at(self, entry: Entry, folder_id: str, name: str) -> Entry:
         """Return an entry that the user sees in this folder. A shared file has a name of its own there."""
         return msgspec.structs.replace(self.seen(entry), folder=folder_id, name=name)
+
+    def seen_in_root(self, entry: Entry, name: str) -> Entry:
+        """Return the shared entry itself, which the user sees in the root under this name."""
+        return msgspec.structs.replace(self.seen_at(entry, ROOT, name), owner=self.tree.user)
 
     def seen_result(self, result: BatchResult) -> BatchResult:
         return evolve(
@@ -119,6 +127,57 @@ class Places:
 
     async def find_shared(self, shared: str) -> Place | None:
         return await if_exists(self.shared(shared))
+
+    async def read_shared(self, mounts: Mapping[str, str]) -> dict[str, tuple[Place, Entry]]:
+        """Return the entries that the user can see by their ids, as they are in the trees of their owners.
+
+        `mounts` is a part of `Tree.mounts`. This takes three requests for each owner.
+        """
+        by_owner = defaultdict(list)
+        for entry_id, owner in mounts.items():
+            by_owner[owner].append(entry_id)
+        trees = [self._trees.tree(owner, self.own.user) for owner in by_owner]
+        rights, entries = await both(
+            self._trees.grants.rights(FILES, by_owner, self.own.user),
+            gather(self._trees.shared_entries.read(tree, by_owner[tree.user]) for tree in trees),
+        )
+        return {
+            shared: (Place(tree, shared, shared, right >= Right.EDIT), entry)
+            for tree, found in zip(trees, entries, strict=True)
+            for shared, entry in found.items()
+            if (right := rights[tree.user, shared])
+        }
+
+    async def mounted(self) -> list[tuple[Place, Entry]]:
+        """Return what others share with the user, as the user sees it in the root."""
+        mounts = await self.own.mounts()
+        if not mounts:
+            return []
+        shared, locations = await both(
+            self.read_shared(mounts), Locator(self.own).locations(mounts)
+        )
+        return [
+            (place, place.seen_in_root(entry, locations[entry.id].name))
+            for place, entry in shared.values()
+            if entry.id in locations
+        ]
+
+    async def seen(self, place: Place, entries: Sequence[Entry | None]) -> list[Entry | None]:
+        """Return entries of a place as the user sees them, or None where a share has ended."""
+        ids = [entry.id for entry in entries if entry and entry.owner]
+        if not ids:
+            return [entry and place.seen(entry) for entry in entries]
+        cells = await self.own.table.get_many(self.own.row, [MOUNTS + i.encode() for i in ids])
+        mounts = {each: cell.value.decode() for each, cell in zip(ids, cells, strict=True) if cell}
+        shared = await self.read_shared(mounts)
+
+        def see(entry: Entry) -> Entry | None:
+            if not entry.owner:
+                return place.seen(entry)
+            found = shared.get(entry.id)
+            return found and found[0].seen_in_root(found[1], entry.name)
+
+        return [entry and see(entry) for entry in entries]
 
     async def locate(self, item: Item) -> tuple[Place, Item]:
         """Return where an entry is stored. For a shared one in the root, that is a folder of its owner."""

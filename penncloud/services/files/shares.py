@@ -131,10 +131,6 @@ class Shares:
         """Return what a user may do with a shared file or folder, and with everything in it."""
         return await self._grants.right(FILES, self._owner, entry_id, user)
 
-    async def readable(self, entry_ids: Sequence[str], user: str) -> set[str]:
-        """Return those of some files and folders to which a user has a right."""
-        return await self._grants.readable(FILES, self._owner, entry_ids, user)
-
     async def check_recipient(self, name: str, *, is_group: bool = False) -> None:
         """Raise CannotShare unless this is the name of another user, or of another group."""
         if name == self._owner:

@@ -1,188 +1,219 @@
 """Listing a folder by name in natural order, by size or by time.
 
-The store keeps the entries of a folder in the order of their bytes, with `run10` before `run2`. So the first
-page reads the whole folder, in blocks, and keeps only its own entries. `KnownOrders` remembers which blocks
-have the entries of each page, until the folder changes.
+A page of a large folder reads its range of the `index`, and then its own entries. The sizes and times of
+subfolders and of files that others share are not in the index, so a page by size or time reads all of these.
+Until the index is complete, each page reads the whole folder.
 """
 
 from __future__ import annotations
 
 import heapq
-from bisect import bisect_right
-from collections import OrderedDict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from contextlib import suppress
-from itertools import chain
-from operator import itemgetter
-from typing import Final, Literal, NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
-from attrs import frozen
+from attrs import define, field
 
 from penncloud.services.base import base64url
-from penncloud.services.base.natural_order import natural_key
-from penncloud.services.files.entries import Entry, FilesError, NoSuchEntry
+from penncloud.services.files.entries import ROOT, Entry, FilesError, Kind, NoSuchEntry
 from penncloud.services.files.home import Home
-from penncloud.services.files.tree import Listing, Tree
+from penncloud.services.files.index import (
+    MAX_KEY_BYTES,
+    NUMBER_BYTES,
+    Order,
+    files_prefix,
+    indexed_location,
+    name_key,
+    number_key,
+    subfolders_prefix,
+)
+from penncloud.services.files.lookups import read_entries
+from penncloud.services.files.places import Place, Places
+from penncloud.services.files.tree import Listing
+from penncloud.store.table import after, prefix_stop
 
-Order = Literal["name", "size", "modified"]
-
-# A page of a folder with so many entries takes about a second.
+# Entries that a page reads without the index. This takes about a second.
 MAX_SORTED: Final = 100_000
-# Larger folders are listed from A to Z in the order of the store, so that they open quickly.
+# Without the index, larger folders are listed from A to Z in the order of the store, to open quickly.
 MAX_NATURAL: Final = 20_000
-_BLOCK_ENTRIES: Final = 500
-_RUN_ENTRIES: Final = 100
-_MAX_KNOWN_ORDERS: Final = 50
+_BLOCK_ENTRIES: Final = 250
 # Reverses the order of bytes.
 _INVERTED: Final = bytes(range(255, -1, -1))
 
 
 class TooManyToSort(FilesError):
-    """The folder has more than `MAX_SORTED` entries."""
+    """More than `MAX_SORTED` entries would have to be read."""
 
     def __init__(self) -> None:
-        super().__init__(
-            f"folders with more than {MAX_SORTED:,} files can be sorted by name only, from A to Z"
-        )
+        super().__init__("this folder is so large that it can be sorted by name only, from A to Z")
 
 
 class _Position(NamedTuple):
     """Position of an entry in a sorted folder. A cursor is the position of the last entry of a page."""
 
     is_file: bool  # folders come first in every order
-    value: float
-    name: bytes
-
-
-@frozen
-class _Index:
-    """The blocks of the store that contain each run of `_RUN_ENTRIES` entries of a sorted folder."""
-
-    cursors: Sequence[str | None]  # before and after each block
-    run_starts: Sequence[_Position]
-    run_blocks: Sequence[frozenset[int]]
-
-    def blocks(self, start: _Position | None, count: int) -> list[int]:
-        """Return the blocks with the first `count` entries after `start`."""
-        first = 0 if start is None else max(0, bisect_right(self.run_starts, start) - 1)
-        runs = self.run_blocks[first : first + count // _RUN_ENTRIES + 2]
-        return sorted(frozenset[int]().union(*runs))
-
-
-class KnownOrders(OrderedDict[tuple[object, ...], _Index | None]):
-    """Indexes of the large folders that were listed last; None if there are more than `MAX_NATURAL`."""
-
-    def remember(self, key: tuple[object, ...], index: _Index | None) -> None:
-        self[key] = index
-        if len(self) > _MAX_KNOWN_ORDERS:
-            self.popitem(last=False)
+    number: bytes  # as in the index; empty in the order by name
+    key: bytes
 
 
 async def list_sorted(
-    files: Home | Tree,
+    home: Home,
     folder_id: str,
     order: Order,
     *,
     descending: bool = False,
     cursor: str | None = None,
     limit: int = 200,
-    known: KnownOrders | None = None,
-    user: str = "",
 ) -> Listing:
-    """Return up to `limit` entries of a folder, folders first. Raises NoSuchEntry, TooManyToSort.
+    """Return up to `limit` entries of a folder, folders first. Equal sizes and times are from A to Z.
 
-    With `known`, later pages of a large folder read only a part of it. `user` is the user of `files`.
+    Raises NoSuchEntry, TooManyToSort.
     """
     is_a_to_z = order == "name" and not descending
     if is_a_to_z and cursor is not None and _is_cursor_of_store(cursor):
-        return await files.list(folder_id, cursor, limit)
-    page = _Page(files, folder_id, order, descending, _decode(cursor), limit)
-    block = await files.list(folder_id, None, _BLOCK_ENTRIES)
-    if block.cursor is None:
-        return page.choose(page.positioned(block.entries))
-    known = KnownOrders() if known is None else known
-    folder = await files.lookup((await files.folder(folder_id)).names)
-    key = (user, folder.etag, order, descending)
-    index = known.get(key)
-    listing = None if index is None else await page.read_blocks(index)
-    # A folder that has grown while the user scrolls keeps its order.
-    can_give_up = is_a_to_z and cursor is None
-    if listing is None and not (can_give_up and key in known and index is None):
-        listing, index = await page.read_all(MAX_NATURAL if can_give_up else MAX_SORTED)
-        known.remember(key, index)
-    if listing is None and not can_give_up:
-        raise TooManyToSort
-    return listing or await files.list(folder_id, None, limit)
+        return await home.list(folder_id, cursor, limit)
+    place = await home.places.place(folder_id)
+    page = _Page(home.places, place, order, descending, _decode(cursor), limit)
+    if cursor is None:
+        # Most folders fit on one page, which then takes one request.
+        first = await place.tree.list(place.folder_id, None, limit)
+        if first.cursor is None:
+            await page.add(first.entries)
+            return page.listing()
+    if await place.tree.is_indexed():
+        await page.read_with_index()
+    elif is_a_to_z and cursor is None:
+        try:
+            await page.read_all(None, MAX_NATURAL)
+        except TooManyToSort:
+            return await home.list(folder_id, None, limit)
+    else:
+        await page.read_all(None, MAX_SORTED)
+    return page.listing()
 
 
-@frozen
+@define
 class _Page:
-    """The first `limit` entries of a sorted folder after `start`."""
+    """The first `_limit` entries of a sorted folder after `_start`."""
 
-    files: Home | Tree
-    folder_id: str
-    order: Order
-    descending: bool
-    start: _Position | None
-    limit: int
+    _places: Places
+    _place: Place
+    _order: Order
+    _descending: bool
+    _start: _Position | None
+    _limit: int
+    # The first entries that have been read, in their order. One more tells that there is another page.
+    _chosen: list[tuple[_Position, Entry]] = field(factory=list)
 
-    async def read_all(self, max_entries: int) -> tuple[Listing | None, _Index | None]:
-        """Read the whole folder. Return the page and an index, unless it is too large for them."""
-        chosen: list[tuple[_Position, Entry]] = []
-        blocks: list[tuple[_Position, int]] = []
-        cursors: list[str | None] = [None]
-        count = 0
-        while len(cursors) == 1 or cursors[-1] is not None:
-            block = await self.files.list(self.folder_id, cursors[-1], _BLOCK_ENTRIES)
+    def listing(self) -> Listing:
+        shown = self._chosen[: self._limit]
+        cursor = _encode(shown[-1][0]) if len(self._chosen) > self._limit else None
+        return Listing(tuple(entry for _, entry in shown), cursor)
+
+    async def add(self, stored: Iterable[Entry]) -> None:
+        seen = await self._places.seen(self._place, list(stored))
+        self._choose((self._position(entry), entry) for entry in seen if entry is not None)
+
+    async def read_all(self, kind: Kind | None, max_entries: int) -> None:
+        """Read all entries of a kind, or of both. Raises TooManyToSort."""
+        cursor, count = None, 0
+        while True:
+            block = await self._place.tree.list(self._place.folder_id, cursor, _BLOCK_ENTRIES, kind)
             count += len(block.entries)
             if count > max_entries:
-                return None, None
-            found = self.positioned(block.entries)
-            chosen = self._first(chain(chosen, found))
-            if count <= MAX_NATURAL:
-                blocks += [(position, len(cursors) - 1) for position, _ in found]
-            cursors.append(block.cursor)
-        if count > MAX_NATURAL:
-            return self.choose(chosen), None
-        blocks.sort()
-        runs = [blocks[first : first + _RUN_ENTRIES] for first in range(0, count, _RUN_ENTRIES)]
-        starts = [run[0][0] for run in runs]
-        numbers = [frozenset(number for _, number in run) for run in runs]
-        return self.choose(chosen), _Index(cursors, starts, numbers)
+                raise TooManyToSort
+            await self.add(block.entries)
+            cursor = block.cursor
+            if cursor is None:
+                return
 
-    async def read_blocks(self, index: _Index) -> Listing | None:
-        """Read only the blocks with entries of this page. Return None if they have just changed."""
-        chosen: list[tuple[_Position, Entry]] = []
-        for number in index.blocks(self.start, self.limit + 1):
-            block = await self.files.list(self.folder_id, index.cursors[number], _BLOCK_ENTRIES)
-            if block.cursor != index.cursors[number + 1]:
-                return None
-            chosen = self._first(chain(chosen, self.positioned(block.entries)))
-        return self.choose(chosen)
+    async def read_with_index(self) -> None:
+        folder_id, start = self._place.folder_id, self._start
+        if start is None or not start.is_file:
+            if self._order == "name":
+                await self._read_index("folder", subfolders_prefix(folder_id), start)
+            else:
+                await self.read_all("folder", MAX_SORTED)
+            start = None
+        await self._read_index("file", files_prefix(folder_id, self._order), start)
+        if folder_id == ROOT and self._order != "name":
+            shared = [entry for _, entry in await self._places.mounted() if not entry.is_folder]
+            self._choose((self._position(entry), entry) for entry in shared)
 
-    def positioned(self, entries: Iterable[Entry]) -> list[tuple[_Position, Entry]]:
-        return [(_position(entry, self.order, self.descending), entry) for entry in entries]
+    async def _read_index(self, kind: Kind, prefix: bytes, start: _Position | None) -> None:
+        """Fill the page from a range of the index."""
+        place, has_more = self._place, True
+        while has_more and (count := self._limit + 1 - len(self._chosen)) > 0:
+            positions, has_more = await self._following(kind, prefix, start, count)
+            locations = [indexed_location(prefix + each.key) for each in positions]
+            stored = await read_entries(place.tree, locations)
+            # An entry that has just changed keeps its position, or the next page would leave out others.
+            found = zip(positions, await self._places.seen(place, stored), strict=True)
+            self._choose((position, entry) for position, entry in found if entry is not None)
+            start = positions[-1] if positions else start
 
-    def choose(self, found: Iterable[tuple[_Position, Entry]]) -> Listing:
-        chosen = self._first(found)
-        cursor = _encode(chosen[self.limit - 1][0]) if len(chosen) > self.limit else None
-        return Listing(tuple(entry for _, entry in chosen[: self.limit]), cursor)
+    async def _following(
+        self, kind: Kind, prefix: bytes, start: _Position | None, count: int
+    ) -> tuple[list[_Position], bool]:
+        """Return up to `count` positions after `start`, and whether there may be more."""
+        tree = self._place.tree
+        width = 0 if self._order == "name" else NUMBER_BYTES
 
-    def _first(self, found: Iterable[tuple[_Position, Entry]]) -> list[tuple[_Position, Entry]]:
-        """Return the entries of the page, and the next one."""
-        following = (each for each in found if self.start is None or each[0] > self.start)
-        return heapq.nsmallest(self.limit + 1, following, key=itemgetter(0))
+        async def scan(
+            first: bytes, stop: bytes, limit: int, reverse: bool = False
+        ) -> tuple[list[_Position], bool]:
+            page = await tree.table.scan(tree.row, first, stop, limit=limit, reverse=reverse)
+            rests = (cell.col.removeprefix(prefix) for cell in page.cells)
+            return [_Position(kind == "file", r[:width], r[width:]) for r in rests], page.more
 
+        end = prefix_stop(prefix)
+        column = start and prefix + start.number + start.key
+        if not self._descending:
+            return await scan(after(column) if column else prefix, end, count)
+        if not width:
+            return await scan(prefix, column or end, count, reverse=True)
+        # The numbers descend, but the names with the same number ascend.
+        found: list[_Position] = []
+        if start and column:
+            end = prefix + start.number
+            found, has_more = await scan(after(column), prefix_stop(end), count)
+            if has_more or len(found) == count:
+                return found, True
+        lower, has_more = await scan(prefix, end, count - len(found), reverse=True)
+        if has_more:
+            # Of the entries with the lowest number, the scan has found the last ones instead of the first.
+            lowest = lower[-1].number
+            complete = [each for each in lower if each.number != lowest]
+            group = prefix + lowest
+            firsts, _ = await scan(group, prefix_stop(group), len(lower) - len(complete))
+            lower = complete + firsts
+        return found + sorted(lower, key=self._rank), has_more
 
-def _position(entry: Entry, order: Order, descending: bool) -> _Position:
-    name = natural_key(entry.name)
-    if order == "name":
-        value = 0.0
-        name = (name + b"\0").translate(_INVERTED) if descending else name
-    else:
-        value = entry.size if order == "size" else entry.modified
-    return _Position(not entry.is_folder, -value if descending else value, name)
+    def _choose(self, found: Iterable[tuple[_Position, Entry]]) -> None:
+        start = self._start and self._rank(self._start)
+        following = [each for each in found if start is None or self._rank(each[0]) > start]
+        # An entry that changes between two scans can be in both.
+        by_name = {entry.name: (position, entry) for position, entry in following + self._chosen}
+        self._chosen = heapq.nsmallest(
+            self._limit + 1, by_name.values(), key=lambda each: self._rank(each[0])
+        )
+
+    def _position(self, entry: Entry) -> _Position:
+        number = b""
+        if self._order != "name":
+            number = number_key(entry.size if self._order == "size" else entry.modified)
+        return _Position(not entry.is_folder, number, name_key(entry.name))
+
+    def _rank(self, position: _Position) -> tuple[bool, bytes, bytes]:
+        """Return a value that ascends along the pages."""
+        is_file, number, key = position
+        if not self._descending:
+            return position
+        if self._order == "name":
+            # The zero byte puts a key behind the longer ones that begin with it.
+            return is_file, b"", (key + b"\0").translate(_INVERTED)
+        return is_file, number.translate(_INVERTED), key
 
 
 def _is_cursor_of_store(cursor: str) -> bool:
@@ -199,7 +230,8 @@ def _encode(position: _Position) -> str:
 def _decode(cursor: str | None) -> _Position | None:
     if cursor is None:
         return None
-    try:
-        return msgspec.msgpack.decode(base64url.decode(cursor), type=_Position)
-    except (ValueError, msgspec.DecodeError) as error:
-        raise NoSuchEntry("there is no such page of the folder") from error
+    with suppress(ValueError, msgspec.DecodeError):
+        position = msgspec.msgpack.decode(base64url.decode(cursor), type=_Position)
+        if len(position.number) in (0, NUMBER_BYTES) and len(position.key) <= MAX_KEY_BYTES:
+            return position
+    raise NoSuchEntry("there is no such page of the folder")

@@ -50,7 +50,7 @@ from penncloud.services.files.folder_sizes import (
     with_size,
     with_sizes,
 )
-from penncloud.services.files.index import index_columns
+from penncloud.services.files.index import INDEX, index_columns
 from penncloud.services.identity.accounts import find_account
 from penncloud.store.table import (
     Cell,
@@ -73,7 +73,7 @@ CLEANUP: Final = JobKind(
 
 # Parent of deleted files and folders.
 TRASH: Final = "trash"
-_ENTRIES: Final = b"e/"
+ENTRIES: Final = b"e/"
 TREE: Final = b"tree"
 DETACHED: Final = b"detached/"
 MOUNTS: Final = b"mount/"
@@ -84,7 +84,7 @@ _LETTERS: Final[Mapping[Kind, bytes]] = {"folder": b"d/", "file": b"f/"}
 
 # Moving a folder with subfolders can exceed the maximum depth for new folders, so reading allows more.
 MAX_DEPTH: Final = 64
-_MAX_READ_DEPTH: Final = 512
+MAX_READ_DEPTH: Final = 512
 # "report (100).pdf" is the last name that is tried.
 _MAX_NUMBER: Final = 100
 # Enough of an entry's value to contain its id, which is the first field.
@@ -146,7 +146,7 @@ class Tree:
         path: list[tuple[str, str]] = []
         current = folder_id
         while current != ROOT:
-            if len(path) == _MAX_READ_DEPTH:
+            if len(path) == MAX_READ_DEPTH:
                 raise TooDeep("the folders are nested too deeply")
             if not is_id(current):
                 raise NoSuchEntry("there is no such folder")
@@ -187,7 +187,7 @@ class Tree:
         path: list[tuple[str, str]] = []
         folder_id, entry = start_id, None
         for position, name in enumerate(names, 1):
-            if position > _MAX_READ_DEPTH:
+            if position > MAX_READ_DEPTH:
                 raise TooDeep("the folders are nested too deeply")
             is_last = position == len(names)
             try:
@@ -268,19 +268,23 @@ class Tree:
                 return numbered
         raise NameTaken(existing)
 
-    async def list(self, folder_id: str, cursor: str | None = None, limit: int = 200) -> Listing:
+    async def list(
+        self, folder_id: str, cursor: str | None = None, limit: int = 200, kind: Kind | None = None
+    ) -> Listing:
         """Return up to `limit` entries: folders first, then files, in alphabetical order.
 
-        Folders have their sizes and ETags. These may be newer than the entries.
+        Folders have their sizes and ETags. These may be newer than the entries. With `kind`, only
+        entries of that kind are listed.
         """
         prefix = entries_prefix(folder_id)
-        start = prefix
+        start = prefix + (_LETTERS[kind] if kind else b"")
+        stop = prefix_stop(start)
         if cursor is not None:
             try:
                 start = after(prefix + base64url.decode(cursor)[:1000])
             except ValueError as error:
                 raise NoSuchEntry("there is no such page of the folder") from error
-        page = await self.table.scan(self.row, start, prefix_stop(prefix), limit=limit)
+        page = await self.table.scan(self.row, start, stop, limit=limit)
         entries = await with_sizes(
             self.table, self.row, folder_id, [decode_entry(folder_id, cell) for cell in page.cells]
         )
@@ -320,7 +324,7 @@ class Tree:
         This is much faster than reading the entries. A subfolder's version may be older than its names.
         """
         versions = await counter_versions(self.table, self.row, folder_id)
-        prefix = entries_prefix(folder_id) if folder_id else _ENTRIES
+        prefix = entries_prefix(folder_id) if folder_id else ENTRIES
         async for cell in scan_all(self.table, self.row, prefix, max_value=_ID_BYTES):
             _, parent_bytes, kind, key, name_bytes = cell.col.split(b"/")
             parent, name = parent_bytes.decode(), name_bytes.decode()
@@ -332,7 +336,7 @@ class Tree:
 
     async def all_entries(self) -> AsyncIterator[Entry]:
         """Yield the entries of all folders, also of deleted ones. Folders do not have their sizes."""
-        async for cell in scan_all(self.table, self.row, _ENTRIES):
+        async for cell in scan_all(self.table, self.row, ENTRIES):
             yield decode_entry(cell.col.split(b"/", 2)[1].decode(), cell)
 
     async def exists(self) -> bool:
@@ -349,6 +353,11 @@ class WritableTree(Tree):
         self.now = common.environment.now
         self.blobs = blobs
         self._jobs = common.jobs
+        self._migrations = common.migrations
+
+    async def is_indexed(self) -> bool:
+        """Return whether the `index` is complete, and all entries can be found by their ids."""
+        return await self._migrations.is_done(INDEX)
 
     async def mutate(self, operations: Sequence[SubOperation]) -> MutationResult:
         """Change the owner's row, see `Table.mutate`."""

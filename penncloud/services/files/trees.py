@@ -14,10 +14,11 @@ from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.name_search import NameSearch
 from penncloud.services.files.path_hints import PathHints
 from penncloud.services.files.paths import PathReader
-from penncloud.services.files.shared_etags import SharedEtags
+from penncloud.services.files.shared_entries import SharedEntries
 from penncloud.services.files.shares import OpenLink, Shares, open_link
 from penncloud.services.files.tree import files_row
 from penncloud.services.identity.accounts import Account, user_row
+from penncloud.services.identity.grants import Grants
 
 
 class Trees:
@@ -29,7 +30,7 @@ class Trees:
         self.environment = common.environment
         self.blobs = Blobs(self.table, self.environment)
         self.names = NameSearch(self.environment.run_in_thread)
-        self.shared_etags = SharedEtags()
+        self.shared_entries = SharedEntries()
         self._hints = PathHints()
         self._saves = CombinedSaves(self.table)
         self.paths: PathReader | None = None
@@ -47,6 +48,10 @@ class Trees:
         view._common = self._common.through(table)
         view.paths = PathReader(table, self._hints, view._common.grants)
         return view
+
+    @property
+    def grants(self) -> Grants:
+        return self._common.grants
 
     def tree(self, owner: str, actor: str = "") -> FileTree:
         """Return the files that belong to an owner. `actor` is who changes them, if that is somebody else."""

@@ -9,7 +9,7 @@ import msgspec
 from attrs import define, frozen
 
 from penncloud.services.base.blobs import BlobRef, Blobs, BlobWriter, InlineBlob, UploadExpired
-from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.common import Common
 from penncloud.services.files.aside import SAVING_S, Aside, find_aside
@@ -23,9 +23,9 @@ from penncloud.services.files.entries import (
     Folder,
     NameTaken,
     clean_name,
-    if_exists,
 )
 from penncloud.services.files.folder_sizes import add_to_sizes
+from penncloud.services.files.lookups import Locator
 from penncloud.services.files.paths import UPLOAD, PathReader
 from penncloud.services.files.space import FILES, Space
 from penncloud.services.files.trash import Trash
@@ -184,36 +184,40 @@ class UploadTree(WritableTree):
 
         shared: if given, only files with these ids, and files in the folders with these ids.
         """
+        locator = Locator(self)
 
         def is_included(folder: Folder, entry_id: str) -> bool:
             return not shared or entry_id in shared or any(map(folder.is_within, shared))
 
-        uploads: dict[str, UploadedFile] = {}
-        for mark in (await self._recent(_RECENT_UPLOADS if shared else 3 * limit)).cells:
-            newest = msgspec.json.decode(mark.value, type=UploadedFile)
-            for upload in (newest, *newest.earlier):
-                uploads.setdefault(upload.record.id, upload)
-        ids = list(uploads)
-        if shared:
-            # Most uploads can be in other folders, so do not search for each of these files.
-            folder_ids = {upload.folder for upload in uploads.values()}
-            folders = await gather(if_exists(self.folder(each)) for each in folder_ids)
-            known = {folder.id: folder for folder in folders if folder is not None}
-            ids = [
-                each
-                for each, upload in uploads.items()
-                if upload.folder in known and is_included(known[upload.folder], each)
-            ]
-        found: list[RecentUpload] = []
-        while ids and len(found) < limit:
-            count = limit - len(found)
-            existing = await gather(if_exists(self.find_id(each)) for each in ids[:count])
-            found += [
-                RecentUpload(uploads[entry.id].stored, folder, entry)
-                for folder, entry in filter(None, existing)
-                if is_included(folder, entry.id)
-            ]
-            del ids[:count]
+        async def find(marks: Sequence[Cell]) -> list[RecentUpload]:
+            uploads: dict[str, UploadedFile] = {}
+            for mark in marks:
+                newest = msgspec.json.decode(mark.value, type=UploadedFile)
+                for upload in (newest, *newest.earlier):
+                    uploads.setdefault(upload.record.id, upload)
+            ids = list(uploads)
+            if shared:
+                # Most uploads can be in other folders, so do not search for each of these files.
+                known = await locator.folders(upload.folder for upload in uploads.values())
+                ids = [
+                    each
+                    for each, upload in uploads.items()
+                    if upload.folder in known and is_included(known[upload.folder], each)
+                ]
+            found: list[RecentUpload] = []
+            while ids and (count := limit - len(found)):
+                found += [
+                    RecentUpload(uploads[entry.id].stored, folder, entry)
+                    for folder, entry in await locator.entries(ids[:count])
+                    if is_included(folder, entry.id)
+                ]
+                del ids[:count]
+            return found
+
+        page = await self._recent(3 * limit)
+        found = await find(page.cells)
+        if shared and page.more and len(found) < limit:
+            return await find((await self._recent(_RECENT_UPLOADS)).cells)
         return found
 
     async def forget_old_uploads(self) -> float | None:

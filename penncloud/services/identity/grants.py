@@ -38,8 +38,6 @@ GRANT_ROWS: Final = RowKind(
     },
 )
 _GROUP: Final = "@"
-# For so few items, that is cheaper than reading all grants of their owner.
-_CHECKED_SINGLY: Final = 2
 
 
 class CannotGrant(PennCloudError):
@@ -118,25 +116,43 @@ class Grants:
             return Right.NONE if account.disabled else granted
         return Right.EDIT if user in await group_members(self._table, owner) else granted
 
-    async def readable(self, feature: str, owner: str, items: Sequence[str], user: str) -> set[str]:
-        """Return the items for which `right` gives at least `READ`. More items take no more reads."""
-        if user == owner or len(items) <= _CHECKED_SINGLY:
-            rights = await gather(self.right(feature, owner, item, user) for item in items)
-            return {item for item, right in zip(items, rights, strict=True) if right}
-        wanted = set(items)
-        given, account = await both(self.given(feature, owner), self._accounts.get(owner))
-        if account is None and user in await group_members(self._table, owner):
-            return wanted
-        if account is not None and account.disabled:
-            return set()
-        grants = [each for each in given if each.item in wanted]
-        groups = sorted({each.grantee for each in grants if each.is_group})
-        members = await gather(group_members(self._table, group) for group in groups)
-        names = {
-            _GROUP + group for group, users in zip(groups, members, strict=True) if user in users
+    async def rights(
+        self, feature: str, items: Mapping[str, Sequence[str]], user: str
+    ) -> dict[tuple[str, str], Right]:
+        """Return `right` by owner and item, for the `items` of each owner. It takes two reads for each owner.
+
+        A new member of a group has its rights here only when `Groups.follow` has ended.
+        """
+        groups = await self._groups.candidates(user) if items else []
+        names = [user, *(_GROUP + group for group in groups)]
+
+        async def read(owner: str) -> list[Grant]:
+            row, prefix = self._cell(feature, owner, "")
+            keys = [f"{item}/{name}" for item in items[owner] for name in names]
+            cells, account = await both(
+                self._table.get_many(row, [prefix + key.encode() for key in keys]),
+                find_account(self._table, owner),
+            )
+            if account is not None and account.disabled:
+                return []
+            return [
+                _grant(owner, k, cell.value) for k, cell in zip(keys, cells, strict=True) if cell
+            ]
+
+        grants = [grant for found in await gather(map(read, items)) for grant in found]
+        decisive = {each.grantee for each in grants if each.is_group} | (items.keys() & groups)
+        joined = {
+            g.name for g in await self._groups.find_all(sorted(decisive)) if user in g.members
         }
-        names.add(user)
-        return {each.item for each in grants if _stored_name(each) in names}
+        rights: dict[tuple[str, str], Right] = {}
+        for owner in items:
+            right = Right.OWN if owner == user else Right.EDIT if owner in joined else Right.NONE
+            rights |= {(owner, item): right for item in items[owner]}
+        for grant in grants:
+            if not grant.is_group or grant.grantee in joined:
+                key = grant.owner, grant.item
+                rights[key] = max(rights[key], grant.right)
+        return rights
 
     async def granted(self, feature: str, owner: str, item: str, user: str) -> Right:
         """Return the best right in the grants to a user and to the user's groups. Access needs `right`."""

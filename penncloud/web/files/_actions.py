@@ -9,10 +9,10 @@ from penncloud.services.base.concurrency import both
 from penncloud.services.files.entries import ROOT, FilesError, Folder, NoSuchEntry, TooDeep
 from penncloud.services.files.file_tree import BatchResult
 from penncloud.services.files.home import Home
+from penncloud.services.files.index import Order
 from penncloud.services.files.paths import DOWNLOAD
-from penncloud.services.files.sorting import KnownOrders, Order, list_sorted
+from penncloud.services.files.sorting import list_sorted
 from penncloud.web.core.application import json_response, see_other
-from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._arguments import Arguments, read_arguments
@@ -36,10 +36,6 @@ _MAX_UNDONE: Final = 50
 
 class Actions(FilePages):
     """Routes `/files/...` and `/file/...`, except uploads."""
-
-    def __init__(self, context: WebContext) -> None:
-        super().__init__(context)
-        self._orders = KnownOrders()
 
     async def path(self, request: WebRequest, path: str = "") -> bytes | None:
         home = self._home(request)
@@ -95,14 +91,7 @@ class Actions(FilePages):
         order, is_descending = _order(request)
         listing, shared_ids = await both(
             list_sorted(
-                home,
-                folder.id,
-                order,
-                descending=is_descending,
-                cursor=cursor or None,
-                limit=limit,
-                known=self._orders,
-                user=request.login.name,
+                home, folder.id, order, descending=is_descending, cursor=cursor or None, limit=limit
             ),
             self._cloud.files.shares(request.login.name).shared_ids(),
         )

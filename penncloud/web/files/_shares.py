@@ -13,13 +13,11 @@ from msgspec import UNSET
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.files.entries import Entry, FilesError, Folder
-from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.shares import Link, OpenLink
-from penncloud.services.files.sorting import KnownOrders, list_sorted
+from penncloud.services.files.sorting import list_sorted
 from penncloud.services.files.uploads import VISITOR
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
 from penncloud.web.core.application import see_other
-from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
@@ -130,10 +128,6 @@ class ShareDialog(FilePages):
 class LinkPages(FilePages):
     """Pages of links. Visitors need no account."""
 
-    def __init__(self, context: WebContext) -> None:
-        super().__init__(context)
-        self._orders = KnownOrders()
-
     async def path(self, request: WebRequest, token: str, path: str = "") -> bytes | None:
         """Show a file or folder. With `?download=1` or `?view=1`, send its content."""
         opened = await self._cloud.files.open_link(token)
@@ -165,7 +159,7 @@ class LinkPages(FilePages):
         if wants_content:
             await send_zip(request, tree, entry.name, [entry])
             return None
-        return await self._folder_page(request, opened, tree, folder, entry)
+        return await self._folder_page(request, opened, folder, entry)
 
     async def unlock(self, request: WebRequest, token: str) -> bytes:
         """Check the password of a link."""
@@ -208,16 +202,14 @@ class LinkPages(FilePages):
         )
 
     async def _folder_page(
-        self, request: WebRequest, opened: OpenLink, tree: FileTree, folder: Folder, entry: Entry
+        self, request: WebRequest, opened: OpenLink, folder: Folder, entry: Entry
     ) -> bytes:
         listing = await list_sorted(
-            tree,
+            self._cloud.files.home(opened.owner),
             entry.id,
             "name",
             cursor=request.query.text("from", "") or None,
             limit=_PAGE_ENTRIES,
-            known=self._orders,
-            user=opened.owner,
         )
         return self._page(
             request,

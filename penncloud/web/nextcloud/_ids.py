@@ -24,6 +24,11 @@ def file_number(entry: Entry, user: str) -> int:
     return int(own_id[:_DIGITS], 16)
 
 
+def id_prefix(number: int) -> str:
+    """Return the beginning of the id of the file or folder with a number."""
+    return f"{number:0{_DIGITS}x}"
+
+
 def client_id(entry: Entry, user: str) -> str:
     """Return the id that clients store. They read the number at its beginning."""
     return f"{file_number(entry, user):08}penncloud"
@@ -34,4 +39,4 @@ async def find_number(files: Files, user: str, text: str) -> tuple[Folder, Entry
     number = parse_number(text)
     if number is None:
         raise NoSuchEntry("there is no such file or folder")
-    return await files.home(user).find_id_prefix(f"{number:0{_DIGITS}x}")
+    return await files.home(user).find_id_prefix(id_prefix(number))

@@ -11,7 +11,7 @@ from msgspec import UNSET
 
 from penncloud.services.base.media_types import media_type
 from penncloud.services.files.entries import ROOT, Entry, FilesError, Folder, NoSuchEntry
-from penncloud.services.files.home import list_all
+from penncloud.services.files.lookups import Locator
 from penncloud.services.files.shares import Link, Share, Shares
 from penncloud.services.files.sharing import last_day_of
 from penncloud.web.core.application import Application, ErrorStatuses
@@ -50,15 +50,19 @@ class ShareRoutes(Pages):
         query, user = request.query, request.login.name
         if query.text("shared_with_me", "") == "true":
             return await self._shared_with(request)
-        path = query.text("path", "")
-        found = [await self._describe(request, each) for each in await self._all(user)]
-        shares = [share for share in found if share is not None]
-        if not path:
-            return shares
-        entry = await self._lookup(user, path)
-        key = "file_parent" if query.text("subfiles", "") == "true" else "file_source"
-        number = file_number(entry, user)
-        return [share for share in shares if share[key] == number]
+        shares, locator = await self._all(user), Locator(self._cloud.files.tree(user))
+        if path := query.text("path", ""):
+            entry = await self._lookup(user, path)
+            if query.text("subfiles", "") == "true":
+                locations = await locator.locations({each.entry_id for each in shares})
+                ids = {key for key, each in locations.items() if each.folder_id == entry.id}
+            else:
+                ids = {entry.id}
+            shares = [each for each in shares if each.entry_id in ids]
+        # Shares of what is in the trash are left out.
+        entries = await locator.entries({each.entry_id for each in shares})
+        by_id = {entry.id: (folder, entry) for folder, entry in entries}
+        return [_describe(request, s, *by_id[s.entry_id]) for s in shares if s.entry_id in by_id]
 
     async def show(self, request: WebRequest, number: str) -> list[dict[str, Any]]:
         return [await self._described(request, await self._find(request, number))]
@@ -156,42 +160,16 @@ class ShareRoutes(Pages):
             raise WebError(404, sentence(error)) from error
 
     async def _described(self, request: WebRequest, share: Share | Link) -> dict[str, Any]:
-        described = await self._describe(request, share)
-        if described is None:
-            raise WebError(404, "The file or folder has been deleted.")
-        return described
-
-    async def _describe(self, request: WebRequest, share: Share | Link) -> dict[str, Any] | None:
-        """Return a share for clients, or None if its file or folder is in the trash."""
-        user = request.login.name
         try:
-            folder, entry = await self._cloud.files.tree(user).find_id(share.entry_id)
-        except NoSuchEntry:
-            return None
-        described = _describe_entry(entry, folder, user)
-        described |= {"id": str(_share_number(share)), "stime": int(share.created)}
-        if isinstance(share, Share):
-            return described | {
-                "share_type": WITH_USER,
-                "share_with": share.user,
-                "share_with_displayname": share.user,
-                "permissions": _permissions(entry, can_edit=share.can_edit),
-            }
-        last_day = last_day_of(share)
-        return described | {
-            "share_type": BY_LINK,
-            # Clients see here that there is a password.
-            "share_with": "***" if share.password_hash else None,
-            "password": "***" if share.password_hash else None,
-            "permissions": _ADD if share.can_upload else _READ,
-            "expiration": last_day and f"{last_day} 00:00:00",
-            "token": share.token,
-            "url": f"{base_url(request)}/s/{quote(share.token)}",
-        }
+            found = await self._cloud.files.tree(request.login.name).find_id(share.entry_id)
+        except NoSuchEntry as error:
+            raise WebError(404, "The file or folder has been deleted.") from error
+        return _describe(request, share, *found)
 
     async def _shared_with(self, request: WebRequest) -> list[dict[str, Any]]:
         """Return what other users share with the user."""
         user = request.login.name
+        entries = [entry for _, entry in await self._cloud.files.home(user).places.mounted()]
         return [
             _describe_entry(entry, Folder(ROOT, ()), entry.owner)
             | {
@@ -201,9 +179,36 @@ class ShareRoutes(Pages):
                 "share_with_displayname": user,
                 "permissions": _permissions(entry, can_edit=not entry.is_read_only),
             }
-            async for entry in list_all(self._cloud.files.home(user), ROOT)
-            if entry.owner
+            for entry in sorted(
+                entries, key=lambda each: (not each.is_folder, each.name.casefold())
+            )
         ]
+
+
+def _describe(
+    request: WebRequest, share: Share | Link, folder: Folder, entry: Entry
+) -> dict[str, Any]:
+    """Return a share of an entry for clients."""
+    described = _describe_entry(entry, folder, request.login.name)
+    described |= {"id": str(_share_number(share)), "stime": int(share.created)}
+    if isinstance(share, Share):
+        return described | {
+            "share_type": WITH_USER,
+            "share_with": share.user,
+            "share_with_displayname": share.user,
+            "permissions": _permissions(entry, can_edit=share.can_edit),
+        }
+    last_day = last_day_of(share)
+    return described | {
+        "share_type": BY_LINK,
+        # Clients see here that there is a password.
+        "share_with": "***" if share.password_hash else None,
+        "password": "***" if share.password_hash else None,
+        "permissions": _ADD if share.can_upload else _READ,
+        "expiration": last_day and f"{last_day} 00:00:00",
+        "token": share.token,
+        "url": f"{base_url(request)}/s/{quote(share.token)}",
+    }
 
 
 def _describe_entry(entry: Entry, folder: Folder, owner: str) -> dict[str, Any]:

@@ -36,7 +36,7 @@ class Listing:
         call, names = self._call, self.names
         locks: dict[Path, Sequence[Lock]] = {}
         for resource in await call.tree.prepare(resources, names):
-            if LOCKDISCOVERY in names:
+            if LOCKDISCOVERY in names and not resource.is_unlocked:
                 if resource.share not in locks:
                     try:
                         locks[resource.share] = await call.locks_for(resource.share)

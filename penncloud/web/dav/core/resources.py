@@ -27,6 +27,7 @@ class Resource:
     properties: Mapping[str, str]  # the dead ones: "{namespace}name" and the XML text
     share: Path = ()  # if it belongs to another user: the first name of `path`
     locks: Sequence[Lock] = field(default=(), init=False)  # the core adds them for listings
+    is_unlocked: bool = False  # `prepare` has found that there are no locks to read
 
 
 R = TypeVar("R", bound=Resource)

@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import Any, ClassVar, Final
 
 from penncloud.services.base.blobs import UploadExpired
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Locks, Path
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.entries import (
@@ -33,6 +34,7 @@ from penncloud.web.core.errors import sentence
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.addresses import Root
 from penncloud.web.dav.core.errors import not_allowed
+from penncloud.web.dav.core.properties import LOCKDISCOVERY
 from penncloud.web.dav.core.resources import ResourceTree, Target
 from penncloud.web.dav.core.xml import BAD_VALUE, OK, PROTECTED, PropertyChange
 from penncloud.web.dav.files.checksums import Checksum
@@ -113,6 +115,7 @@ class DavFiles(ResourceTree[File]):
             await self.favourites.load([file.entry for file in resources])
             for file in resources:
                 file.is_favourite = self.favourites.includes(file.entry)
+        await self._prepare_shared([file for file in resources if file.entry.owner], names)
         if names.isdisjoint((QUOTA_AVAILABLE, QUOTA_USED, OWNER_ID, OWNER_NAME)):
             return resources
         existing = []
@@ -126,6 +129,23 @@ class DavFiles(ResourceTree[File]):
             file.usage = usage if file.is_collection else None
             existing.append(file)
         return existing
+
+    async def _prepare_shared(self, shared: Sequence[File], names: frozenset[str]) -> None:
+        """Read space and locks once for each owner of these shared entries. Their rights are checked."""
+        if len(shared) <= 1:
+            return  # What it needs may have been read ahead.
+        files, owners = self.cloud.files, sorted({file.entry.owner for file in shared})
+        usages: dict[str, Usage] = {}
+        if QUOTA_AVAILABLE in names or QUOTA_USED in names:
+            rooms = await gather(files.tree(owner).space.room() for owner in owners)
+            usages = dict(zip(owners, rooms, strict=True))
+        unlocked = set()
+        if LOCKDISCOVERY in names:
+            locks = await gather(files.locks(owner).all() for owner in owners)
+            unlocked = {owner for owner, found in zip(owners, locks, strict=True) if not found}
+        for file in shared:
+            self._owners[file.share] = file.entry.owner, usages.get(file.entry.owner)
+            file.is_unlocked = file.entry.owner in unlocked
 
     async def _read_owner(self, file: File, names: frozenset[str]) -> tuple[str, Usage | None]:
         needs_usage = QUOTA_AVAILABLE in names or QUOTA_USED in names

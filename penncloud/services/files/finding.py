@@ -1,0 +1,261 @@
+"""Finding the latest entries below a folder that fulfil a condition, also in what others share.
+
+A `Query` tells what is known about the results, and so where to look: ids and names lead to the entries
+directly, and times and media types to a range of the `index`. Otherwise all folders are read.
+
+That index covers all files of an owner. Most of them can be in other folders, which may be deleted or not
+shared, and then reading the folder is cheaper. So for each cell of the index that was read in vain, an entry
+of the folder is read, and the way that ends first gives the answer.
+"""
+
+from __future__ import annotations
+
+import heapq
+import math
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from typing import Final, TypeVar
+
+from attrs import define, field, frozen
+
+from penncloud.platform.long_work import Pace
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.folding import fold
+from penncloud.services.base.locks import Path
+from penncloud.services.files.entries import ROOT, Entry, Folder, Location, if_exists
+from penncloud.services.files.file_tree import FileTree
+from penncloud.services.files.folder_sizes import TIMED_LEVELS, changed_subfolders
+from penncloud.services.files.index import MEDIA, OTHER, indexed_location, number_key
+from penncloud.services.files.lookups import Locator, read_entries
+from penncloud.services.files.name_search import NameSearch
+from penncloud.services.files.places import Place
+from penncloud.services.files.service import Files
+from penncloud.store.table import prefix_stop
+
+_T = TypeVar("_T")
+
+# If more names contain a word, reading all folders is cheaper than looking each of them up.
+_MAX_NAMED: Final = 500
+_PAGE_ENTRIES: Final = 250
+# Folders that are read at the same time. Each request counts as so many entries.
+_PARALLEL: Final = 8
+_ENTRIES_PER_REQUEST: Final = 10
+
+
+@frozen
+class Bounds:
+    """What is true of all entries that a query matches. The default says nothing."""
+
+    earliest: float = -math.inf  # of `modified`, inclusive
+    latest: float = math.inf
+    only_media: bool = False  # see `index.is_media`
+    ids: Collection[str] | None = None  # in the tree of the owner
+    id_prefix: str = ""
+    word: str = ""  # is a part of the name, and has only letters and digits
+
+
+@frozen
+class Query:
+    """`matches` gets entries as the user sees them. The `limit` with the latest times are wanted."""
+
+    matches: Callable[[Entry], bool]
+    limit: int
+    bounds: Bounds = Bounds()
+
+
+async def find_latest(
+    files: Files, user: str, path: Path, query: Query
+) -> list[tuple[Path, Entry]]:
+    """Return entries below a folder of a user, with their paths, the latest first. Raises NoSuchEntry.
+
+    A search by time can miss a folder in which nothing has changed at its time, because a client has set it.
+    """
+    home = files.home(user)
+    top = await home.resolve(path)
+    if not isinstance(top, Folder) or not query.limit:
+        return []
+    results = _Results(query)
+    place = await home.places.place(top.id)
+    by_owner = defaultdict(list, {place.tree.user: [(place, top.names)]})
+    if top.id == ROOT:
+        for shared, entry in await home.places.mounted():
+            results.offer((entry.name,), entry)
+            if entry.is_folder:
+                by_owner[shared.tree.user].append((shared, (entry.name,)))
+    is_indexed = await place.tree.is_indexed()
+    searches = (_Search(tops, results, files.names) for tops in by_owner.values())
+    await gather(search.run(is_indexed=is_indexed) for search in searches)
+    return results.sorted()
+
+
+@define
+class _Results:
+    """The latest matches that have been offered."""
+
+    query: Query
+    _heap: list[tuple[float, Path]] = field(factory=list)
+    _entries: dict[Path, Entry] = field(factory=dict)
+
+    @property
+    def earliest(self) -> float:
+        """The earliest time with which another entry can become a result."""
+        if len(self._heap) < self.query.limit:
+            return self.query.bounds.earliest
+        return math.nextafter(self._heap[0][0], math.inf)
+
+    def offer(self, path: Path, entry: Entry) -> bool:
+        """Keep an entry if it is among the latest matches. Return whether it matches."""
+        if not self.query.matches(entry):
+            return False
+        if path not in self._entries:
+            self._entries[path] = entry
+            heapq.heappush(self._heap, (entry.modified, path))
+            if len(self._heap) > self.query.limit:
+                del self._entries[heapq.heappop(self._heap)[1]]
+        return True
+
+    def sorted(self) -> list[tuple[Path, Entry]]:
+        return [(path, self._entries[path]) for _, path in sorted(self._heap, reverse=True)]
+
+
+class _Search:
+    """A search below `tops`: folders of one owner, with the paths at which the user sees them."""
+
+    def __init__(
+        self, tops: Sequence[tuple[Place, Path]], results: _Results, names: NameSearch
+    ) -> None:
+        self._tops = {place.folder_id: (place, path) for place, path in tops}
+        self._tree: FileTree = tops[0][0].tree
+        self._results = results
+        self._bounds = results.query.bounds
+        self._names = names
+        self._locator = Locator(self._tree)
+        self._pace = Pace(self._tree.environment)
+
+    async def run(self, *, is_indexed: bool) -> None:
+        bounds = self._bounds
+        has_times = (bounds.earliest, bounds.latest) != (-math.inf, math.inf)
+        if is_indexed and (bounds.ids is not None or bounds.id_prefix):
+            await self._find_ids()
+        elif fold(bounds.word).strip() and await self._find_word():
+            pass
+        elif is_indexed and (bounds.only_media or has_times):
+            await self._find_by_time()
+        else:
+            async for _ in self._walk(_PAGE_ENTRIES):
+                pass
+
+    async def _find_ids(self) -> None:
+        ids = self._bounds.ids
+        if ids is None:
+            entry_id = await if_exists(self._tree.complete_id(self._bounds.id_prefix))
+            ids = [entry_id] if entry_id else []
+        for folder, entry in await self._locator.entries(ids):
+            self._offer(folder, entry)
+
+    async def _find_word(self) -> bool:
+        """Offer the entries whose names contain the word. Return False if there are too many."""
+        for folder_id in self._tops:
+            found = await self._names.search(self._tree, folder_id, self._bounds.word, _MAX_NAMED)
+            if len(found) == _MAX_NAMED:
+                return False
+            folders = await self._locator.folders(entry.folder for entry in found)
+            for entry in found:
+                if entry.folder in folders:
+                    self._offer(folders[entry.folder], entry)
+        return True
+
+    async def _find_by_time(self) -> None:
+        walk, in_vain = self._walk(_ENTRIES_PER_REQUEST), 0
+        for group in (MEDIA,) if self._bounds.only_media else (MEDIA, OTHER):
+            async for count in self._scan(group):
+                in_vain += count
+                while in_vain > 0:
+                    walked = await anext(walk, None)
+                    if walked is None:
+                        return
+                    in_vain -= walked
+        if not self._bounds.only_media:
+            await self._find_changed_folders()
+
+    async def _scan(self, group: bytes) -> AsyncIterator[int]:
+        """Offer the files of a group, the latest first. Between pages, yield how many were no matches."""
+        tree, results = self._tree, self._results
+        stop = prefix_stop(group + number_key(self._bounds.latest))
+        limit, in_vain = min(results.query.limit, _PAGE_ENTRIES), 0
+        while (start := group + number_key(results.earliest)) < stop:
+            yield in_vain
+            page = await tree.table.scan(tree.row, start, stop, limit=limit, reverse=True)
+            locations = [indexed_location(cell.col) for cell in page.cells]
+            folders = await self._locator.folders(each.folder_id for each in locations)
+            wanted = {key for key, folder in folders.items() if self._seen_paths(folder)}
+            entries = await read_entries(tree, [e for e in locations if e.folder_id in wanted])
+            matches = sum(self._offer(folders[entry.folder], entry) for entry in entries if entry)
+            if not page.more:
+                return
+            stop, in_vain = page.cells[-1].col, len(locations) - matches
+            limit = min(2 * limit, _PAGE_ENTRIES)
+            await self._pace.step()
+
+    async def _find_changed_folders(self) -> None:
+        """Offer the folders with a change that is late enough. A change also counts for those above it."""
+        tree = self._tree
+
+        async def read(folder: Folder) -> list[Folder]:
+            # Only the upper levels get the time of each change.
+            since = self._results.earliest if folder.depth + 1 < TIMED_LEVELS else -math.inf
+            names = await changed_subfolders(tree.table, tree.row, folder.id, since)
+            found = await read_entries(tree, [Location(folder.id, "folder", n) for n in names])
+            for entry in filter(None, found):
+                self._offer(folder, entry)
+            return [_inside(folder, entry) for entry in found if entry]
+
+        pending = list((await self._locator.folders(self._tops)).values())
+        while pending:
+            for below in await gather(map(read, _take(pending))):
+                pending += below
+            await self._pace.step()
+
+    async def _walk(self, limit: int) -> AsyncIterator[int]:
+        """Offer all entries, in pages that grow from `limit`. Between steps, yield their cost in entries."""
+        tops = await self._locator.folders(self._tops)
+        pending: list[tuple[Folder, str | None]] = [(each, None) for each in tops.values()]
+        while pending:
+            batch = _take(pending)
+            pages = await gather(self._tree.list(f.id, at, limit) for f, at in batch)
+            limit = min(2 * limit, _PAGE_ENTRIES)
+            for (folder, _), page in zip(batch, pages, strict=True):
+                if page.cursor is not None:
+                    pending.append((folder, page.cursor))
+                for entry in page.entries:
+                    self._offer(folder, entry)
+                    if entry.is_folder and not entry.owner and entry.id not in tops:
+                        pending.append((_inside(folder, entry), None))
+                await self._pace.step()
+            if pending:
+                yield sum(_ENTRIES_PER_REQUEST + len(page.entries) for page in pages)
+
+    def _offer(self, folder: Folder, entry: Entry) -> bool:
+        """Offer an entry of the tree at each path where the user sees it. Return whether it matches."""
+        # What somebody shares with the owner is not in this tree.
+        paths = [] if entry.owner else self._seen_paths(folder)
+        offer = self._results.offer
+        return sum(offer((*path, entry.name), place.seen(entry)) for place, path in paths) > 0
+
+    def _seen_paths(self, folder: Folder) -> list[tuple[Place, Path]]:
+        """Return where the user sees a folder. It can be in a shared folder, and be shared itself."""
+        found = []
+        for depth, folder_id in enumerate((ROOT, *(each for each, _ in folder.path))):
+            if folder_id in self._tops:
+                place, path = self._tops[folder_id]
+                found.append((place, (*path, *folder.names[depth:])))
+        return found
+
+
+def _inside(parent: Folder, subfolder: Entry) -> Folder:
+    return Folder(subfolder.id, (*parent.path, (subfolder.id, subfolder.name)))
+
+
+def _take(pending: list[_T]) -> list[_T]:
+    """Remove the last items, so that the list has only some folders of each level."""
+    return [pending.pop() for _ in range(min(_PARALLEL, len(pending)))]

@@ -1,0 +1,318 @@
+"""What devices and pages poll or page through costs the same in a small and in a large cloud."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from urllib.parse import quote
+
+from attrs import define, field
+from twisted.internet import reactor
+from twisted.internet.defer import Deferred
+from twisted.trial.unittest import TestCase
+
+from penncloud.services.base import job_administration
+from penncloud.services.base.jobs import JobKind
+from penncloud.services.base.migrations import DataVersion
+from penncloud.services.files.entries import ROOT
+from penncloud.services.files.favourites import Favourites
+from penncloud.services.files.file_tree import Item
+from penncloud.services.mail import queue, queue_list
+from penncloud.web.admin import _addresses, _jobs, _mail_queue, _users
+from penncloud.web.files import _actions, _shares, _trash
+from penncloud.web.nextcloud._ids import file_number
+from tests.harness.memory_table import MemoryTable
+from tests.web.api.case import PASSWORD, basic
+from tests.web.frontend import start_frontend
+
+PAGE = 5
+FILES = "/remote.php/dav/files/ann"
+SHARES = "/ocs/v2.php/apps/files_sharing/api/v1/shares?format=json"
+JOB = JobKind("tidy", "Tidies.")
+NAMESPACES = 'xmlns:d="DAV:" xmlns:oc="http://owncloud.org/ns" xmlns:nc="http://nextcloud.org/ns"'
+PROP = (
+    "<d:prop><d:getetag/><d:quota-used-bytes/><oc:fileid/><oc:favorite/><oc:size/><oc:permissions/>"
+    "<oc:share-types/><oc:owner-id/></d:prop>"
+)
+
+
+def compare(how, name, literal):
+    return f"<d:{how}><d:prop><{name}/></d:prop><d:literal>{literal}</d:literal></d:{how}>"
+
+
+def search(*conditions, folder=""):
+    body = (
+        f"<d:searchrequest {NAMESPACES}><d:basicsearch><d:select>{PROP}</d:select><d:from><d:scope>"
+        f"<d:href>/files/ann/{folder}</d:href></d:scope></d:from>"
+        f"<d:where><d:and>{''.join(conditions)}</d:and></d:where>"
+        f"<d:limit><d:nresults>{PAGE}</d:nresults></d:limit></d:basicsearch></d:searchrequest>"
+    )
+    return "SEARCH", "/remote.php/dav/", body
+
+
+def propfind(address, depth):
+    return "PROPFIND", address, f"<d:propfind {NAMESPACES}>{PROP}</d:propfind>", depth
+
+
+MEDIA = "<d:or>{}{}</d:or>".format(
+    *(compare("like", "d:getcontenttype", kind) for kind in ("image/%", "video/%"))
+)
+FAVOURITES = (
+    f"<oc:filter-files {NAMESPACES}>{PROP}<oc:filter-rules><oc:favorite>1</oc:favorite>"
+    "</oc:filter-rules></oc:filter-files>"
+)
+
+
+@define
+class CountingTable(MemoryTable):
+    cost: Counter = field(factory=Counter)
+
+    def count(self, cells):
+        size = sum(len(cell.col) + len(cell.value) for cell in cells)
+        self.cost.update(requests=1, cells=len(cells), bytes=size)
+
+    async def get(self, *args, **options):
+        cell = await MemoryTable.get(self, *args, **options)
+        self.count([cell] if cell else [])
+        return cell
+
+    async def scan(self, *args, **options):
+        page = await MemoryTable.scan(self, *args, **options)
+        self.count(page.cells)
+        return page
+
+    async def _read_cells(self, *args):
+        page = await MemoryTable._read_cells(self, *args)
+        self.count(page.cells)
+        return page
+
+
+class CostCase(TestCase):
+    """`user` has a browser and an app."""
+
+    user = "ann"
+
+    async def setUp(self):
+        self.now, self.table, self.size = 1_700_000_000.0, CountingTable(), 0
+        self.frontend = start_frontend(reactor, table=self.table, now=lambda: self.now)
+        self.addCleanup(lambda: Deferred.fromCoroutine(self.frontend.stop()))
+        self.cloud = cloud = self.frontend.context.cloud
+        await cloud.migrations.advance(DataVersion(*[cloud.migrations.latest] * 3))
+        await cloud.accounts.create(self.user, PASSWORD, reserved_names=True)
+        self.browser, self.app = self.frontend.browser(), self.frontend.browser()
+        await self.browser.log_in(self.user)
+        password = await cloud.authenticator.app_passwords.create(self.user, "phone")
+        self.app.headers |= {"Authorization": basic(self.user, password), "OCS-APIRequest": "true"}
+
+    async def send(self, method, address, body="", depth="1"):
+        client = self.app if address.startswith(("/remote", "/ocs")) else self.browser
+        client = self.script if address.startswith("/api") else client
+        answer = await client.send(method, address, body.encode() or None, {"depth": depth})
+        self.assertIn(answer.status, (200, 207), (address, answer.text))
+        return answer.text
+
+    async def costs(self, size):
+        """Grow to a size. Return the cost of each of `requests`, once the caches are warm."""
+        for number in range(self.size, size):
+            self.now += 1
+            await self.add(number)
+        self.size, costs = size, {}
+        for name, (expected, *request) in (await self.requests()).items():
+            await self.send(*request)
+            self.table.cost.clear()
+            self.assertIn(expected, await self.send(*request), name)
+            costs[name] = Counter(self.table.cost)
+        return costs
+
+    async def check_costs(self, small_size, large_size):
+        small, large = await self.costs(small_size), await self.costs(large_size)
+        # Larger numbers have more digits.
+        allowed = {"requests": 1.0, "cells": 1.0, "bytes": 1.1}
+        grown = {
+            name: (dict(cost), dict(large[name]))
+            for name, cost in small.items()
+            if any(large[name][unit] > factor * cost[unit] for unit, factor in allowed.items())
+        }
+        self.assertEqual(grown, {})
+
+    async def second_page(self, address, key):
+        cursor = json.loads(await self.send("GET", address))[key]
+        return f"{address}&cursor={quote(cursor)}"
+
+
+class FileListTests(CostCase):
+    async def setUp(self):
+        await super().setUp()
+        for module, name in (
+            (_actions, "PAGE_ENTRIES"),
+            (_trash, "_PAGE_ENTRIES"),
+            (_shares, "_PAGE_ENTRIES"),
+        ):
+            self.patch(module, name, PAGE)
+        await self.cloud.accounts.create("bob", PASSWORD)
+        files = self.cloud.files
+        self.home, self.bob = files.home("ann"), files.home("bob")
+        self.photos, self.texts, self.albums, self.small = [
+            await self.home.create_folder(ROOT, name)
+            for name in ("photos", "texts", "albums", "small")
+        ]
+        self.from_bob = await self.bob.create_folder(ROOT, "from bob")
+        await files.shares("bob").share(self.from_bob, "ann", can_edit=True)
+        await files.shares("ann").share(self.small, "bob", can_edit=True)
+        self.link = await files.shares("ann").create_link(self.photos)
+        for content in (b"1", b"2"):
+            self.file = await self.home.create_file(
+                self.small.id, "rare.jpg", content, overwrite=True
+            )
+        await Favourites(files.tree("ann")).mark(self.file, is_favourite=True)
+
+    async def add(self, number):
+        # A search for recent changes reads the times of all subfolders of a folder that has some.
+        self.now -= 1000
+        await self.home.create_folder(self.albums.id, f"album {number:03}")
+        self.now += 1000
+        await self.home.create_file(self.texts.id, f"{number}.tmp", b"x")
+        await self.home.delete([Item(self.texts.id, f"{number}.tmp")])
+        await self.home.create_file(self.texts.id, f"{number:03}.txt", b"x")
+        await self.home.create_file(self.photos.id, f"{number:03}.jpg", b"x")
+        await self.bob.create_file(self.from_bob.id, f"{number:03}.mp4", b"x")
+
+    async def requests(self):
+        number, last = file_number(self.file, "ann"), f"{self.size - 1:03}"
+        before = compare("lt", "d:getlastmodified", int(self.now) - 5)
+        after = compare("gt", "d:getlastmodified", int(self.now) - 20)
+        named = "/file/details?name=rare.jpg&folder=" + self.small.id
+        requests = {
+            "app: ETag of the root": ("getetag", *propfind(FILES, "0")),
+            "app: root": ("from%20bob", *propfind(FILES, "1")),
+            "app: small folder": ("rare.jpg", *propfind(f"{FILES}/small", "1")),
+            "app: newest photos": (f"{last}.mp4", *search(MEDIA)),
+            "app: older photos": (".jpg", *search(MEDIA, before)),
+            "app: photos of a large folder": (f"{last}.jpg", *search(MEDIA, folder="photos")),
+            "app: photos of a small folder": ("rare.jpg", *search(MEDIA, folder="small")),
+            "app: recent files": (f"{last}.txt", *search(after)),
+            "app: favourites": ("rare.jpg", *search(compare("eq", "oc:favorite", "yes"))),
+            "app: report of favourites": ("rare.jpg", "REPORT", FILES, FAVOURITES),
+            "app: file by id": ("rare.jpg", *search(compare("eq", "oc:fileid", number))),
+            "app: file by name": ("rare.jpg", *search(compare("like", "d:displayname", "%rare%"))),
+            "app: search field": (
+                "rare.jpg",
+                "GET",
+                "/ocs/v2.php/search/providers/files/search?term=rare",
+            ),
+            "app: versions": (
+                "getetag",
+                *propfind(f"/remote.php/dav/versions/ann/versions/{number}", "1"),
+            ),
+            "app: quota": ("used", "GET", "/ocs/v2.php/cloud/user"),
+            "app: shares": ("small", "GET", SHARES),
+            "app: shares in a folder": ("small", "GET", f"{SHARES}&path=/&subfiles=true"),
+            "app: received shares": ("from bob", "GET", f"{SHARES}&shared_with_me=true"),
+            "page: home": (f"{last}.jpg", "GET", "/"),
+            "page: root by date": ("from bob", "GET", "/files/?sort=modified"),
+            "page: folder": ("000.jpg", "GET", "/files/photos"),
+            "page: subfolders": ("album 000", "GET", "/files/albums"),
+            "page: link": ("000.jpg", "GET", f"/s/{self.link.token}"),
+            "page: trash": (".tmp", "GET", "/file/trash"),
+            "page: versions": ("rare.jpg", "GET", named),
+            "page: search": ("rare.jpg", "GET", "/file/search?q=rare"),
+        }
+        for order in ("name", "size", "modified"):
+            for direction in ("ascending", "descending"):
+                address = f"/file/list?folder={self.photos.id}&limit={PAGE}&sort={order}&order={direction}"
+                later = await self.second_page(address, "cursor")
+                requests[f"page 1 by {order} {direction}"] = ".jpg", "GET", address
+                requests[f"page 2 by {order} {direction}"] = ".jpg", "GET", later
+        return requests
+
+    async def test_costs(self):
+        await self.check_costs(20, 200)
+
+
+class ReceivedSharesTests(CostCase):
+    """Rights are checked at each request, and are stored with their owners. So each owner has a cost."""
+
+    async def add(self, number):
+        owner = f"user{number % self.owners}"
+        if number < self.owners:
+            await self.cloud.accounts.create(owner, PASSWORD)
+        home = self.cloud.files.home(owner)
+        parent = await home.create_folder(ROOT, f"parent {number}")
+        folder = await home.create_folder(parent.id, f"folder {number}")
+        await self.cloud.files.shares(owner).share(folder, "ann", can_edit=False)
+
+    async def requests(self):
+        return {
+            "ETag of the root": ("getetag", *propfind(FILES, "0")),
+            "page of the root": ("folder 1", "GET", "/files/"),
+            "root": ("folder%201", *propfind(FILES, "1")),
+            "all properties": ("folder%201", "PROPFIND", FILES),
+            "received shares": ("folder 1", "GET", f"{SHARES}&shared_with_me=true"),
+        }
+
+    async def added_requests(self, owners):
+        self.owners = owners
+        small, large = await self.costs(5), await self.costs(25)
+        return {name: (large[name]["requests"] - small[name]["requests"]) / 20 for name in small}
+
+    async def test_more_shares_of_an_owner_take_no_more_requests(self):
+        self.assertEqual(set((await self.added_requests(owners=1)).values()), {0})
+
+    async def test_each_owner_takes_a_few_requests(self):
+        expected = {"ETag of the root": 3, "page of the root": 3, "received shares": 3}
+        expected |= {"root": 7, "all properties": 8}
+        self.assertEqual(await self.added_requests(owners=25), expected)
+
+
+class AdministrationTests(CostCase):
+    user = "admin"
+
+    async def setUp(self):
+        await super().setUp()
+        for module in (_addresses, _jobs, _mail_queue, _users):
+            self.patch(module, "PER_PAGE", 2)
+        self.patch(_users, "MAX_NATURAL", PAGE)
+        self.patch(job_administration, "MAX_COUNTED", 2)
+        self.patch(queue_list, "MAX_COUNTED", 2)
+        self.cloud.jobs.declare({JOB: None})
+        token, _ = await self.cloud.api_tokens.create(
+            "admin", "test", ["admin"], None, actor="admin"
+        )
+        self.script = self.frontend.browser()
+        self.script.headers["Authorization"] = f"Bearer {token}"
+
+    async def add(self, number):
+        cloud, user = self.cloud, f"user{number:03}"
+        await cloud.user_admin.create_user("admin", user, PASSWORD)
+        await cloud.groups.create(f"group{number:03}", members=[user])
+        await cloud.mail.aliases.put(f"alias{number:03}", [user])
+        await cloud.jobs.schedule(JOB, user)
+        for copy in range(5):
+            recipients = [queue.Recipient("b@x.org")]
+            key = f"{number:031}{copy}"
+            await cloud.audit.record("admin", "create account", user)
+            await cloud.chat.post(user, "hello", key)
+            self.now += 1
+            item = queue.Item(key, "m", user, "a@b.org", recipients, self.now, self.now, "x.org")
+            await cloud.mail.queue.schedule(item)
+
+    async def requests(self):
+        requests = {
+            "page: users": ("user000", "GET", "/admin/users"),
+            "page: more users": ("user003", "GET", "/admin/users?after=user002"),
+            "page: addresses": ("alias001", "GET", "/admin/addresses"),
+            "page: more addresses": ("group003", "GET", "/admin/addresses?groups=group001"),
+            "page: audit log": ("create account", "GET", "/admin/audit"),
+            "page: chat": ("hello", "GET", "/chat"),
+            "page: jobs": ("at least", "GET", "/admin/jobs"),
+            "page: queue": ("More than", "GET", "/admin/mail-queue"),
+        }
+        for name in ("users", "groups", "aliases", "queue", "jobs"):
+            address = f"/api/v1/{name}?limit=2"
+            requests[f"API: {name}"] = "next_cursor", "GET", address
+            later = await self.second_page(address, "next_cursor")
+            requests[f"API: more {name}"] = "next_cursor", "GET", later
+        return requests
+
+    async def test_costs(self):
+        await self.check_costs(12, 60)
