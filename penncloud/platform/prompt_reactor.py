@@ -27,11 +27,15 @@ from select import EPOLLIN
 from typing import Any, Final
 
 from twisted.internet.epollreactor import EPollReactor
-from twisted.internet.tcp import Connection
+from twisted.internet.tcp import Client, Connection, Server
 from twisted.python import context, log
 
 # Key of `twisted.python.log` in its context.
 _LOG_CONTEXT: Final[Any] = log.ILogContext
+# Twisted's own TCP connections. Subclasses may write in another way.
+_PLAIN: Final = frozenset((Client, Server))
+# Up to this size, data usually fits into the buffer of a socket.
+_SMALL_BYTES: Final = 16 * 1024
 
 
 class PromptReactor(EPollReactor):
@@ -148,7 +152,11 @@ class PromptReactor(EPollReactor):
         contexts.append({})
         try:
             for writer in list(self._current):
-                if writer in self._current:  # not removed by an earlier write
+                if writer not in self._current:
+                    continue  # It was removed by an earlier write.
+                if _send_small(writer):
+                    del self._current[writer]
+                else:
                     contexts[-1] = {_LOG_CONTEXT: {"system": writer.logPrefix()}}
                     self._write(writer)
         finally:
@@ -166,6 +174,29 @@ class PromptReactor(EPollReactor):
             unfinished, self._writing = self._writing, None
         if unfinished is not None and writer.connected:
             super().addWriter(writer)
+
+
+def _send_small(connection: Any) -> bool:
+    """Send a small response, in place of `doWrite`. Return False if that has anything left to do."""
+    size = connection._tempDataLen
+    if (
+        not 0 < size <= _SMALL_BYTES
+        or type(connection) not in _PLAIN
+        or connection.dataBuffer
+        or connection.disconnecting
+        or connection._writeDisconnecting
+        or connection.producerPaused
+        or (connection.producer is not None and not connection.streamingProducer)
+    ):
+        return False
+    data = b"".join(connection._tempDataBuffer)
+    try:
+        sent = connection.socket.send(data)
+    except OSError:
+        return False  # `doWrite` tries again, and handles the error.
+    connection._tempDataBuffer = [data[sent:]] if sent < size else []
+    connection._tempDataLen = size - sent
+    return sent == size
 
 
 def install() -> None:

@@ -62,7 +62,7 @@ class Heartbeat(_Envelope, tag="beat", frozen=True):
 Envelope = Hello | Call | Answer | Failed | Notification | Heartbeat
 
 _DECODER: Final = msgspec.msgpack.Decoder(Envelope)
-_EMPTY_NOTIFICATION: Final = Notification(msgspec.Raw())
+_NOTIFICATION_START: Final = _ENCODER.encode(Notification(msgspec.Raw()))
 
 
 class BadFrame(ValueError):
@@ -73,17 +73,24 @@ def encode_body(message: msgspec.Struct) -> msgspec.Raw:
     return msgspec.Raw(_ENCODER.encode(message))
 
 
-def encode_frame(envelope: Envelope, end: Sequence[bytes] = ()) -> bytes:
-    """Return a frame. `end` is appended to the body of a notification. Raises MessageTooLarge."""
-    body = msgspec.Raw()
-    if isinstance(envelope, Notification):
-        # Notifications can be large. The body comes last, so it is appended without encoding it again.
-        envelope, body = _EMPTY_NOTIFICATION, envelope.body
-    start = _ENCODER.encode(envelope)
-    size = len(start) + len(body) + sum(map(len, end))
+def encode_frame(envelope: Envelope) -> bytes:
+    """Return a frame. Raises MessageTooLarge."""
+    payload = _ENCODER.encode(envelope)
+    return _encode_length(len(payload)) + payload
+
+
+def encode_notification(message: msgspec.Struct, end: Sequence[bytes] = ()) -> bytes:
+    """Return the frame of a notification. `end` is appended to its body. Raises MessageTooLarge."""
+    # Notifications can be large. The body comes last, so it is appended without encoding it again.
+    body = _ENCODER.encode(message)
+    size = len(_NOTIFICATION_START) + len(body) + sum(map(len, end))
+    return b"".join((_encode_length(size), _NOTIFICATION_START, body, *end))
+
+
+def _encode_length(size: int) -> bytes:
     if size > MAX_FRAME_BYTES:
         raise MessageTooLarge(f"message of {size} bytes (limit: {MAX_FRAME_BYTES})")
-    return b"".join((_LENGTH.pack(size), start, body, *end))
+    return _LENGTH.pack(size)
 
 
 def decode_envelope(payload: bytes | memoryview) -> Envelope:

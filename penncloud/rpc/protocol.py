@@ -57,6 +57,7 @@ from penncloud.rpc.frames import (
     decode_envelope,
     encode_body,
     encode_frame,
+    encode_notification,
 )
 
 VERSION: Final = PROTOCOL_VERSION
@@ -239,7 +240,7 @@ class RpcProtocol(Protocol):
         `end` has encoded values that are missing at the end of the message. Large ones are copied only once.
         """
         self._check_can_send()
-        self._write(encode_frame(Notification(encode_body(message)), end))
+        self._write(encode_notification(message, end))
 
     def drop(self, reason: str) -> None:
         """Close the connection at once, and log the reason."""
@@ -355,10 +356,10 @@ class RpcProtocol(Protocol):
     def _handle(self, envelope: Envelope) -> None:
         if not self.is_open:
             self._handle_greeting(envelope)
-        elif isinstance(envelope, Call):
-            self._handle_call(envelope)
         elif isinstance(envelope, Notification):
             self._handle_notification(envelope)
+        elif isinstance(envelope, Call):
+            self._handle_call(envelope)
         elif isinstance(envelope, Answer | Failed):
             self._handle_answer(envelope)
         elif not isinstance(envelope, Heartbeat):

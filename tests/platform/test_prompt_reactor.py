@@ -44,6 +44,18 @@ class _Echo(Protocol):
         self.transport.write(data)
 
 
+class _Collector(Protocol):
+    def __init__(self, on_end: Callable[[], None]) -> None:
+        self.data = b""
+        self._on_end = on_end
+
+    def dataReceived(self, data: bytes) -> None:
+        self.data += data
+
+    def connectionLost(self, reason: Any = None) -> None:
+        self._on_end()
+
+
 class _PingPong(Protocol):
     """Sends a byte and waits until it comes back, a given number of times. Then `done` fires."""
 
@@ -134,6 +146,29 @@ class PromptReactorTests(SynchronousTestCase):
         self.run_reactor()
         # The listening port and both ends. The client's end also waits until it is connected.
         self.assertLess(len(spy.told), 12)
+
+    def test_small_writes_to_a_full_tcp_socket_arrive_in_order(self) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            theirs = socket.create_connection(server.getsockname())
+            self.addCleanup(theirs.close)
+            with server.accept()[0] as ours:
+                ours.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
+                protocol = Protocol()
+                factory = Factory.forProtocol(lambda: protocol)
+                self.reactor.adoptStreamConnection(ours.fileno(), socket.AF_INET, factory)
+        pieces = [bytes([number]) * 9999 for number in range(60)]
+        transport: Any = protocol.transport
+        for piece in pieces:
+            transport.write(piece)
+            self.reactor.iterate(0)
+        self.assertIn(transport, self.reactor.getWriters())
+        transport.loseConnection()
+        receiver = _Collector(self.reactor.stop)
+        theirs.setblocking(False)
+        factory = Factory.forProtocol(lambda: receiver)
+        self.reactor.adoptStreamConnection(theirs.fileno(), socket.AF_INET, factory)
+        self.run_reactor()
+        self.assertEqual(receiver.data, b"".join(pieces))
 
     def test_sleeps_past_cancelled_and_postponed_timers(self) -> None:
         self.reactor.seconds = lambda: 0.0

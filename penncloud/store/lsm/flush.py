@@ -76,6 +76,7 @@ class Flusher(BackgroundWorker[_Job]):
         super().__init__(store.clock, _RETRY_S)
         self._store = store
         self._appender = appender
+        self._max_segments = store.options.log_bytes // store.options.segment_bytes
         self._compactor = compactor
         self._providers: dict[int, Callable[[], bytes]] = {}
         # The disk had no space for the last flush.
@@ -103,8 +104,7 @@ class Flusher(BackgroundWorker[_Job]):
             self.check()
 
     def _log_is_long(self) -> bool:
-        options = self._store.options
-        return self._store.wal.segments * options.segment_bytes > options.log_bytes
+        return self._store.wal.segments > self._max_segments
 
     # -- choosing -----------------------------------------------------------------------------
 

@@ -22,7 +22,6 @@ from collections import OrderedDict
 from typing import Final, TypeAlias
 
 import msgspec
-from attrs import define, field
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.store.server.decide import MutationReply
@@ -103,12 +102,11 @@ def decode_outcome(data: bytes) -> Outcome:
         raise CorruptTable(f"invalid outcome of a mutation: {error}") from error
 
 
-@define
-class _Client:
+class _Client(msgspec.Struct, gc=False):
     # Outcomes of ids up to this one may have been deleted.
     last_deleted: int = -1
     # By `seq`, in the order of recording.
-    outcomes: dict[int, Outcome] = field(factory=dict)
+    outcomes: dict[int, Outcome] = {}
 
     def delete_oldest(self) -> None:
         seq = next(iter(self.outcomes))
