@@ -48,6 +48,8 @@ from penncloud.store.table import StorageFull
 MAX_COMMAND_BYTES: Final = 2048
 MAX_BUFFERED_BYTES: Final = 128 * 1024
 MAX_ERRORS: Final = 100
+# Of commands that arrive together, so many are executed before the session gives way to others.
+_COMMANDS_PER_SLICE: Final = 32
 # Time for the client to receive the last reply and close the connection.
 _CLOSE_TIMEOUT_S: Final = 10.0
 # Time for running deliveries when the server stops.
@@ -172,6 +174,7 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         self._submission = submission
         self._is_line_too_long = False
         self._errors = 0
+        self._commands_in_slice = 0
         self._protocol = "SMTP"
         self._rest_of_command: Awaitable[Any] | None = None  # if it needs the store
         self._decoder = DataDecoder()
@@ -235,6 +238,7 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
     def dataReceived(self, data: bytes) -> None:
         if self.is_closing:
             return
+        self._commands_in_slice = 0
         LineReceiver.dataReceived(self, data)  # ESMTP's own receiver cannot pause
         is_idle = not self.is_busy and bool(self.line_mode)
         self._server.connections.set_silent(self, is_idle)
@@ -279,6 +283,7 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
                 self.resumeProducing()
 
     def lineReceived(self, line: bytes) -> None:
+        self._commands_in_slice += 1
         if self.delivery is not None:
             self.delivery.confirm()
         try:
@@ -289,6 +294,12 @@ class SmtpSession(BatchedTimeoutMixin, ESMTP, LineReceiver):
         rest, self._rest_of_command = self._rest_of_command, None
         if rest is not None or self._flow.is_paused:
             self._run(self._complete_command(line, rest))
+        elif self._commands_in_slice >= _COMMANDS_PER_SLICE and self._buffer:
+            self._run(self._give_way())
+
+    async def _give_way(self) -> None:
+        self._commands_in_slice = 0
+        await self._server.environment.give_way()
 
     async def _complete_command(self, line: bytes, rest: Awaitable[Any] | None) -> None:
         try:

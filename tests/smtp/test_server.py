@@ -19,6 +19,7 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster, Smtp
 from penncloud.platform.dns import DnsClient
+from penncloud.platform.long_work import IdleQueue
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.server import SmtpServer
 from penncloud.store.server.space import SMALL_BYTES
@@ -263,6 +264,20 @@ class CommandTests(ServerCase):
         client.send(b"EHLO me\r\nNOOP\nMAIL FROM:<a\rb@c>\r\nNO\x00OP\r\nNOOP\r\n")
         replies = await client.replies(6)
         self.assertEqual([r[:3] for r in replies[2:]], ["250", "500", "500", "250"])
+
+    async def test_many_commands_at_once_give_way(self) -> None:
+        queue, pauses = IdleQueue(reactor), []
+        self.server.environment = evolve(
+            self.server.environment, give_way=lambda: pauses.append(None) or queue.wait()
+        )
+        for count in (10, 100, 1000):
+            pauses.clear()
+            client = await self.connect()
+            client.send(b"NOOP\r\n" * count)
+            self.assertEqual(
+                [each[:3] for each in await client.replies(count + 1)][1:], ["250"] * count
+            )
+            self.assertEqual(len(pauses), count // 32)
 
     async def test_replies_keep_the_order_of_pipelined_commands(self) -> None:
         waiting: list[Deferred[None]] = []
