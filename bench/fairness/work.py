@@ -107,6 +107,8 @@ class Work:
         self._command(imap, "COPY 1:* Archive")
         imap.run("SELECT Archive")
         self._command(imap, "MOVE 1:* Trash", self.items)
+        user = self._browser()
+        self._download("webmail: the folder that they have left", user, "/mail/archive")
         imap.run("SELECT Trash")
         imap.run("STORE 1:* +FLAGS.SILENT (\\Deleted)")
         self._command(imap, "EXPUNGE", self.items)
