@@ -109,7 +109,8 @@ def _words(texts: MessageTexts) -> Iterator[tuple[str, set[str]]]:
         head |= own
         yield field, own
         if name in ADDRESS_FIELDS:
-            for words in indexed_words(" ".join(addresses(texts.headers, name))):
+            other = (each for each in addresses(texts.headers, name) if each.strip() not in values)
+            for words in indexed_words(" ".join(other)):
                 yield "address:", words - own
     yield "head:", head
     for words in indexed_words(" ".join(texts.header_lines())):

@@ -59,8 +59,9 @@ def indexed_words(text: str) -> Iterator[set[str]]:
         found = set(filter(str.isalnum, filter(str.isascii, chunks)))
         others = chunks - found
         found.update(_ASCII_RUN.findall(" ".join(filter(str.isascii, others))))
-        for run in _RUN.findall(" ".join(filterfalse(str.isascii, others))):
-            found.update(_split(run, with_single=True))
+        if not piece.isascii():
+            for run in _RUN.findall(" ".join(filterfalse(str.isascii, others))):
+                found.update(_split(run, with_single=True))
         if "@" in piece:
             with_at = " ".join(each for each in others if "@" in each)
             found.update(_ADDRESS.findall(with_at, overlapped=True))
