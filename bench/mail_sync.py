@@ -111,7 +111,7 @@ class _Run:
             "last": status.last_uid + 1,
             "recent": status.last_uid - 24,
             "old": 20 + self._step,
-            "position": (await mailbox.get("inbox", 500)).position,
+            "position": (await mailbox.get("inbox", 250)).position,
         }
 
 
@@ -125,8 +125,8 @@ def main() -> None:
         "--messages", type=int, nargs="+", default=[2000, 20_000], help="default: 2000 20000"
     )
     sizes = parser.parse_args().messages
-    if min(sizes) < 1000:
-        parser.error("a mailbox needs at least 1000 messages")
+    if min(sizes) < 300:
+        parser.error("a mailbox needs at least 300 messages")
 
     async def run(reactor: Any) -> None:
         reads = _count_reads()

@@ -6,8 +6,9 @@ python -m bench.engine --cells 1000 --runs 1 --stores ours,sqlite3
 python -m bench.files --megabytes 1 --settle 0 --set http.workers=0
 python -m bench.idle --tablets 1 --seconds 0.1 --settle 0 --set http.workers=0
 python -m bench.kv --quick --systems penncloud --clients 1 --loads get --failovers 0
-python -m bench.mail --messages 16 --pages 80
+python -m bench.mail --messages 16 --pages 80 --pause 0
 python -m bench.mail_search --messages 20
+python -m bench.mail_sync --messages 300
 python -m bench.webdav --megabytes 1 --files 2
 python -m bench.fairness --items 20 --single
 python -m bench.write_path --clients 1 --seconds 0.01

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from twisted.trial.unittest import TestCase
 
+from penncloud.services.base.migrator import OWNER_MIGRATION
 from penncloud.services.mail.bulk_changes import BulkChange
 from penncloud.services.mail.garbage_collector import COLLECTION
 from penncloud.services.mail.mailbox_cleanup import EXPIRE_DAYS
@@ -133,4 +134,12 @@ class IndexingTests(TestCase):
         self.assertEqual(
             await self.world.run_jobs(), [("mail-upkeep", "bob"), ("mail-indexing", "bob")]
         )
+        self.assertEqual(await self.unindexed(), 0)
+
+    async def test_mailbox_of_an_earlier_release_is_indexed(self):
+        await self.deliver(3)
+        jobs = self.world.cloud.jobs
+        await jobs.cancel(UPKEEP, "bob")  # Earlier releases request no jobs.
+        await jobs.schedule(OWNER_MIGRATION, "bob")
+        await self.world.run_jobs(1)
         self.assertEqual(await self.unindexed(), 0)

@@ -1,0 +1,77 @@
+"""The lists of webmail read as much in a large mailbox as in a small one."""
+
+from collections import Counter
+
+from twisted.internet import reactor
+from twisted.trial.unittest import TestCase
+
+from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.mailbox_cells import FLAGGED, SEEN
+from penncloud.services.mail.search import searcher, segments
+from penncloud.services.mail.summary import summarize
+from tests.harness.memory_table import MemoryTable
+from tests.web.frontend import start_frontend
+
+SIZES = {"ann": 110, "bob": 220}
+
+
+class MailCostTests(TestCase):
+    def setUp(self):
+        self.frontend = start_frontend(reactor)
+        self.addCleanup(self.frontend.stop)
+        self.mail, self.reads = self.frontend.context.cloud.mail, Counter()
+        for name in ("get", "scan", "_read_cells"):
+            self.patch(MemoryTable, name, self.counting(getattr(MemoryTable, name)))
+
+    def counting(self, method):
+        async def read(table, target, *args, **kwargs):
+            result = await method(table, target, *args, **kwargs)
+            if getattr(target, "row", target).startswith((b"mail", b"message/")):
+                cells = len(result.cells) if hasattr(result, "cells") else bool(result)
+                self.reads.update(requests=1, cells=cells)
+            return result
+
+        return read
+
+    async def fill(self, name, size):
+        """The last message is unread, the first one starred, and the second one archived."""
+        box = self.mail.mailbox(name)
+        for number in range(size):
+            raw = f"From: anna@example.org\r\nSubject: n{number}n\r\n\r\ntext".encode()
+            writer = await self.mail.bodies.open()
+            await writer.write(raw)
+            await writer.finish([f"inbox/{name}"])
+            flags = frozenset({0: {SEEN, FLAGGED}, size - 1: ()}.get(number, {SEEN}))
+            summary = summarize(raw, len(raw))
+            entry = NewEntry(str(number), writer.message_id, summary, flags=flags, date=number)
+            await box.additions.add("inbox", entry)
+        await box.move("inbox", [2], "archive")
+        await self.mail.index(box).update()
+        return box
+
+    async def test_reads_do_not_grow_with_the_mailbox(self):
+        pages = {
+            "/": "n{newest}n",
+            "/mail": "n{newest}n",
+            "/mail?before={position}": "n50n",
+            "/mail/new?after=0": "last_uid",
+            "/mail/inbox/1": "n0n",
+            "/mail/recipients?q=an": "ann@",
+            "/mail/search?q=is:unread": "n{newest}n",
+            "/mail/search?q=is:starred": "n0n",
+            "/mail/search?q=in:archive": "n1n",
+        }
+        self.patch(segments, "DOCUMENTS_PER_CELL", 10)
+        self.patch(searcher, "DOCUMENTS_PER_CELL", 10)
+        costs = {path: [] for path in pages}
+        for name, size in SIZES.items():
+            browser = self.frontend.browser()
+            await browser.sign_up(name)
+            box = await self.fill(name, size)
+            values = {"newest": size - 1, "position": (await box.get("inbox", 60)).position}
+            for path, expected in pages.items():
+                self.reads.clear()
+                answer = await browser.get(path.format(**values))
+                self.assertIn(expected.format(**values), answer.text, path)
+                costs[path].append(dict(self.reads))
+        self.assertEqual({path: each for path, each in costs.items() if each[0] != each[1]}, {})
