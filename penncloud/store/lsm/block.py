@@ -32,7 +32,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, pairwise
 from struct import Struct
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 import google_crc32c
 import zstandard
@@ -345,6 +345,22 @@ class Block(Cached):
         if low < index and self.key(low) < first:
             low = bisect_left(range(self._count), first, low, index, key=self.key)
         return [(self.key(number), self.slot(number)) for number in range(index - 1, low - 1, -1)]
+
+    def records(self, layout: Struct) -> tuple[list[bytes], list[Any]] | None:
+        """Return all keys and unpacked values, or None unless each value has the size of `layout`.
+
+        This is twice as fast as `key` and `slot`. Requests wait while a large index is read with it.
+        """
+        content, size, unpack = self._content, layout.size, layout.unpack_from
+        starts, ends = self._offsets[:-1], self._offsets[1:]
+        length = _COUNT.pack(size)
+        if not all(content.startswith(length, start + _VALUE_LENGTH_AT) for start in starts):
+            return None
+        keys = [
+            content[start + _CELL_HEADER_BYTES : end - size]
+            for start, end in zip(starts, ends, strict=True)
+        ]
+        return keys, [unpack(content, end - size) for end in ends]
 
     def raw(self) -> list[RawCell]:
         """Return all keys and encoded cells."""

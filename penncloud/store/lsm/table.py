@@ -40,7 +40,7 @@ from penncloud.store.lsm.block import (
 from penncloud.store.lsm.bloom import WORD_BYTES, Probe, may_contain, probe_of
 from penncloud.store.lsm.cache import BlockCache, Cached
 from penncloud.store.lsm.errors import NewerFormat, TableDamaged
-from penncloud.store.lsm.memtable import FIRST_RUN_CELLS, MAX_RUN_CELLS, Slot, StoredCell
+from penncloud.store.lsm.memtable import FIRST_RUN_CELLS, MAX_RUN_CELLS, Slot
 
 if TYPE_CHECKING:
     # The child process of a merge starts faster without Twisted.
@@ -92,14 +92,12 @@ class _Index(Cached):
     def __init__(self, words: bytes, block: Block, path: str, offset: int) -> None:
         self.words = words
         self.word_count = len(words) // WORD_BYTES
-        self.keys = [block.key(number) for number in range(len(block))]
-        self.places: list[tuple[int, int]] = []
-        for number in range(len(block)):
-            slot = block.slot(number)
-            if not isinstance(slot, StoredCell) or len(slot.value) != BLOCK_AT.size:
-                raise TableDamaged(path, offset, "invalid index")
-            self.places.append(BLOCK_AT.unpack(slot.value))
-        super().__init__(len(words) + sum(200 + len(key) for key in self.keys))
+        records = block.records(BLOCK_AT)
+        if records is None:
+            raise TableDamaged(path, offset, "invalid index")
+        self.keys: list[bytes] = records[0]
+        self.places: list[tuple[int, int]] = records[1]
+        super().__init__(len(words) + 200 * len(self.keys) + sum(map(len, self.keys)))
 
 
 class Table:
