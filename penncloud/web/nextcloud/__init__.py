@@ -6,6 +6,7 @@
 - `_previews.py`: previews of files, and avatars
 - `_files.py`, `_uploads.py`, `_trash.py`, `_search.py`: WebDAV with additions, uploads in chunks, trash and
   versions, searches
+- `_bulk.py`, `_parts.py`: many files in one request
 - `_ocs.py`, `_listing.py`, `_ids.py`, `_addresses.py`: formats of responses, ids and addresses
 """
 
@@ -14,6 +15,7 @@ from __future__ import annotations
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.dav.core.server import WebDav, reports
+from penncloud.web.nextcloud._bulk import mount_bulk
 from penncloud.web.nextcloud._files import FILES_URL, OC, SyncedFiles
 from penncloud.web.nextcloud._login import LoginPages
 from penncloud.web.nextcloud._previews import PreviewRoutes
@@ -30,6 +32,7 @@ def mount(app: Application, context: WebContext) -> None:
     # Used by older clients, and by the newer ones to test the password.
     dav.mount("/remote.php/webdav")
     mount_uploads(dav)
+    mount_bulk(app, context)
     mount_trash(dav)
     mount_search(app, dav, context.cloud.files)
     ShareRoutes(context).mount(app)

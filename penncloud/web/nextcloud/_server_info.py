@@ -12,6 +12,7 @@ from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files import url_of
 from penncloud.web.nextcloud._addresses import base_url
+from penncloud.web.nextcloud._bulk import can_upload_in_bulk
 from penncloud.web.nextcloud._ids import find_number
 from penncloud.web.nextcloud._ocs import error_body, json_error, ocs_route
 
@@ -82,6 +83,7 @@ class ServerInfo(Pages):
 
     def capabilities(self, request: WebRequest) -> dict[str, Any]:
         major, minor, micro = _VERSION
+        bulk = {"bulkupload": "1.0"} if can_upload_in_bulk(request) else {}
         return {
             "version": {
                 "major": major,
@@ -93,7 +95,7 @@ class ServerInfo(Pages):
             },
             "capabilities": {
                 "core": {"pollinterval": 60, "webdav-root": "remote.php/webdav"},
-                "dav": {"chunking": "1.0"},
+                "dav": {"chunking": "1.0", **bulk},
                 "files": {
                     "bigfilechunking": True,
                     "chunked_upload": {"max_size": _MAX_CHUNK_BYTES, "max_parallel_count": 5},

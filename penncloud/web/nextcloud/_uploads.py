@@ -111,7 +111,7 @@ async def _finish(files: SyncedFiles, upload_id: str) -> bytes | None:
     """Create the file at the address in the header Destination."""
     uploads = _uploads(files)
     size = _total_length(files.request)
-    checksum = Checksum(files.request)
+    checksum = Checksum(files.request.getHeader("oc-checksum"))
 
     async def join(folder_id: str, name: str, **options: Any) -> Entry:
         try:

@@ -166,7 +166,7 @@ class DavFiles(ResourceTree[File]):
     async def write(
         self, target: Target[File], content: bytes | AsyncIterator[bytes], *, overwrite: bool
     ) -> File:
-        checksum = Checksum(self.request)
+        checksum = Checksum(self.request.getHeader("oc-checksum"))
 
         async def create(folder_id: str, name: str, **options: Any) -> Entry:
             if isinstance(content, bytes):

@@ -1,0 +1,204 @@
+"""Bulk uploads: many files as the parts of one POST.
+
+Each part has the headers X-File-Path, X-File-MD5 or OC-Checksum, X-File-Mtime, and for a known file If-Match.
+It is checked and stored like a PUT. The response tells the result for each path, spelled as it was sent.
+The desktop clients 3.4 to 3.16.2 send their small files in this way if the capabilities offer it.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import AsyncIterator
+from typing import Any, Final
+
+import msgspec
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import Pace
+from penncloud.services.base.blobs import CHUNK_BYTES, UploadExpired
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.locks import Locked, Path, check_locks
+from penncloud.services.cloud import Cloud
+from penncloud.services.files.entries import BadName, Entry, FilesError, NameTaken, NoSuchEntry
+from penncloud.services.files.home import Home
+from penncloud.services.files.paths import UPLOAD
+from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.web.core.application import Application, json_response
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+from penncloud.web.dav.core.errors import error_body
+from penncloud.web.dav.files.checksums import Checksum
+from penncloud.web.dav.files.times import parse_time
+from penncloud.web.files import aborted_on_error
+from penncloud.web.nextcloud._files import permissions
+from penncloud.web.nextcloud._ids import client_id
+from penncloud.web.nextcloud._parts import Part, PartReader
+
+MAX_FILES: Final = 1000
+# Files of up to one chunk are collected, and stored together when they are so many or so large.
+_BATCH_FILES: Final = 16
+_BATCH_BYTES: Final = CHUNK_BYTES
+# Older desktop clients abort a request that contains an empty file, and then never upload the files in it.
+_FIRST_DESKTOP_CLIENT: Final = (3, 10)
+_DESKTOP_CLIENT: Final = re.compile(r"mirall/([0-9]{1,4})\.([0-9]{1,4})")
+
+
+class _Refused(PennCloudError):
+    """A file is damaged, or its condition is false."""
+
+
+# These concern one file. The others end the request.
+_FILE_ERRORS: Final = (FilesError, Locked, QuotaExceeded, UploadExpired, _Refused)
+
+
+def can_upload_in_bulk(request: WebRequest) -> bool:
+    """Return whether the client that sends a request should be offered bulk uploads."""
+    client = _DESKTOP_CLIENT.search(request.getHeader("user-agent") or "")
+    return client is None or (int(client[1]), int(client[2])) >= _FIRST_DESKTOP_CLIENT
+
+
+def mount_bulk(app: Application, context: WebContext) -> None:
+    @app.route(
+        "/remote.php/dav/bulk",
+        methods=["POST"],
+        access="program",
+        streamed=True,
+        max_body_bytes=context.config.max_upload_bytes,
+        error_body=error_body,
+    )
+    async def post(request: WebRequest) -> bytes:
+        parts = PartReader(request.body, request.getHeader("content-type") or "")
+        upload = _BulkUpload(context.cloud, request.login.name)
+        try:
+            await upload.receive(parts)
+        except WebError as error:
+            # The client still learns which files have been stored.
+            request.setResponseCode(error.status)
+        await upload.store_batch()
+        return json_response(request, upload.results)
+
+
+class _BulkUpload:
+    """The files of one request."""
+
+    def __init__(self, cloud: Cloud, user: str) -> None:
+        self._cloud = cloud
+        self._user = user
+        self._batch: dict[Path, tuple[Part, bytes]] = {}
+        self.results: dict[str, dict[str, Any]] = {}
+
+    async def receive(self, parts: PartReader) -> None:
+        """Read all parts, and store them except for the last batch. Raises WebError."""
+        pace, count = Pace(self._cloud.environment), 0
+        while (part := await parts.next()) is not None:
+            count += 1
+            if count > MAX_FILES:
+                raise WebError(413, f"A request can have at most {MAX_FILES:,} files.")
+            if b"x-file-path" not in part.headers:
+                raise WebError(400, "A part has no X-File-Path.")
+            path = _path(part)
+            # Of two parts with the same path, the second one counts.
+            if path in self._batch:
+                await self.store_batch()
+            if part.size > _BATCH_BYTES:
+                await self._store(part, path, parts.content(), None)
+                continue
+            self._batch[path] = part, b"".join([piece async for piece in parts.content()])
+            size = sum(each.size for each, _ in self._batch.values())
+            if len(self._batch) == _BATCH_FILES or size >= _BATCH_BYTES:
+                await self.store_batch()
+            await pace.step()
+
+    async def store_batch(self) -> None:
+        batch, self._batch = self._batch, {}
+        if batch:
+            account = await self._cloud.accounts.get(self._user)
+            await gather(
+                self._store(part, path, content, account) for path, (part, content) in batch.items()
+            )
+
+    async def _store(
+        self, part: Part, path: Path, content: bytes | AsyncIterator[bytes], account: Account | None
+    ) -> None:
+        name = part.headers[b"x-file-path"].decode(errors="replace")
+        home = self._cloud.files.for_request(account).home(self._user)
+        try:
+            entry = await _store_file(home, part, path, content)
+        except _FILE_ERRORS as error:
+            self.results[name] = {"error": True, "message": sentence(error)}
+            return
+        file_id = client_id(entry, self._user)
+        self.results[name] = {
+            "error": False,
+            "etag": entry.etag,
+            "fileid": file_id,
+            "permissions": permissions(entry),
+            # The first clients look for the headers of a PUT.
+            "OC-FileID": file_id,
+            "X-OC-MTime": "accepted",
+        }
+
+
+async def _store_file(
+    home: Home, part: Part, path: Path, content: bytes | AsyncIterator[bytes]
+) -> Entry:
+    if not path:
+        raise BadName("the path is empty or not valid UTF-8")
+    await home.read_ahead(path, UPLOAD)
+    try:
+        slot = await home.slot(path)
+    except NoSuchEntry as error:
+        raise NoSuchEntry("the folder does not exist") from error
+    existing = slot.existing
+    if existing is not None and existing.is_folder:
+        raise NameTaken(existing)
+    expected = part.text(b"if-match")
+    if expected and (existing is None or expected.strip('"') not in (existing.etag, "*")):
+        raise _Refused("the file has been changed in the meantime")
+    await _check_locks(home, path, existing)
+    md5 = part.text(b"x-file-md5")
+    checksum = Checksum(f"{part.text(b'oc-checksum')} MD5:{md5}")
+    options: dict[str, Any] = {
+        "overwrite": not expected,
+        "replace": existing.version if existing is not None and expected else None,
+        "modified": parse_time(part.text(b"x-file-mtime") or part.text(b"x-oc-mtime")),
+        "created": parse_time(part.text(b"x-oc-ctime")),
+        "checksum": checksum.text,
+    }
+    if isinstance(content, bytes):
+        checksum.update(content)
+        _check(checksum)
+        entry = await home.create_file(slot.folder.id, path[-1], content, **options)
+    else:
+        upload = await home.upload(slot.folder.id, path[-1], size_bytes=part.size, **options)
+        with aborted_on_error(upload):
+            async for piece in content:
+                checksum.update(piece)
+                await upload.write(piece)
+            _check(checksum)
+            await _check_locks(home, path, existing)
+            entry = await upload.finish()
+    return entry if existing is None else msgspec.structs.replace(entry, owner=existing.owner)
+
+
+async def _check_locks(home: Home, path: Path, existing: Entry | None) -> None:
+    """Raise Locked if the file is locked. A part cannot have the token."""
+    locks = await (await home.locks(path)).all()
+    check_locks(locks, (), path, changes_folder=existing is None)
+
+
+def _check(checksum: Checksum) -> None:
+    if not checksum.is_right:
+        raise _Refused("the file was damaged during the upload")
+
+
+def _path(part: Part) -> Path:
+    """Return the names in X-File-Path, which is not percent-encoded; none if it is invalid."""
+    try:
+        text = unicodedata.normalize("NFC", part.headers[b"x-file-path"].decode())
+    except UnicodeDecodeError:
+        return ()
+    return tuple(name for name in text.split("/") if name)
