@@ -9,6 +9,7 @@ from twisted.internet.interfaces import IDelayedCall
 from twisted.internet.protocol import connectionDone
 from twisted.python.failure import Failure
 from twisted.web.http import HTTPChannel, Request
+from twisted.web.http_headers import Headers
 from twisted.web.server import Site
 
 from penncloud.platform.connection_table import ConnectionTable
@@ -143,6 +144,15 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
             self.setTimeout(self.site.timeOut)
         self.transport.resumeProducing()
         self._update_silence()
+
+    def writeHeaders(self, version: bytes, code: bytes, reason: bytes, headers: Headers) -> None:
+        # Twisted hands four pieces for each header to the transport, which checks each.
+        lines = [
+            b"%b: %b\r\n" % (name, value)
+            for name, values in headers.getAllRawHeaders()
+            for value in values
+        ]
+        self.transport.write(b"%b %b %b\r\n%b\r\n" % (version, code, reason, b"".join(lines)))
 
     def write(self, data: bytes) -> None:
         self._allow_time_to_send(len(data))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from copy import copy
 from typing import TypeVar
 
 from argon2 import PasswordHasher
@@ -17,6 +16,7 @@ from penncloud.services.base.job_administration import JobAdministration
 from penncloud.services.base.job_runner import JobRunner
 from penncloud.services.base.jobs import Jobs
 from penncloud.services.base.migrations import Migrations
+from penncloud.services.base.read_ahead import view_of
 from penncloud.services.base.throttle import Throttle
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.administration import UserAdministration
@@ -100,7 +100,7 @@ class Common:
 
     def through(self, table: Table) -> Common:
         """Return the same services, of which `table`, `grants` and `quotas` use a view of the table."""
-        view = copy(self)
+        view = view_of(self)
         view.table = table
         view.grants, view.quotas = self.grants.through(table), self.quotas.through(table)
         return view

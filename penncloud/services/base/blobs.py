@@ -34,7 +34,6 @@ import contextlib
 import math
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
-from copy import copy
 from io import BytesIO
 from typing import Final
 
@@ -46,6 +45,7 @@ from twisted.logger import Logger
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import TaskPool, gather
+from penncloud.services.base.read_ahead import view_of
 from penncloud.store.table import (
     BLOB_COLUMN,
     BLOB_ROWS,
@@ -291,7 +291,7 @@ class Blobs:
 
     def through(self, table: Table) -> Blobs:
         """Return the same blobs, which are read through a view of the table. Writers bypass that."""
-        view = copy(self)
+        view = view_of(self)
         view._view = table
         return view
 

@@ -34,6 +34,13 @@ _MAX_KEPT: Final = 1000
 _T = TypeVar("_T")
 
 
+def view_of(service: _T) -> _T:
+    """Return a shallow copy of a service, to give it another table. `copy.copy` takes five times as long."""
+    view = object.__new__(type(service))
+    view.__dict__ = service.__dict__.copy()
+    return view
+
+
 @define
 class _Row:
     cells: dict[bytes, Cell | None] = field(factory=dict)

@@ -187,7 +187,7 @@ class Authenticator:
             return None
         # Hashing the password for each request would take too long. A wrong password counts only once, so
         # that a program with an old password does not keep others from logging in.
-        key = name, hmac.digest(self._checked_key, password.encode(), hashlib.sha256)
+        key = name, hashlib.blake2s(password.encode(), key=self._checked_key).digest()
         version, is_right = self._checked.get(key, (0, False))
         if version == account.version:
             return account if is_right else None

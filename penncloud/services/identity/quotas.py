@@ -9,7 +9,6 @@ checked before it is received. The quota itself is a field of the account or gro
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from copy import copy
 from functools import cached_property
 
 from attrs import evolve, frozen
@@ -18,6 +17,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.sizes import size_text
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.declarations import USED, Feature, RowKind
+from penncloud.services.base.read_ahead import view_of
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.groups import find_group
 from penncloud.store.table import (
@@ -105,7 +105,7 @@ class Quotas:
 
     def through(self, table: Table) -> Quotas:
         """Return the same quotas, which are read through a view of the table."""
-        view = copy(self)
+        view = view_of(self)
         view._table, view._counted = table, self._counted
         return view
 

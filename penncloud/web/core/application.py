@@ -13,6 +13,7 @@ from __future__ import annotations
 import contextlib
 import math
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from functools import partial
 from typing import Any, Final, Literal, TypeVar, cast
 from urllib.parse import quote, unquote
 
@@ -138,8 +139,9 @@ class Application(Klein):
             self._routes[endpoint] = route
 
             def call(*args: Any, **kwargs: Any) -> Any:
-                # Klein sets attributes on its function, so it cannot be shared either.
-                return function(*args, **kwargs)
+                # Klein sets attributes on its function, so it cannot be shared either. It would run a
+                # coroutine with a Deferred of its own, so `execute_endpoint` makes the call.
+                return partial(function, *args, **kwargs)
 
             Klein.route(self, url, methods=list(methods), endpoint=endpoint, **rule)(call)
             return function
@@ -161,14 +163,14 @@ class Application(Klein):
 
     def execute_endpoint(self, endpoint: str, request: Any, *args: Any, **kwargs: Any) -> Any:
         """Respond to a request. Called by Klein."""
-        execute = super().execute_endpoint
+        execute: Any = super().execute_endpoint
         route = self._routes[endpoint]
         request.error_body = route.error_body
 
         async def respond() -> bytes | None:
             try:
                 await self._check_access(route, request)
-                result: Any = execute(endpoint, request, *args, **kwargs)
+                result: Any = execute(endpoint, request, *args, **kwargs)()
                 if isinstance(result, Awaitable):
                     result = await result
                 return self._complete(request, result)

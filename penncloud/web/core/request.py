@@ -3,10 +3,10 @@
 By default, Twisted receives the whole body of any client before it looks for a route. Here:
 
 1. When the headers have arrived, `site.WebSite.check_head` checks them and finds the route.
-2. Small forms are received completely. For larger bodies and streamed routes, the connection is paused
-   and the request starts at once, so that the login is checked before the body is received: only clients
-   that have logged in can use much memory. Then streamed routes read `body`, and ordinary routes get the
-   whole body in `data`.
+2. Small forms are received completely. For larger bodies and streamed routes, the request starts at once.
+   The connection of a large body is paused, so that the login is checked before it is received: only
+   clients that have logged in can use much memory. Then streamed routes read `body`, and ordinary routes
+   get the whole body in `data`.
 3. A response that is complete before the body (an error, usually) closes the connection. Before that, the
    rest of the body is discarded for some time, because closing at once would reset the connection, and the
    client might not see the response.
@@ -135,7 +135,8 @@ class WebRequest(Request):
         if self._has_started or self._is_received:
             return
         if not self._waits_for_body or self.has_large_body:
-            self.body.hold()
+            if self.has_large_body or self.body.length is None:
+                self.body.hold()
             self._start()
         else:
             self._send_continue()
@@ -300,10 +301,11 @@ class WebRequest(Request):
 
     def getHeader(self, key: AnyStr) -> AnyStr | None:
         """Return the last value of a header, as text if `key` is text."""
-        value = super().getHeader(key if isinstance(key, bytes) else key.encode("ascii"))
-        if value is None or isinstance(key, bytes):
-            return value
-        return value.decode("utf-8", "replace")
+        if isinstance(key, bytes):
+            values = self.requestHeaders.getRawHeaders(key)
+            return values[-1] if values else None
+        values = self.requestHeaders.getRawHeaders(key.encode("ascii"))
+        return values[-1].decode("utf-8", "replace") if values else None
 
     def cookie(self, name: str) -> str:
         """Return the value of a cookie, or ""."""

@@ -122,6 +122,10 @@ class RequestCountTests(CountingCase):
         self.assertEqual(await self.count(200, "GET", "/dav/g"), (2, 0))
         self.assertEqual(await self.count(200, "GET", "/dav/f"), (3, 0))
 
+    async def test_quota_needs_the_counters(self):
+        await self.cloud.accounts.set_quota("ann", 1000)
+        await self.check_count((4, 1), 201, "PUT", "/f", b"1")
+
     async def test_shared_folder(self):
         """The reads are the login, the user's root, the owner's account and the owner's files."""
         await self.cloud.accounts.create("bob", "correct horse")
