@@ -30,6 +30,7 @@ from attrs import field, frozen
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
+from penncloud.services.base.read_ahead import view_of
 from penncloud.services.base.references import ReferenceFinder
 from penncloud.store.table import Table, delete_all, scan_all
 
@@ -135,6 +136,12 @@ class Feature:
     def migrations(self) -> Mapping[Migration, Conversion]:
         """Return the changes of format, each with the function that converts the data of an owner."""
         return {}
+
+    def through(self, table: Table) -> Feature:
+        """Return the same feature, whose `usage` reads through a view of the table."""
+        view = view_of(self)
+        view._table = table
+        return view
 
     async def usage(self, owner: str) -> int:
         """Return the bytes that count towards the quota of an owner. Called only if a row `is_counted`."""

@@ -16,6 +16,7 @@ from attrs import define, field, frozen
 
 from penncloud.services.base.blobs import inline_column
 from penncloud.services.base.concurrency import both
+from penncloud.services.base.declarations import USED
 from penncloud.services.base.locks import LOCKS
 from penncloud.services.base.read_ahead import ReadAhead
 from penncloud.services.files.aside import mark_column
@@ -237,7 +238,8 @@ class PathReader:
         Return the id of the shared entry at which it leaves the tree, if any.
         """
         row = files_row(owner)
-        shared, columns, prefixes = "", [TREE] if needs.content else [TREE, LOCKS], needs.prefixes
+        columns = [TREE] if needs.content else [TREE, LOCKS, USED]
+        shared, prefixes = "", needs.prefixes
         if share is not None:
             shared, columns, prefixes = share[0], [*columns, share[1]], (share[2],)
         generation = self._table.generation

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from copy import copy
 from typing import Self
 
 from penncloud.services.base.blobs import Blobs
 from penncloud.services.base.locks import Locks, Path
-from penncloud.services.base.read_ahead import ReadAhead
+from penncloud.services.base.read_ahead import ReadAhead, view_of
 from penncloud.services.common import Common
 from penncloud.services.files.combined_saves import CombinedSaves
 from penncloud.services.files.file_tree import FileTree
@@ -43,7 +42,7 @@ class Trees:
         table = ReadAhead(self.table)
         if account is not None:
             table.keep(user_row(account.name), account.cell)
-        view = copy(self)
+        view = view_of(self)
         view.table, view.blobs = table, self.blobs.through(table)
         view._common = self._common.through(table)
         view.paths = PathReader(table, self._hints, view._common.grants)

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping, Sequence
-from copy import copy
 from enum import IntEnum
 from typing import Final
 
@@ -23,6 +22,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.migrations import Migrations
+from penncloud.services.base.read_ahead import view_of
 from penncloud.services.identity.accounts import Accounts, find_account, is_valid_name
 from penncloud.services.identity.groups import INDEX_MEMBERSHIPS, Groups, find_group, group_members
 from penncloud.services.identity.names import GROUPS
@@ -93,7 +93,7 @@ class Grants:
 
     def through(self, table: Table) -> Grants:
         """Return the same grants, which are read and changed through a view of the table."""
-        view = copy(self)
+        view = view_of(self)
         view._table = table
         return view
 
@@ -209,8 +209,8 @@ class Grants:
         """Let the heir give the grants that an owner has given. `items` maps the owner's to the heir's."""
         for grant in await self.given(feature, owner):
             if grant.item in items and grant.grantee != heir:
-                given = msgspec.structs.replace(grant, owner=heir, item=items[grant.item])
-                await self._put(feature, given)
+                copy = msgspec.structs.replace(grant, owner=heir, item=items[grant.item])
+                await self._put(feature, copy)
 
     async def delete_given(self, feature: str, owner: str) -> None:
         """Delete the grants of an owner. A feature with `grant_rows` calls this before it deletes the row."""

@@ -155,7 +155,7 @@ class Quotas:
             raise Conflict(0, None) from error  # Another write has taken the space.
 
     async def _parts(self, owner: str) -> dict[str, int]:
-        sizes = await gather(each.usage(owner) for each in self._counted)
+        sizes = await gather(each.through(self._table).usage(owner) for each in self._counted)
         return {each.name: size for each, size in zip(self._counted, sizes, strict=True)}
 
     async def _quota(self, owner: str) -> int:

@@ -19,7 +19,7 @@ from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from http import HTTPStatus
 from io import BytesIO
-from typing import Any, AnyStr, Final, TypeVar
+from typing import Any, AnyStr, Final, TypeVar, cast
 from urllib.parse import unquote_to_bytes
 
 import msgspec
@@ -75,7 +75,7 @@ class WebRequest(Request):
     def __init__(self, channel: ClientChannel, *args: Any, **kwargs: Any) -> None:
         super().__init__(channel, *args, **kwargs)
         self._clock: Any = channel.site.reactor
-        self.environment: Environment = channel.site.environment
+        self.environment: Environment = cast(Any, channel.site).environment
         self.body = Body(self._clock, 0, 0, _do_nothing, _do_nothing)
         # The body of an ordinary route.
         self.data = b""

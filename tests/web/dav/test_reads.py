@@ -7,6 +7,7 @@ from penncloud.web.dav.core.changes import SMALL_BYTES
 from tests.harness.clouds import cloud_on
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.dav.client import LOCK, DavCase
+from tests.web.test_files import Client
 
 # One that is stored with its entry, and one that needs a blob.
 _CONTENTS = b"new", bytes(10_000)
@@ -122,9 +123,20 @@ class RequestCountTests(CountingCase):
         self.assertEqual(await self.count(200, "GET", "/dav/g"), (2, 0))
         self.assertEqual(await self.count(200, "GET", "/dav/f"), (3, 0))
 
-    async def test_quota_needs_the_counters(self):
+    async def test_quota_needs_the_counter_of_mail(self):
         await self.cloud.accounts.set_quota("ann", 1000)
-        await self.check_count((4, 1), 201, "PUT", "/f", b"1")
+        await self.check_count((3, 1), 201, "PUT", "/f", b"1")
+
+    async def test_pages(self):
+        """An upload reads the session, its path, the quota, and the path for its response."""
+        browser = self.frontend.browser()
+        await browser.log_in("ann")
+        for path in self.folders.values():
+            folder = await self.cloud.files.home("ann").lookup(path.split("/")[1:])
+            self.reads.clear()
+            self.assertEqual((await Client(browser).put("f", b"1", folder.id)).status, 201)
+            self.assertEqual((await browser.get(f"/files{path}/f")).body, b"1")
+            self.assertEqual(len(self.reads), 4 + 2, self.reads)
 
     async def test_shared_folder(self):
         """The reads are the login, the user's root, the owner's account and the owner's files."""

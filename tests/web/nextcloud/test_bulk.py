@@ -171,8 +171,8 @@ class DesktopClientTests(ClientCase):
                 device.write(name, content)
             await deferToThread(device.sync)
             log = (device.directory / "log").read_bytes()
-            self.assertIn(b" POST of ", log)
-            self.assertNotIn(b" PUT of ", log)
+            self.assertIn(b"POST of ", log)
+            self.assertNotIn(b"PUT of ", log)
             self.assertEqual((await self.check(200, "GET", f"{FILES}/100%25")).body, content)
         self.assertEqual((await cloud.files.home("ann").root()).size, 110 * 5 + 3 * 6000)
 
