@@ -17,7 +17,7 @@ from penncloud.services.files.home import list_all
 from penncloud.services.files.index import INDEX, is_media
 from penncloud.services.files.migrations import build_index
 from penncloud.services.files.sorting import list_sorted
-from penncloud.services.files.tree import node_column
+from penncloud.services.files.tree import MAX_DEPTH, node_column
 from penncloud.store.table import DeleteCell, PutCell
 from tests.services.files_case import INDEX_PREFIXES, ROW, FilesCase
 
@@ -172,6 +172,22 @@ class ModelTests(IndexCase):
         rng = self.run_now(self.play(3, rounds=1))
         self.run_now(inheritance.hand_over(self.files, "ann", "carl"))
         self.run_now(self.check(rng, ["carl", "bob"]))
+
+    def test_a_file_can_replace_another_between_the_deepest_folders(self):
+        """A mutation then has the most operations: it also deletes superfluous versions."""
+        options, folders = {"overwrite": True, "properties": {FAVOURITE: "<f>1</f>"}}, []
+        for name in ("a", "b"):
+            folder_id = ROOT
+            for _ in range(MAX_DEPTH):
+                folder_id = self.run_now(self.home.create_folder(folder_id, name)).id
+            for _ in range(15):
+                self.world.time += 61
+                self.run_now(self.home.create_file(folder_id, name, b"x", **options))
+            folders.append(folder_id)
+        self.world.time += 86_400
+        moving = self.home.move([Item(folders[0], "a")], folders[1], "b", overwrite=True)
+        self.run_now(moving).single()
+        self.run_now(self.world.check_index())
 
     def test_purging_a_folder_deletes_its_index(self):
         folder = self.run_now(self.home.create_folder(ROOT, "folder"))

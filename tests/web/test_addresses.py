@@ -1,7 +1,11 @@
 from __future__ import annotations
 
+import html
+import re
+
 from penncloud.platform.config import Cluster
 from penncloud.services.base.addresses import parse_address
+from penncloud.web.admin import _addresses
 from tests.web.frontend import Answer
 from tests.web.test_application import FrontendTests
 
@@ -35,6 +39,23 @@ class AddressPagesTests(FrontendTests):
         self.assertEqual(await self.receivers("board@example.org"), ["grace"])
         await self.post("group", "delete", "board")
         self.assertEqual(await self.receivers("board@example.org"), [])
+
+    async def test_long_lists_have_pages_on_which_changes_stay(self) -> None:
+        self.patch(_addresses, "PER_PAGE", 2)
+        for number in "123":
+            await self.post("group", "create", f"g{number}", "ada")
+            await self.post("alias", "create", f"a{number}@example.net", "ada")
+        address, shown = "/admin/addresses", []
+        for more in ("groups", "aliases", ""):
+            page = html.unescape((await self.admin.get(address)).text)
+            shown.append(re.findall(r'type="hidden" name="name" value="(\w+)', page))
+            link = re.search(f'href="([^"]+)">More {more}', page)
+            address = link[1] if link else ""
+        self.assertEqual(shown, [["g1", "g2", "a1", "a2"], ["g3", "a1", "a2"], ["g3", "a3"]])
+        self.assertEqual(address, "")
+        form = re.findall(r'action="(/admin/addresses/group[^"]*)"', page)[0]
+        saved = await self.admin.post(form, {"action": "save", "name": "g3", "members": "grace"})
+        self.assertIn('value="grace"', (await self.admin.get(saved.header("location"))).text)
 
     async def test_aliases(self) -> None:
         await self.post("alias", "create", "info@example.net", "ada")

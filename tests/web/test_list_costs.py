@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import html
 import json
+import re
 from collections import Counter
 from urllib.parse import quote
 
@@ -19,7 +21,7 @@ from penncloud.services.files.favourites import Favourites
 from penncloud.services.files.file_tree import Item
 from penncloud.services.mail import queue, queue_list
 from penncloud.web.admin import _addresses, _jobs, _mail_queue, _users
-from penncloud.web.files import _actions, _shares, _trash
+from penncloud.web.files import _actions, _search, _shares, _trash
 from penncloud.web.nextcloud._ids import file_number
 from tests.harness.memory_table import MemoryTable
 from tests.web.api.case import PASSWORD, basic
@@ -145,6 +147,7 @@ class FileListTests(CostCase):
         await super().setUp()
         for module, name in (
             (_actions, "PAGE_ENTRIES"),
+            (_search, "_MAX_RECENT"),
             (_trash, "_PAGE_ENTRIES"),
             (_shares, "_PAGE_ENTRIES"),
         ):
@@ -191,6 +194,7 @@ class FileListTests(CostCase):
             "app: photos of a large folder": (f"{last}.jpg", *search(MEDIA, folder="photos")),
             "app: photos of a small folder": ("rare.jpg", *search(MEDIA, folder="small")),
             "app: recent files": (f"{last}.txt", *search(after)),
+            "app: latest files": (f"{last}.txt", *search(compare("lt", "d:getlastmodified", 2e9))),
             "app: favourites": ("rare.jpg", *search(compare("eq", "oc:favorite", "yes"))),
             "app: report of favourites": ("rare.jpg", "REPORT", FILES, FAVOURITES),
             "app: file by id": ("rare.jpg", *search(compare("eq", "oc:fileid", number))),
@@ -213,6 +217,7 @@ class FileListTests(CostCase):
             "page: folder": ("000.jpg", "GET", "/files/photos"),
             "page: subfolders": ("album 000", "GET", "/files/albums"),
             "page: link": ("000.jpg", "GET", f"/s/{self.link.token}"),
+            "page: recent": (f"{last}.jpg", "GET", "/file/recent"),
             "page: trash": (".tmp", "GET", "/file/trash"),
             "page: versions": ("rare.jpg", "GET", named),
             "page: search": ("rare.jpg", "GET", "/file/search?q=rare"),
@@ -226,7 +231,7 @@ class FileListTests(CostCase):
         return requests
 
     async def test_costs(self):
-        await self.check_costs(20, 200)
+        await self.check_costs(15, 150)
 
 
 class ReceivedSharesTests(CostCase):
@@ -316,3 +321,13 @@ class AdministrationTests(CostCase):
 
     async def test_costs(self):
         await self.check_costs(12, 60)
+
+    async def test_search_among_many_users(self):
+        for number in range(22):
+            await self.cloud.accounts.create(f"user{number}", PASSWORD)
+        address, found = "/admin/users?q=2", []
+        while address:
+            page = html.unescape(await self.send("GET", address))
+            found += re.findall(r'href="/admin/users/(user\d+)"', page)
+            address = "".join(re.findall(r'rel="next" href="([^"]+)"', page))
+        self.assertEqual(found, ["user12", "user2", "user20", "user21"])

@@ -128,11 +128,9 @@ class Home(Transfers):
         if SEPARATOR not in folder_id:
             return await self._own.folder(folder_id)
         place = await self._places.place(folder_id)
-        path = (await place.tree.folder(place.folder_id)).path
-        below = [shared_id for shared_id, _ in path].index(place.shared) + 1
+        folder = await place.tree.folder(place.folder_id)
         _, mounted = await self._own.find_id(place.shared)
-        seen = [(place.seen_id(each), name) for each, name in path[below:]]
-        return Folder(folder_id, ((place.seen_id(place.shared), mounted.name), *seen))
+        return place.seen_folder(folder, mounted.name)
 
     async def can_edit(self, folder_id: str) -> bool:
         """Return whether the user may change the contents of a folder."""
@@ -270,36 +268,25 @@ class Home(Transfers):
 
     async def recent_uploads(self, limit: int) -> Sequence[tuple[Folder, Entry]]:
         """Return the files that were uploaded or replaced last, newest first, with their folders."""
-        own = Place(self._own, ROOT)
-        found = [(own, upload) for upload in await self._own.recent_uploads(limit)]
-        by_owner: defaultdict[str, dict[str, Place]] = defaultdict(dict)
-        for place, _ in await self._places.mounted():
-            by_owner[place.tree.user][place.shared] = place
+        found = await self._own.recent_uploads(limit)
+        by_owner: defaultdict[str, dict[str, tuple[Place, str]]] = defaultdict(dict)
+        for place, entry in await self._places.mounted():
+            by_owner[place.tree.user][place.shared] = place, entry.name
         shared = await gather(
-            self._trees.tree(owner).recent_uploads(limit, places)
-            for owner, places in by_owner.items()
+            self._trees.tree(owner).recent_uploads(limit, mounts)
+            for owner, mounts in by_owner.items()
         )
-        for places, uploads in zip(by_owner.values(), shared, strict=True):
+        for mounts, uploads in zip(by_owner.values(), shared, strict=True):
             for upload in uploads:
                 above = [upload.entry.id, *(folder_id for folder_id, _ in upload.folder.path)]
-                found.append((next(places[each] for each in above if each in places), upload))
-        found.sort(key=lambda each: each[1].stored, reverse=True)
-        seen = await gather(self._recent_as_seen(*each) for each in found[:limit])
-        return [each for each in seen if each is not None]
-
-    async def _recent_as_seen(
-        self, place: Place, upload: RecentUpload
-    ) -> tuple[Folder, Entry] | None:
-        if not place.shared:
-            return upload.folder, upload.entry
-        try:
-            if upload.entry.id != place.shared:
-                return await self.folder(place.seen_id(upload.folder.id)), place.seen(upload.entry)
-            folder, mounted = await self._own.find_id(place.shared)
-        except NoSuchEntry:
-            return None  # The user has removed it.
-        entry = await self._as_seen(place, mounted)
-        return None if entry is None else (folder, entry)
+                place, name = next(mounts[each] for each in above if each in mounts)
+                if upload.entry.id == place.shared:
+                    folder, entry = Folder(ROOT, ()), place.seen_in_root(upload.entry, name)
+                else:
+                    folder, entry = place.seen_folder(upload.folder, name), place.seen(upload.entry)
+                found.append(RecentUpload(upload.stored, folder, entry))
+        found.sort(key=lambda each: each.stored, reverse=True)
+        return [(each.folder, each.entry) for each in found[:limit]]
 
     async def search(self, query: str, limit: int) -> Sequence[tuple[Folder, Entry]]:
         """Return entries whose names contain all words of `query`, with their folders."""

@@ -45,12 +45,12 @@ from penncloud.store.table import (
     prefix_stop,
     scan_all,
 )
+from penncloud.store.wire.limits import MAX_MUTATIONS
 
 _USED_IS_COUNTED: Final = b"counted"
 _SIZES_ARE_COUNTED: Final = b"sizes-counted"
 # One mutation may have 256 sub-operations.
 _COUNTED_AT_ONCE: Final = 250
-_INDEXED_AT_ONCE: Final = 250 // (2 + MAX_INDEX_CELLS)
 
 
 @retry_on_conflict
@@ -104,8 +104,9 @@ async def build_index(tree: WritableTree) -> None:
 @retry_on_conflict
 async def _index_page(tree: Tree, prefix: bytes, start: bytes) -> bytes | None:
     """Check some entries or some cells of the index. Return where to go on, or None at the end."""
-    page = await tree.table.scan(tree.row, start, prefix_stop(prefix), limit=_INDEXED_AT_ONCE)
-    check = _add_missing if prefix == ENTRIES else _delete_stray
+    # A stray cell takes two sub-operations, and so does an entry besides its index.
+    check, steps = (_add_missing, 2 + MAX_INDEX_CELLS) if prefix == ENTRIES else (_delete_stray, 2)
+    page = await tree.table.scan(tree.row, start, prefix_stop(prefix), limit=MAX_MUTATIONS // steps)
     if operations := await check(tree, page.cells):
         await tree.table.mutate(tree.row, operations)
     return after(page.cells[-1].col) if page.more else None

@@ -23,6 +23,7 @@ from penncloud.services.files.entries import (
     Changed,
     Entry,
     FilesError,
+    Folder,
     NameTaken,
     NoSuchEntry,
     ReadOnly,
@@ -70,6 +71,12 @@ class Place:
     def seen_in_root(self, entry: Entry, name: str) -> Entry:
         """Return the shared entry itself, which the user sees in the root under this name."""
         return msgspec.structs.replace(self.seen_at(entry, ROOT, name), owner=self.tree.user)
+
+    def seen_folder(self, folder: Folder, name: str) -> Folder:
+        """Return a folder within the shared one, which the user sees in the root under this name."""
+        below = [folder_id for folder_id, _ in folder.path].index(self.shared) + 1
+        path = ((self.shared, name), *folder.path[below:])
+        return Folder(self.seen_id(folder.id), tuple((self.seen_id(i), n) for i, n in path))
 
     def seen_result(self, result: BatchResult) -> BatchResult:
         return evolve(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import urlencode
 
+from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import both
 from penncloud.services.files.entries import ROOT, FilesError, Folder, NoSuchEntry, TooDeep
 from penncloud.services.files.file_tree import BatchResult
@@ -66,7 +67,7 @@ class Actions(FilePages):
         trashed = query.all("trashed")
         entries, next_cursor = await self._list(request, home, folder, cursor, PAGE_ENTRIES)
         is_read_only = not await home.can_edit(folder.id)
-        return self._context.page(
+        return await self._context.long_page(
             request,
             "files/folder.html",
             folder=folder,
@@ -97,7 +98,7 @@ class Actions(FilePages):
         )
         entries = [
             describe(entry, folder.names, is_shared=entry.id in shared_ids)
-            for entry in listing.entries
+            async for entry in paced(self._context.environment, listing.entries)
         ]
         return entries, listing.cursor or ""
 

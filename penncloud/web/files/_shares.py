@@ -10,6 +10,7 @@ from urllib.parse import quote, urlencode
 
 from msgspec import UNSET
 
+from penncloud.platform.long_work import paced
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.files.entries import Entry, FilesError, Folder
@@ -211,33 +212,32 @@ class LinkPages(FilePages):
             cursor=request.query.text("from", "") or None,
             limit=_PAGE_ENTRIES,
         )
-        return self._page(
-            request,
+        entries = paced(self._context.environment, listing.entries)
+        values = _page_values(
             opened,
             "folder",
             entry,
-            entries=[_describe(opened, each, folder.names) for each in listing.entries],
+            entries=[_describe(opened, each, folder.names) async for each in entries],
             crumbs=[
                 (name, _url(opened, folder.names[: depth + 1]))
                 for depth, name in enumerate(folder.names)
             ],
             cursor=listing.cursor,
         )
+        return await self._context.long_page(request, "files/link.html", **values)
 
     def _page(
         self, request: WebRequest, opened: OpenLink, kind: str, entry: Entry, **values: Any
     ) -> bytes:
-        common: dict[str, Any] = {"stored": 0, "crumbs": [], "cursor": None}
-        return self._context.page(
-            request,
-            "files/link.html",
-            kind=kind,
-            entry=entry,
-            shared=opened.entry,
-            owner=opened.owner,
-            root=_url(opened),
-            **common | values,
-        )
+        values = _page_values(opened, kind, entry, **values)
+        return self._context.page(request, "files/link.html", **values)
+
+
+def _page_values(opened: OpenLink, kind: str, entry: Entry, **values: Any) -> dict[str, Any]:
+    """Return what the template of a link needs."""
+    link = {"shared": opened.entry, "owner": opened.owner, "root": _url(opened)}
+    defaults: dict[str, Any] = {"stored": 0, "crumbs": [], "cursor": None}
+    return {"kind": kind, "entry": entry, **link, **defaults, **values}
 
 
 def _describe(opened: OpenLink, entry: Entry, names: Sequence[str]) -> dict[str, Any]:
