@@ -46,7 +46,7 @@ class TooManyToSort(FilesError):
     """More than `MAX_SORTED` entries would have to be read."""
 
     def __init__(self) -> None:
-        super().__init__("this folder is so large that it can be sorted by name only, from A to Z")
+        super().__init__("this folder is so large that it can be sorted by name only")
 
 
 class _Position(NamedTuple):
