@@ -92,7 +92,8 @@ def _cloud(directory: Path, items: int, *, is_single: bool) -> Iterator[RunningC
     data = directory / f"{'single' if is_single else 'cluster'}-{items}"
     loaded = data.with_suffix(".loaded")
     # With one frontend, both users share it.
-    cluster = RunningCluster(str(data), ["--single" if is_single else "--http=1"])
+    servers = "--single" if is_single else "--http=1"
+    cluster = RunningCluster(str(data), [servers, "--set=coordinator.initial_tablets=1"])
     if not cells.exists():
         _in_process(image.generate, cells, fill)
     try:
