@@ -45,6 +45,8 @@ class FastPath:
         self._schedule = schedule
         self._on_stored = on_stored
         self._answers_early = context.options.mode == "async"
+        # In async replication, entries that are not known to be committed end up in the quarantine.
+        self._apply_entries = 1 if self._answers_early else APPLY_ENTRIES
 
     def release(self, driver: ReplicaDriver, now: float) -> bool:
         """Store and send the proposed entries of a primary. Return False if that needs a round."""
@@ -78,7 +80,7 @@ class FastPath:
             self._context.log_writer.append(
                 driver.write_queue, message.entries, size, self._acknowledge, (driver, ack)
             )
-            if message.committed - log.committed < APPLY_ENTRIES and size < APPLY_BYTES:
+            if message.committed - log.committed < self._apply_entries and size < APPLY_BYTES:
                 return True
             role.work()
         else:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 from zlib import crc32
 
+from msgspec.structs import replace
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.store.replication.leases import Heartbeat, LeaseTimes, Servers
@@ -401,3 +402,38 @@ class SecondaryTests(SynchronousTestCase):
     def test_lease_times(self) -> None:
         """Options are refused if a lease can be longer than the promise on slow and fast clocks."""
         self.assertRaises(ValueError, LeaseTimes, 0.48, 0.5, 0.05)
+
+
+class SteadySecondaryTests(SynchronousTestCase):
+    NEXT = Prep("a", "b", 1, 3, 1, 3, (write(2, 3),), 1, 7, 0)
+
+    def setUp(self):
+        self.replica = new_replica("b", 1, Durable(1, False), 0.0)
+        self.replica.step(Prep("a", "b", 1, 3, 0, 0, (write(1, 3),), 0, 1, 0), 0.0)
+        self.assertFalse(self.replica.is_steady, "the epoch is not stored")
+        work(self.replica)
+        self.assertTrue(self.replica.is_steady)
+
+    def test_appends_the_next_entries(self):
+        ack, _ = self.replica.role.on_next_prep(self.NEXT)
+        self.assertEqual(ack, Ack("b", "a", 1, 3, 2, 0, 7))
+        log = self.replica.log
+        self.assertEqual((log.last_version, log.stable), (2, 1))
+        log.stored()
+        self.assertEqual([(r.committed, r.entries) for r in work(self.replica)], [(1, ())])
+
+    def test_leaves_other_preps_to_a_round(self):
+        for change in (
+            {"sender": "c"},
+            {"epoch": 2},
+            {"epoch": 4},
+            {"prev_version": 0},
+            {"prev_version": 2},
+            {"prev_entry_epoch": 2},
+            {"entries": ()},
+        ):
+            self.assertIsNone(self.replica.role.on_next_prep(replace(self.NEXT, **change)), change)
+
+    def test_new_process_of_the_primary_needs_a_new_promise(self):
+        self.replica.state.servers.receive("a", Heartbeat(9, 0.0, (1, 0.0), [], 0), 0.0)
+        self.assertIsNone(self.replica.role.on_next_prep(self.NEXT))

@@ -87,11 +87,14 @@ class FastPathTests(ServersTestCase):
             self.assertLessEqual(version - servers.driver("s2").tablet.committed, APPLY_ENTRIES + 1)
 
     def test_coordinators_know_the_last_entries_before_a_failover(self):
-        servers = self.serve()
-        servers.coordinator.succeeds = False
-        for _ in range(3):
+        # At one of these times, the next regular report would be too late.
+        for delay_s in (0.0, 0.35, 0.7):
+            servers = self.serve()
+            servers.coordinator.succeeds = False
+            servers.run(1 + delay_s)
             version = self.write(servers, [R])
-        servers.kill("s1")
-        servers.until(lambda: "s1" not in servers.coordinator.alive())
-        tips = [servers.coordinator.servers[name].tips[TABLET].version for name in ("s2", "s3")]
-        self.assertEqual(tips, [version, version])
+            servers.kill("s1")
+            servers.run(0.45)
+            known = servers.coordinator.servers
+            tips = [known[name].tips[TABLET].version for name in ("s2", "s3")]
+            self.assertEqual(tips, [version, version], delay_s)
