@@ -56,6 +56,8 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         self.idle_timeout = Timeout(self.site.reactor, self.timeoutConnection)
         self._headers_timeout = Timeout(self.site.reactor, self.forceAbortClient)
         super().connectionMade()
+        # Twisted would find these out again for each request.
+        self._host, self._is_secure = super().getHost(), super().isSecure()
         address = str(getattr(self.transport.getPeer(), "host", ""))
         surplus = self.site.connections.add(self, address)
         if surplus is not None:
@@ -69,6 +71,12 @@ class ClientChannel(BatchedTimeoutMixin, HTTPChannel):
         if self._abort is not None and self._abort.active():
             self._abort.cancel()
         super().connectionLost(reason)
+
+    def getHost(self) -> Any:
+        return self._host
+
+    def isSecure(self) -> bool:
+        return bool(self._is_secure)
 
     def dataReceived(self, data: bytes) -> None:
         if self.line_mode and not self.requests:
