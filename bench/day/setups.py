@@ -31,7 +31,7 @@ from bench.day import image
 from bench.idle import server_pids
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._main import parser as commands
-from penncloud.deploy.configuration import read_topology
+from penncloud.deploy.configuration import read_cluster, read_topology
 from penncloud.services.base.jobs import NoSuchJob
 from penncloud.services.cloud import Cloud
 from penncloud.store.client.store_table import StoreTable
@@ -82,6 +82,12 @@ def seed(setup: str, directory: Path, cells: Path) -> None:
         _with_cloud(servers.cluster, partial(_load, cells))
     with _start(setup, running) as servers:
         _wait_until_settled(servers.cluster)
+        if url := read_cluster(servers.cluster.layout).store.url:
+            import psycopg
+
+            # Otherwise the database would do it during each run.
+            with psycopg.connect(url, autocommit=True) as connection:
+                connection.execute("vacuum analyze")
     running.rename(directory / "seeded")
 
 
@@ -152,7 +158,8 @@ def _wait_until_settled(cluster: RunningCluster) -> None:
     deadline = time.monotonic() + _SETTLE_S
     while time.monotonic() < deadline:
         status = cluster.status
-        if status["balanced"] and all(tablet["state"] == "ok" for tablet in status["tablets"]):
+        # PostgreSQL has no tablets.
+        if all(status["balanced"] and tablet["state"] == "ok" for tablet in status["tablets"]):
             jobs = json.loads(cluster.penncloud("job", "list", "--json").stdout)["jobs"]
             if failing := [job for job in jobs if job["failures"]]:
                 raise SystemExit(f"a job fails: {failing[0]}")
