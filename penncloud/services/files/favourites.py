@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from penncloud.services.base.concurrency import gather
 from penncloud.services.files.entries import FAVOURITE, Entry
 from penncloud.services.files.file_tree import FileTree, Item
 from penncloud.services.files.index import STARRED, is_starred
@@ -52,7 +51,7 @@ class Favourites:
             self._marked.update(cell.col for cell in page.cells)
             self._read_until = page.cells[-1].col if page.more else prefix_stop(FAVOURITES)
         unknown = [column for column in map(_column, entries) if column > self._read_until]
-        cells = await gather(table.get(row, column) for column in unknown)
+        cells = await table.get_many(row, unknown)
         self._marked.update(cell.col for cell in cells if cell is not None)
 
     async def load_all(self) -> None:

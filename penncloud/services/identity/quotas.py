@@ -136,9 +136,7 @@ class Quotas:
         Raises QuotaExceeded, unless the row does not grow.
         """
         row = kind.row(owner)
-        usage, found = await both(
-            self.usage(owner), gather(self._table.get(row, column) for column in cells)
-        )
+        usage, found = await both(self.usage(owner), self._table.get_many(row, list(cells)))
         operations: list[SubOperation] = []
         added = 0
         for (column, value), old in zip(cells.items(), found, strict=True):
