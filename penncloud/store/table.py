@@ -62,7 +62,6 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import ClassVar, Final, Protocol
 
-import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
@@ -140,7 +139,8 @@ PAGE_CELLS: Final = 250
 _DELETE_BATCH: Final = 200
 
 
-class Cell(msgspec.Struct, frozen=True, gc=False):
+@frozen
+class Cell:
     """A cell as it was read. `size` is that of the complete value, of which `value` may be a prefix."""
 
     col: bytes

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from typing import Any, Final
 
-from msgspec.structs import replace
+from attrs import evolve
 from twisted.internet.defer import Deferred, DeferredList, maybeDeferred
 from twisted.python.failure import Failure
 
@@ -75,7 +75,7 @@ class ObjectTable:
         if not _is_object(row):
             return await self._table.get_many(row, cols, max_value=max_value, deadline_s=deadline_s)
         cells = [await self.get(row, col, deadline_s=deadline_s) for col in cols]
-        return [cell and replace(cell, value=cell.value[:max_value]) for cell in cells]
+        return [cell and evolve(cell, value=cell.value[:max_value]) for cell in cells]
 
     async def put(
         self, row: bytes, col: bytes, value: bytes, *, deadline_s: float | None = None
