@@ -324,13 +324,8 @@ def is_in_ranges(number: int, ranges: Ranges) -> bool:
     return index > 0 and number <= ranges[index - 1][1]
 
 
-def format_sequence_set(numbers: Iterable[int]) -> str:
-    """Return ascending numbers in the shortest form, such as "1,3:5"."""
-    return ",".join(map(_format_range, ranges_of(numbers)))
-
-
 async def paced_sequence_set(environment: Environment, numbers: Iterable[int]) -> str:
-    """Return what `format_sequence_set` returns, for any number of messages."""
+    """Return any number of ascending numbers in the shortest form, such as "1,3:5"."""
     texts: list[str] = []
     last: Ranges = ()
     async for chunk in paced(environment, chunks(numbers)):

@@ -6,7 +6,7 @@ from twisted.internet import reactor, tcp
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.imap.syntax import format_sequence_set, paced_sequence_set
+from penncloud.imap.syntax import paced_sequence_set, ranges_of
 from penncloud.imap.threads import ThreadFields, format_threads
 from penncloud.platform.environment import Environment
 from penncloud.platform.long_work import CHUNK_ITEMS
@@ -90,7 +90,8 @@ class GivingWayTests(SessionTestCase):
     async def test_a_long_sequence_set_has_the_shortest_form(self):
         for numbers in ([], range(1, 3 * CHUNK_ITEMS), [n for n in range(2000) if n % 7]):
             text = await paced_sequence_set(environment(Clock()), numbers)
-            self.assertEqual(text, format_sequence_set(numbers))
+            ranges = (f"{low}:{high}" for low, high in ranges_of(numbers))
+            self.assertEqual(text, ",".join(ranges))
 
 
 class ThreadTests(SynchronousTestCase):
