@@ -346,21 +346,17 @@ class Block(Cached):
             low = bisect_left(range(self._count), first, low, index, key=self.key)
         return [(self.key(number), self.slot(number)) for number in range(index - 1, low - 1, -1)]
 
-    def records(self, layout: Struct) -> tuple[list[bytes], list[Any]] | None:
-        """Return all keys and unpacked values, or None unless each value has the size of `layout`.
-
-        This is twice as fast as `key` and `slot`. Requests wait while a large index is read with it.
-        """
-        content, size, unpack = self._content, layout.size, layout.unpack_from
-        starts, ends = self._offsets[:-1], self._offsets[1:]
-        length = _COUNT.pack(size)
-        if not all(content.startswith(length, start + _VALUE_LENGTH_AT) for start in starts):
-            return None
-        keys = [
-            content[start + _CELL_HEADER_BYTES : end - size]
-            for start, end in zip(starts, ends, strict=True)
+    def fixed_keys(self, value_bytes: int) -> list[bytes]:
+        """Return all keys of a block whose values have this size. It is twice as fast as `key`."""
+        content = self._content
+        return [
+            content[start + _CELL_HEADER_BYTES : end - value_bytes]
+            for start, end in pairwise(self._offsets)
         ]
-        return keys, [unpack(content, end - size) for end in ends]
+
+    def fixed_value(self, index: int, layout: Struct) -> Any:
+        """Return the unpacked value of a cell in such a block."""
+        return layout.unpack_from(self._content, self._offsets[index + 1] - layout.size)
 
     def raw(self) -> list[RawCell]:
         """Return all keys and encoded cells."""

@@ -53,6 +53,8 @@ FOOTER: Final = Struct("<8sIQ6Q")
 FOOTER_CRC: Final = Struct("<I")
 FOOTER_BYTES: Final = FOOTER.size + FOOTER_CRC.size
 BLOCK_AT: Final = Struct("<QI")
+# Parts into which `spread` divides a table.
+_MAX_SPREAD: Final = 1000
 # Key of the index in `Table._cached`. Data blocks have their number.
 _INDEX: Final = -1
 
@@ -85,19 +87,27 @@ class Properties(msgspec.Struct, frozen=True):
 
 
 class _Index(Cached):
-    """Filter and index of a table. `places` has the offset and length of each data block."""
+    """Filter and index of a table. Requests wait while it is read, so only the keys are decoded at once.
 
-    __slots__ = ("keys", "places", "word_count", "words")
+    A wrong place of a data block is noticed by the block's checksum, which includes its offset.
+    """
 
-    def __init__(self, words: bytes, block: Block, path: str, offset: int) -> None:
+    __slots__ = ("_block", "keys", "word_count", "words")
+
+    def __init__(self, words: bytes, block: Block) -> None:
         self.words = words
         self.word_count = len(words) // WORD_BYTES
-        records = block.records(BLOCK_AT)
-        if records is None:
-            raise TableDamaged(path, offset, "invalid index")
-        self.keys: list[bytes] = records[0]
-        self.places: list[tuple[int, int]] = records[1]
-        super().__init__(len(words) + 200 * len(self.keys) + sum(map(len, self.keys)))
+        self.keys = block.fixed_keys(BLOCK_AT.size)
+        self._block = block
+        super().__init__(len(words) + 2 * block.size_bytes + 20 * len(block))
+
+    def place(self, number: int) -> tuple[int, int]:
+        """Return the offset and length of a data block."""
+        place: tuple[int, int] = self._block.fixed_value(number, BLOCK_AT)
+        return place
+
+    def places(self) -> Iterator[tuple[int, int]]:
+        return map(self.place, range(len(self.keys)))
 
 
 class Table:
@@ -168,7 +178,7 @@ class Table:
     def _read_index(self) -> _Index:
         words = self._content(*self._filter_at)
         block = Block(self._content(*self._index_at))
-        return _Index(words, block, self.path, self._index_at[0])
+        return _Index(words, block)
 
     def _block(self, index: _Index, number: int) -> Block:
         block: Block | None = self._cached.get(number)
@@ -180,7 +190,7 @@ class Table:
 
     def _read_block(self, index: _Index, number: int) -> Block:
         self._cache.misses += 1
-        block = Block(self._content(*index.places[number]))
+        block = Block(self._content(*index.place(number)))
         if self._cache.accepts(block.size_bytes):
             self._cache.put(self._cached, number, block)
         return block
@@ -214,7 +224,7 @@ class Table:
         if not may_contain(index.words, probe):
             return 0
         number = bisect_right(index.keys, key) - 1
-        return 0 if number < 0 else index.places[number][1]
+        return 0 if number < 0 else index.place(number)[1]
 
     def runs(
         self, first: bytes, last: bytes, reverse: bool = False
@@ -264,7 +274,7 @@ class Table:
         start = max(0, bisect_right(index.keys, first) - 1)
         stop = bisect_left(index.keys, last)
         for number in range(start, stop):
-            raw = Block(self._content(*index.places[number])).raw()
+            raw = Block(self._content(*index.place(number))).raw()
             if number in (start, stop - 1):
                 raw = [cell for cell in raw if first <= cell[0] < last]
             if raw:
@@ -272,7 +282,7 @@ class Table:
 
     def references(self) -> Iterator[list[bytes]]:
         """Return the references of each data block to large values. Bypasses the cache."""
-        return map(self.references_at, self._load_index().places)
+        return map(self.references_at, self._load_index().places())
 
     def references_at(self, place: tuple[int, int]) -> list[bytes]:
         """Return the references of one data block."""
@@ -280,14 +290,19 @@ class Table:
         return references_in(content, [cell for _key, cell in Block(content).raw()])
 
     def spread(self, first: bytes, last: bytes) -> list[tuple[bytes, int]]:
-        """Return the first key and stored size of each data block that may have keys in [first, last)."""
+        """Return the first key and stored size of each data block that may have keys in [first, last).
+
+        Of very many blocks, neighbours are returned as one.
+        """
         index = self._load_index()
         start = max(0, bisect_right(index.keys, first) - 1)
-        return [
-            (key, place[1])
-            for key, place in zip(index.keys[start:], index.places[start:], strict=True)
-            if key < last
-        ]
+        stop = bisect_left(index.keys, last)
+        step = 1 + max(stop - start, 0) // _MAX_SPREAD
+        found = []
+        for number in range(start, stop, step):
+            offset, size = index.place(min(number + step, stop) - 1)
+            found.append((index.keys[number], offset + size - index.place(number)[0]))
+        return found
 
     def verify(self) -> None:
         """Verify all blocks, the order of keys, filter, index and properties. Raises TableDamaged."""
@@ -297,7 +312,7 @@ class Table:
     def places(self) -> list[tuple[int, int]]:
         """Return the offset and length of each data block, and verify all other parts of the file."""
         self._read_footer()
-        return list(self._read_index().places)
+        return list(self._read_index().places())
 
     def check_block(self, place: tuple[int, int]) -> None:
         """Verify the checksum of a data block in the file. Bypasses the cache."""
@@ -316,7 +331,7 @@ class Table:
         first, previous = b"", b""
         cells = tombstones = data_bytes = 0
         values: Counter[int] = Counter()
-        for first_key, place in zip(index.keys, index.places, strict=True):
+        for first_key, place in zip(index.keys, index.places(), strict=True):
             block = Block(self._content(*place)).raw()
             if not block or block[0][0] != first_key:
                 raise TableDamaged(self.path, place[0], "the index does not match the block")

@@ -24,6 +24,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 import msgspec
+from twisted.internet.task import deferLater
 
 from penncloud.platform.errors import DiskFull
 from penncloud.store.lsm.background import Pacer
@@ -53,7 +54,7 @@ _END_MARK: Final = b"\0\0"
 _END_BYTES: Final = 10
 # Known offsets of pieces. Others are found by reading the cells after the nearest one.
 _MAX_OFFSETS: Final = 1000
-# Cells that are given to the table writer together.
+# Cells that are read in one turn of the reactor, and that are given to the table writer together.
 _RUN: Final = 500
 
 
@@ -108,7 +109,7 @@ class CheckpointExport:
         if 0 <= start < len(self._meta):
             return Piece(self._meta[start : start + PIECE_BYTES], False)
         first = await self._find(offset)
-        cells, size, following = self._cells_from(first.key)
+        cells, size, following = await self._cells_from(first.key)
         data = [self._with_value(cell) for cell in cells]
         count = first.cells_before + len(cells)
         if following is None:
@@ -123,20 +124,18 @@ class CheckpointExport:
         start = self._starts[max(index, 0)]
         pacer = Pacer(self._store.clock)
         while start.offset < offset:
-            cells, size, following = self._cells_from(start.key)
+            cells, size, following = await self._cells_from(start.key)
             if following is None:
                 break
             start = _PieceStart(start.offset + size, following, start.cells_before + len(cells))
             if pacer.due():
                 await pacer.rest()
-                if not self._tables:
-                    # Without tables, the next piece would seem to be the last one.
-                    raise ValueError("the transfer was closed")
+                self._check_open()
         if start.offset != offset:
             raise ValueError(f"no piece of the checkpoint starts at {offset}")
         return start
 
-    def _cells_from(self, key: bytes) -> tuple[list[bytes], int, bytes | None]:
+    async def _cells_from(self, key: bytes) -> tuple[list[bytes], int, bytes | None]:
         """Return the cells of a piece, their size with values, and the first key of the next piece."""
         cells: list[bytes] = []
         size = 0
@@ -148,7 +147,16 @@ class CheckpointExport:
                 size += len(cell)
                 if (value := reference_of(cell)) is not None:
                     size += size_of(value) - len(value)
+                if len(cells) % _RUN == 0:
+                    # Not the pause of a `Pacer`, which would halve the speed of a repair.
+                    await deferLater(self._store.clock, 0)
+                    self._check_open()
         return cells, size, None
+
+    def _check_open(self) -> None:
+        if not self._tables:
+            # Without tables, the next piece would seem to be the last one.
+            raise ValueError("the transfer was closed")
 
     def _with_value(self, cell: bytes) -> bytes:
         value = reference_of(cell)

@@ -85,6 +85,15 @@ class TransferTests(SynchronousTestCase):
         self.assertEqual(len(machine.cells(1)), len(self.cells) + 1)
         self.assertEqual(machine.run(machine.engine.open_imports()), {})
 
+    def test_a_piece_is_read_in_several_turns(self) -> None:
+        self.patch(transfer, "_RUN", 2)
+        self.test_transfer()
+        reading = Deferred.fromCoroutine(self.export.read(self.export._starts[1].offset))
+        self.assertNoResult(reading)
+        self.export.close()
+        self.sender.settle()
+        self.failureResultOf(reading, ValueError)
+
     def test_sender_continues(self) -> None:
         """Writes, checkpoints, compactions and deleted values at the sender do not change the pieces."""
         sender = self.sender
