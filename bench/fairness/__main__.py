@@ -175,7 +175,7 @@ class _Meter:
 
     def _cost(self, request: Callable[[], object]) -> list[float]:
         times_s = [self._time(request) for _ in range(_CALIBRATIONS)]
-        return [statistics.median(each) for each in zip(*times_s, strict=True)]
+        return [min(each) for each in zip(*times_s, strict=True)]
 
     def _serve(self, pipe: Connection) -> None:
         self._pipe.close()
