@@ -1,8 +1,8 @@
 """Fast decoding of the most frequent requests and replies.
 
-Nearly all requests are reads, PUTV, MUTA and their prefixes, and arrive completely.
-Regular expressions decode such a message much faster than the general parsers in `requests.py` and
-`replies.py`. Those handle everything that does not match, including all errors.
+Nearly all requests are reads, PUTV, MUTA and their prefixes, and arrive completely. Regular expressions
+decode such a message much faster than the general parsers in `requests.py` and `replies.py`. Those handle
+everything that does not match, including all errors.
 """
 
 from __future__ import annotations
