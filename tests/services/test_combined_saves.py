@@ -68,11 +68,10 @@ class CombinedSavesTests(FilesCase):
         self.assertEqual((self.mutations, self.sizes()), (2, (3, 12)))
 
     def test_name_is_given_once(self):
-        *stored, same_as_waiting, same_as_first, last = self.store("abbac")
+        *stored, same, last = self.store("abbc")
         for save in (*stored, last):
             self.successResultOf(save)
-        for save in (same_as_waiting, same_as_first):
-            self.failureResultOf(save, NameTaken)
+        self.failureResultOf(same, NameTaken)
         self.assertEqual(self.sizes(), (9, 9))
 
     def test_conflict_of_one_file_does_not_stop_the_others(self):

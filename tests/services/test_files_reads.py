@@ -1,7 +1,8 @@
 """The ETag of a root with shares, and what purging a folder costs at two sizes."""
 
-from penncloud.services.files.entries import ROOT
+from penncloud.services.files.entries import ROOT, NoSuchEntry
 from penncloud.services.files.file_tree import Item
+from penncloud.services.files.paths import UPLOAD
 from penncloud.store.table import DeleteCell
 from tests.harness.clouds import cloud_on
 from tests.services.files_case import ROW, FilesCase
@@ -77,6 +78,21 @@ class RootEtagTests(FilesCase):
                     (owner, i): self.run_now(grants.right("files", owner, i, user)) for i in items
                 }
                 self.assertEqual(self.run_now(grants.rights("files", {owner: items}, user)), singly)
+
+
+class ReadAheadTests(FilesCase):
+    def test_right_that_ends_during_an_upload_is_noticed(self):
+        cloud = self.world.cloud
+        for name in ("ann", "bob"):
+            self.run_now(cloud.accounts.create(name, "a good password"))
+        folder = self.run_now(self.home.create_folder(ROOT, "a"))
+        self.run_now(self.world.files.shares("ann").share(folder, "bob", can_edit=True))
+        bob = self.world.files.for_request().home("bob")
+        seen = self.run_now(bob.lookup(["a"]))
+        self.run_now(bob.read_ahead(["f"], UPLOAD, seen.id))
+        upload = self.run_now(bob.upload(seen.id, "f"))
+        self.run_now(cloud.grants.revoke("files", "ann", folder.id, "bob"))
+        self.fails(upload.finish(), NoSuchEntry)
 
 
 class PurgeTests(FilesCase):
