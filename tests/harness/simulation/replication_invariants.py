@@ -321,7 +321,13 @@ class ReplicationInvariants:
             contents = [self._content(name, tablet, member) for name, member in group]
             if any(content != contents[0] for content in contents):
                 names = ", ".join(sorted(name for name, _ in group))
-                self._report(f"agreement: the contents of tablet {tablet} differ on {names}")
+                nodes: list[Any] = [self._by_name[name].node for name, _ in group]
+                damage = "".join(
+                    f"; {why}" for node in nodes if (why := node.engine.damage(tablet))
+                )
+                self._report(
+                    f"agreement: the contents of tablet {tablet} differ on {names}{damage}"
+                )
         return self.violations
 
     def _content(self, name: str, tablet: int, member: ReplicaDriver) -> Any:
