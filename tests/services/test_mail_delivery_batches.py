@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from attrs import evolve
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
+from penncloud.platform.long_work import IdleQueue
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.settings import Filter, MailSettings
@@ -61,11 +63,23 @@ class ConcurrentDeliveriesTests(TestCase):
     async def test_one_write_for_all_messages_that_have_waited(self) -> None:
         await self.deliver(await self.new_entry("0"))
         await self.deliver(*[await self.new_entry(str(n)) for n in range(1, 10)])
-        # The first message does not wait for the others.
+        # Nothing gives way here, so the first message is added alone.
         self.assertEqual(self.writes, [b"mail/bob"] * 2)
         self.assertEqual(await self.subjects(), [str(n) for n in range(10)])
         inbox = await self.box.folder("inbox")
         self.assertEqual((inbox.last_uid, inbox.messages, inbox.unread), (10, 10, 10))
+
+    async def test_messages_of_one_turn_share_a_write(self) -> None:
+        clock = self.world.clock
+        self.world.environment = evolve(self.world.environment, give_way=IdleQueue(clock).wait)
+        delivery = self.world.server("smtp-1").mail.delivery
+        await self.deliver(await self.new_entry("a"))
+        others = [await self.new_entry(each) for each in "bcd"]
+        self.writes.clear()
+        delivering = Deferred.fromCoroutine(gather(delivery.deliver(["bob"], e) for e in others))
+        clock.advance(0)
+        self.successResultOf(delivering)
+        self.assertEqual(self.writes, [b"mail/bob"])
 
     async def test_filters(self) -> None:
         rule = Filter("subject", "news", "archive")

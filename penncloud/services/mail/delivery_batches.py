@@ -1,7 +1,7 @@
 """Adds messages for one mailbox that arrive at the same time with one mutation.
 
 While messages are added to a mailbox, others for it wait, and are then added together. So a busy mailbox
-needs fewer writes, and a single message does not wait.
+needs fewer writes, and a single message does not wait for others.
 
 The settings of a mailbox choose the folder. They are remembered from the last delivery, and the mutation
 requires that they are unchanged. So they are read only if they have changed, and a change applies at once.
@@ -78,9 +78,10 @@ class DeliveryBatches:
         while self._waiting[user]:
             batch: list[_Delivery] = []
             try:
+                # The store confirms several bodies at once. Let all of their messages join the batch.
+                await mailbox.row.environment.give_way()
                 stored = self._settings.pop(user, None)
                 if stored is None:
-                    # Messages that arrive during this read join the batch.
                     stored = await _read_settings(mailbox)
                 batch = self._take_batch(user)
                 if not await _add_together(mailbox, batch, stored):
