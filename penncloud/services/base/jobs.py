@@ -237,7 +237,8 @@ class Jobs:
         if cell is None or entry.column not in _index_columns(entry.key, _decode(cell.value)):
             unchanged = IfVersion(column, 0 if cell is None else cell.version)
             with contextlib.suppress(Conflict):
-                await self._table.mutate(kind.row, [unchanged, DeleteCell(entry.column)])
+                strays = [DeleteCell(prefix + entry.position) for prefix in (_DUE, _FAILING)]
+                await self._table.mutate(kind.row, [unchanged, *strays])
 
     async def change(
         self,
