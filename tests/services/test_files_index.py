@@ -248,17 +248,19 @@ class MigrationTests(IndexCase):
     def test_a_file_can_change_at_any_step_of_it(self):
         table = self.world.table
         for steps in range(8):
-            self.change_as_an_old_server(
-                self.home.create_file(ROOT, "a", b"1" * steps, overwrite=True)
-            )
+            self.change_as_an_old_server(self.home.create_file(ROOT, "a", b"1"))
+            file = self.run_now(self.home.find(ROOT, "a"))
+            self.run_now(table.delete(ROW, node_column(file.id)))
             table.hold = lambda row: row == ROW
             running = Deferred.fromCoroutine(build_index(self.files.tree("ann")))
             for _ in range(steps):
                 if table.held:
                     table.release_one(0)
             table.hold = lambda row: False
-            self.run_now(self.home.change(Item(ROOT, "a"), modified=steps))
+            self.run_now(self.home.rename(Item(ROOT, "a"), f"b{steps}"))
             while table.held:
                 table.release_one(0)
             self.successResultOf(running)
+            _, found = self.run_now(self.files.tree("ann").find_id(file.id))
+            self.assertEqual(found.name, f"b{steps}")
             self.run_now(self.world.check_index())
