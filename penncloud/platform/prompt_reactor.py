@@ -178,7 +178,7 @@ class PromptReactor(EPollReactor):
 
 def _send_small(connection: Any) -> bool:
     """Send a small response, in place of `doWrite`. Return False if that has anything left to do."""
-    size = connection._tempDataLen
+    size: int = connection._tempDataLen
     if (
         not 0 < size <= _SMALL_BYTES
         or type(connection) not in _PLAIN
@@ -191,7 +191,7 @@ def _send_small(connection: Any) -> bool:
         return False
     data = b"".join(connection._tempDataBuffer)
     try:
-        sent = connection.socket.send(data)
+        sent: int = connection.socket.send(data)
     except OSError:
         return False  # `doWrite` tries again, and handles the error.
     connection._tempDataBuffer = [data[sent:]] if sent < size else []
