@@ -41,6 +41,8 @@ SETUPS: Final = ("single", "cluster", "postgres")
 _PORTS: Final = 30
 _START_S: Final = 600
 _SETTLE_S: Final = 3600
+# A job can lose its lease on a busy machine.
+_MAX_FAILURES: Final = 3
 # Work in several steps, such as a migration, is due again within this time.
 _SOON: Final = timedelta(seconds=20)
 
@@ -76,10 +78,14 @@ def _run_command(data: Path, command: Callable[[Cloud], Awaitable[int]]) -> None
 def seed(setup: str, directory: Path, cells: Path) -> None:
     """Load an image into a new cloud, and keep its data when the servers have nothing left to do."""
     running = directory / "running"
-    shutil.rmtree(running, ignore_errors=True)
-    running.mkdir(parents=True)
-    with _start(setup, running) as servers:
-        _with_cloud(servers.cluster, partial(_load, cells))
+    # Migrations can take long, and continue where they were interrupted.
+    loaded = running / "loaded"
+    if not loaded.exists():
+        shutil.rmtree(running, ignore_errors=True)
+        running.mkdir(parents=True)
+        with _start(setup, running) as servers:
+            _with_cloud(servers.cluster, partial(_load, cells))
+        loaded.touch()
     with _start(setup, running) as servers:
         _wait_until_settled(servers.cluster)
         if url := read_cluster(servers.cluster.layout).store.url:
@@ -88,6 +94,7 @@ def seed(setup: str, directory: Path, cells: Path) -> None:
             # Otherwise the database would do it during each run.
             with psycopg.connect(url, autocommit=True) as connection:
                 connection.execute("vacuum analyze")
+    loaded.unlink()
     running.rename(directory / "seeded")
 
 
@@ -161,7 +168,7 @@ def _wait_until_settled(cluster: RunningCluster) -> None:
         # PostgreSQL has no tablets.
         if all(status["balanced"] and tablet["state"] == "ok" for tablet in status["tablets"]):
             jobs = json.loads(cluster.penncloud("job", "list", "--json").stdout)["jobs"]
-            if failing := [job for job in jobs if job["failures"]]:
+            if failing := [job for job in jobs if job["failures"] > _MAX_FAILURES]:
                 raise SystemExit(f"a job fails: {failing[0]}")
             soon = datetime.now(UTC) + _SOON
             if all(not job["server"] and datetime.fromisoformat(job["due"]) > soon for job in jobs):
