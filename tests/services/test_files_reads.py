@@ -1,10 +1,15 @@
 """The ETag of a root with shares, and what purging a folder costs at two sizes."""
 
+from twisted.internet.defer import Deferred
+from twisted.internet.task import Clock
+
+from penncloud.services.files import shared_etags
 from penncloud.services.files.entries import ROOT, NoSuchEntry
 from penncloud.services.files.file_tree import Item
 from penncloud.services.files.paths import UPLOAD
 from penncloud.store.table import DeleteCell
 from tests.harness.clouds import cloud_on
+from tests.harness.memory_table import MemoryTable
 from tests.services.files_case import ROW, FilesCase
 from tests.services.unreliable_table import UnreliableTable
 
@@ -78,6 +83,55 @@ class RootEtagTests(FilesCase):
                     (owner, i): self.run_now(grants.right("files", owner, i, user)) for i in items
                 }
                 self.assertEqual(self.run_now(grants.rights("files", {owner: items}, user)), singly)
+
+
+class WatchedRootEtagTests(RootEtagTests):
+    """The same with so many owners that they are watched."""
+
+    def setUp(self):
+        super().setUp()
+        self.patch(shared_etags, "MAX_READ_OWNERS", 0)
+
+    def test_change_during_the_read_is_not_missed(self):
+        etags = shared_etags.SharedEtags(self.world.table, self.world.environment.reactor)
+        versions = iter("123")
+
+        async def read(mounts):
+            version = next(versions)
+            if version == "1":
+                await self.home.create_file(ROOT, "f", b"1")
+            return {"id": version}
+
+        polls = [self.run_now(etags.get("bob", {"id": "ann"}, read))["id"] for _ in range(3)]
+        self.assertEqual(polls, ["1", "2", "2"])
+
+    def test_nothing_is_remembered_until_the_watches_are_established(self):
+        self.patch(type(self.world.table), "watch", lambda *_: None)
+        clock, versions = Clock(), iter("12")
+        etags = shared_etags.SharedEtags(self.world.table, clock)
+
+        async def read(mounts):
+            return {"id": next(versions)}
+
+        first = Deferred.fromCoroutine(etags.get("bob", {"id": "ann"}, read))
+        clock.advance(1)
+        self.assertEqual(self.successResultOf(first), {"id": "1"})
+        self.assertEqual(self.run_now(etags.get("bob", {"id": "ann"}, read)), {"id": "2"})
+
+    def test_watches_and_etags_are_bounded(self):
+        self.patch(shared_etags, "MAX_WATCHED_OWNERS", 1)
+        self.patch(shared_etags, "MAX_ETAGS", 2)
+        table, reads = MemoryTable(), []
+        etags = shared_etags.SharedEtags(table, Clock())
+
+        async def read(mounts):
+            reads.append(mounts)
+            return dict.fromkeys(mounts, "1")
+
+        for user, owner in [("bob", "ann"), *[(each, "carl") for each in ("a", "a", "b", "a")]]:
+            self.run_now(etags.get(user, {"id": owner}, read))
+        self.assertEqual(len(reads), 4)
+        self.assertEqual([row for row in table.watched_rows() if row.endswith(b"/ann")], [])
 
 
 class ReadAheadTests(FilesCase):

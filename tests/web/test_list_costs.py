@@ -235,7 +235,7 @@ class FileListTests(CostCase):
 
 
 class ReceivedSharesTests(CostCase):
-    """Rights are checked at each request, and are stored with their owners. So each owner has a cost."""
+    """Listings check the rights, which are stored with their owners. So each owner has a cost there."""
 
     async def add(self, number):
         owner = f"user{number % self.owners}"
@@ -263,9 +263,9 @@ class ReceivedSharesTests(CostCase):
     async def test_more_shares_of_an_owner_take_no_more_requests(self):
         self.assertEqual(set((await self.added_requests(owners=1)).values()), {0})
 
-    async def test_each_owner_takes_a_few_requests(self):
-        expected = {"ETag of the root": 3, "page of the root": 3, "received shares": 3}
-        expected |= {"root": 7, "all properties": 8}
+    async def test_owners_take_a_few_requests_in_listings_and_none_in_polls(self):
+        expected = {"ETag of the root": 0, "page of the root": 3, "received shares": 3}
+        expected |= {"root": 4, "all properties": 5}
         self.assertEqual(await self.added_requests(owners=25), expected)
 
 

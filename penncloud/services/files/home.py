@@ -115,7 +115,7 @@ class Home(Transfers):
     async def root(self) -> Entry:
         """Return the root with its total size, and an ETag that includes everything shared with the user.
 
-        This takes two reads, and three for each owner who shares something. `lookup` also returns its time.
+        This takes two reads, and those of `shared_etags`. `lookup` also returns its time.
         """
         root, etags = await both(self._own.root(), self._shared_etags())
         if not etags:
@@ -486,8 +486,15 @@ class Home(Transfers):
 
     async def _shared_etags(self) -> Sequence[str]:
         """Return the ETags of everything that is shared with the user, as the user sees them."""
-        shared = await self._places.read_shared(await self._own.mounts())
-        return [place.seen(entry).etag for place, entry in map(shared.__getitem__, sorted(shared))]
+        places = Places(self._own, self._trees.direct or self._trees)
+
+        async def read(mounts: Mapping[str, str]) -> dict[str, str]:
+            shared = await places.read_shared(mounts)
+            seen = {each: place.seen(entry).etag for each, (place, entry) in shared.items()}
+            return dict.fromkeys(mounts, "") | seen
+
+        etags = await self._trees.shared_etags.get(self._user, await self._own.mounts(), read)
+        return [etag for _, etag in sorted(etags.items()) if etag]
 
 
 async def list_all(files: Tree | Home, folder_id: str) -> AsyncIterator[Entry]:

@@ -14,6 +14,7 @@ from penncloud.services.files.name_search import NameSearch
 from penncloud.services.files.path_hints import PathHints
 from penncloud.services.files.paths import PathReader
 from penncloud.services.files.shared_entries import SharedEntries
+from penncloud.services.files.shared_etags import SharedEtags
 from penncloud.services.files.shares import OpenLink, Shares, open_link
 from penncloud.services.files.tree import files_row
 from penncloud.services.identity.accounts import Account, user_row
@@ -30,9 +31,12 @@ class Trees:
         self.blobs = Blobs(self.table, self.environment)
         self.names = NameSearch(self.environment.run_in_thread)
         self.shared_entries = SharedEntries()
+        self.shared_etags = SharedEtags(self.table, self.environment.reactor)
         self._hints = PathHints()
         self._saves = CombinedSaves(self.table)
         self.paths: PathReader | None = None
+        # In the trees of a request: those that read everything from the store.
+        self.direct: Trees | None = None
 
     def for_request(self, account: Account | None = None) -> Self:
         """Return the same trees for one request, which can read ahead, see `paths`.
@@ -43,6 +47,7 @@ class Trees:
         if account is not None:
             table.keep(user_row(account.name), account.cell)
         view = view_of(self)
+        view.direct = self.direct or self
         view.table, view.blobs = table, self.blobs.through(table)
         view._common = self._common.through(table)
         view.paths = PathReader(table, self._hints, view._common.grants)
