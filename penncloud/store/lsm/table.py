@@ -97,7 +97,8 @@ class _Index(Cached):
     def __init__(self, words: bytes, block: Block) -> None:
         self.words = words
         self.word_count = len(words) // WORD_BYTES
-        self.keys = block.fixed_keys(BLOCK_AT.size)
+        # Unlike a list, a tuple of bytes is not visited by each full garbage collection.
+        self.keys = tuple(block.fixed_keys(BLOCK_AT.size))
         self._block = block
         super().__init__(len(words) + 2 * block.size_bytes + 20 * len(block))
 
