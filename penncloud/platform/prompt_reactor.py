@@ -184,6 +184,7 @@ def _send_small(connection: Any) -> bool:
         or type(connection) not in _PLAIN
         or connection.dataBuffer
         or connection.disconnecting
+        or connection._aborting
         or connection._writeDisconnecting
         or connection.producerPaused
         or (connection.producer is not None and not connection.streamingProducer)

@@ -147,7 +147,8 @@ class PromptReactorTests(SynchronousTestCase):
         # The listening port and both ends. The client's end also waits until it is connected.
         self.assertLess(len(spy.told), 12)
 
-    def test_small_writes_to_a_full_tcp_socket_arrive_in_order(self) -> None:
+    def tcp_pair(self) -> tuple[Any, socket.socket]:
+        """Like `pair`, for TCP with a small buffer. The peer's socket blocks."""
         with socket.create_server(("127.0.0.1", 0)) as server:
             theirs = socket.create_connection(server.getsockname())
             self.addCleanup(theirs.close)
@@ -156,8 +157,24 @@ class PromptReactorTests(SynchronousTestCase):
                 protocol = Protocol()
                 factory = Factory.forProtocol(lambda: protocol)
                 self.reactor.adoptStreamConnection(ours.fileno(), socket.AF_INET, factory)
+        return protocol.transport, theirs
+
+    def test_nothing_is_sent_after_an_abort(self) -> None:
+        """Otherwise the last chunk of a failed response would make it look complete."""
+        transport, theirs = self.tcp_pair()
+
+        def abort_and_finish() -> None:
+            transport.abortConnection()
+            transport.write(b"0\r\n\r\n")
+
+        self.reactor.callLater(0, abort_and_finish)
+        self.reactor.iterate(0)
+        self.reactor.iterate(0)
+        self.assertRaises(ConnectionResetError, theirs.recv, 100)
+
+    def test_small_writes_to_a_full_tcp_socket_arrive_in_order(self) -> None:
+        transport, theirs = self.tcp_pair()
         pieces = [bytes([number]) * 9999 for number in range(60)]
-        transport: Any = protocol.transport
         for piece in pieces:
             transport.write(piece)
             self.reactor.iterate(0)
