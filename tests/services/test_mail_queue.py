@@ -17,6 +17,28 @@ from penncloud.services.mail.queue import (
     row_of,
 )
 from tests.services.mail_world import MailWorld
+from tests.web.test_list_costs import CountingTable
+
+
+class DueTests(TestCase):
+    async def test_items_are_read_together(self) -> None:
+        """Items that cannot be claimed yet do not count for the limit."""
+        world = MailWorld()
+        await world.outbox.send("t", world.submission("b@x.org"))
+        (model,) = [item async for item in world.queue.all()]
+        table = CountingTable()
+        queue = Queue(table, world.environment, "smtp-1", 1)
+        ids = [name for name in map(str, range(1000, 2000)) if row_of(name) == b"queue/00"][:40]
+        for name in ids:
+            delay_s = 5 if name == ids[1] else 0
+            await queue.schedule(msgspec.structs.replace(model, id=name, delay_s=delay_s))
+        del ids[1]
+        now = world.environment.now()
+        for limit, requests, again in ((3, 3, now), (30, 3, now), (50, 2, now + 5)):
+            table.cost.clear()
+            found, retry_at = await queue.due(0, limit)
+            self.assertEqual([item.id for item, _ in found], ids[:limit])
+            self.assertEqual((table.cost["requests"], retry_at), (requests, again))
 
 
 class AdministratorTests(TestCase):

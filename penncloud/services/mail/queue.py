@@ -195,35 +195,38 @@ class Queue:
         row = b"queue/%02d" % shard
         now = self._environment.now()
         claimable: list[tuple[Item, int]] = []
-        retry_at: float | None = None
+        retry_times: list[float] = []
         seen: set[str] = set()
+        unread: list[bytes] = []
+
+        async def read_items() -> None:
+            for found in filter(None, await self._table.get_many(row, unread)):
+                item = msgspec.json.decode(found.value, type=Item)
+                if item.is_held:
+                    continue  # since the scan
+                wait = self._wait_left(item, found.version)
+                if wait > 0:
+                    retry_times.append(now + wait)
+                else:
+                    claimable.append((item, found.version))
+            unread.clear()
+
         async for cell in scan_all(self._table, row, b"due/"):
             _, at, item_id = cell.col.decode().split("/", 2)
             due = int(at, 16) / 1000
-            if due > now:
-                retry_at = due if retry_at is None else min(retry_at, due)
-                break
-            if len(claimable) == limit:
-                retry_at = now
+            if due > now or len(claimable) == limit:
+                retry_times.append(max(due, now))
                 break
             seen.add(item_id)
-            if cell.value.decode() in skip:
-                continue
-            found = await self._table.get(row, _item(item_id))
-            if found is None:
-                continue
-            item = msgspec.json.decode(found.value, type=Item)
-            if item.is_held:
-                continue  # since the scan
-            wait = self._wait_left(item, found.version)
-            if wait > 0:
-                retry_at = now + wait if retry_at is None else min(retry_at, now + wait)
-            else:
-                claimable.append((item, found.version))
+            if cell.value.decode() not in skip:
+                unread.append(_item(item_id))
+                if len(claimable) + len(unread) == limit:
+                    await read_items()
+        await read_items()
         for known in [key for key in self._observed if key not in seen]:
             if row_of(known) == row:
                 del self._observed[known]
-        return claimable, retry_at
+        return claimable, min(retry_times, default=None)
 
     async def claim(self, item: Item, version: int) -> Claimed | None:
         """Take the lease on an item that was read with this version. Return None if it has changed."""
