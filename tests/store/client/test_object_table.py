@@ -20,6 +20,7 @@ from penncloud.store.client.s3 import Bucket, BucketUrl
 from penncloud.store.table import (
     BACKUP_ROW,
     BLOB_COLUMN,
+    Cell,
     InvalidRequest,
     PutCell,
     StorageFailed,
@@ -92,6 +93,15 @@ class ObjectTableTests(TestCase):
         await self.blobs.delete_now(ref)
         self.assertEqual([page async for page in self.bucket.list_objects("blob/")], [])
         await raised(BlobDamaged, anext(self.blobs.read(ref)))
+
+    async def test_get_many(self) -> None:
+        await self.table.put(b"blob/x/0", BLOB_COLUMN, b"content")
+        for max_value, value in ((None, b"content"), (3, b"con"), (0, b"")):
+            found = await self.table.get_many(
+                b"blob/x/0", [b"other", BLOB_COLUMN], max_value=max_value
+            )
+            self.assertEqual(found, [None, Cell(BLOB_COLUMN, 1, value, 7)])
+        self.assertEqual(await self.table.get_many(b"blob/x/1", [BLOB_COLUMN]), [None])
 
     async def test_many_requests(self) -> None:
         """Requests do not fail because there are many at the same time."""
