@@ -8,7 +8,7 @@ The engine is an LSM tree. Its owner (the replicas of the server) uses it like t
 3. `commit(tablet, version)` applies the entries up to `version`. Reads return committed data only.
 
 Reads are synchronous: the data is in memory, or in a file that the operating system usually has in its cache.
-Iterable, Iterators of scans must be consumed before the next call of `commit`.
+Iterators of scans must be consumed before the next call of `commit`.
 
 The versions of a tablet's entries are contiguous. They continue from the version in its `TabletRecovery`, or
 from 0. If an append fails with DiskFull, all entries that are not yet durable are discarded, in all tablets.
