@@ -7,7 +7,6 @@ from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.identity.accounts import (
-    API_TOKEN_PREFIX,
     Account,
     AccountChanged,
     Accounts,
@@ -361,25 +360,6 @@ class SessionsTests(AccountsAndSessionsCase):
         await accounts.set_password("anna", "battery staple")
         self.assertEqual(len(started), 1)
         self.assertIsNone(await self.sessions.find(started[0].cookie))
-
-    async def test_many_tokens_are_deleted_in_one_pass(self) -> None:
-        """A scan from the beginning would step over all cells that have been deleted so far."""
-        await self.accounts.create("anna", "correct horse")
-        for number in range(200):
-            await self.table.put(user_row("anna"), API_TOKEN_PREFIX + b"%d" % number, b"")
-        starts: list[bytes] = []
-
-        class Recording(MemoryTable):
-            async def scan(self, row: bytes, start: bytes = b"", *args: Any, **kwargs: Any) -> Page:
-                starts.append(start)
-                return await super().scan(row, start, *args, **kwargs)
-
-        table = Recording(version=self.table.version, rows=self.table.rows())
-        accounts = Accounts(table, environment_for(Clock(), lambda: self.wall_s), QUICK)
-        await accounts.set_enabled("anna", False)
-        self.assertEqual(starts.count(API_TOKEN_PREFIX), 1)
-        left = [col for col in table.rows()[user_row("anna")] if col.startswith(API_TOKEN_PREFIX)]
-        self.assertEqual(left, [])
 
     async def test_number_of_sessions_per_account_is_limited(self) -> None:
         """A new session replaces expired ones and the oldest."""

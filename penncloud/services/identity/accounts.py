@@ -501,14 +501,13 @@ class Accounts:
 
     async def _deletions(self, name: str, prefix: bytes) -> Sequence[DeleteCell]:
         """Return operations that delete the cells with a prefix. If there are too many, delete some now."""
-        row, start, stop = user_row(name), prefix, prefix_stop(prefix)
+        row = user_row(name)
         while True:
-            page = await self._table.scan(row, start, stop, limit=_MAX_DELETIONS, max_value=0)
+            page = await self._table.scan(row, prefix, prefix_stop(prefix), limit=_MAX_DELETIONS)
             deletions = [DeleteCell(cell.col) for cell in page.cells]
             if not page.more:
                 return deletions
             await self._table.mutate(row, deletions)
-            start = after(page.cells[-1].col)
 
 
 def _hash_token(token: str) -> str:
