@@ -92,7 +92,7 @@ class Device:
         """Wait until a client that was started has uploaded a file, or has ended because of an error."""
         log = self.directory / "log"
         wait_until(
-            lambda: b" PUT of " in log.read_bytes() or process.poll() is not None,
+            lambda: b"PUT of " in log.read_bytes() or process.poll() is not None,
             "the client does nothing",
             PATIENCE_S,
         )
