@@ -3,6 +3,9 @@
 Each part has the headers X-File-Path, X-File-MD5 or OC-Checksum, X-File-Mtime, and for a known file If-Match.
 It is checked and stored like a PUT. The response tells the result for each path, spelled as it was sent.
 The desktop clients 3.4 to 3.16.2 send their small files in this way if the capabilities offer it.
+
+A client can repeat the files of an unanswered request in its next one, and then keeps the ETags of the first
+response. So a file that is already stored keeps its ETag, or the user's next change would be a conflict.
 """
 
 from __future__ import annotations
@@ -20,7 +23,14 @@ from penncloud.services.base.blobs import CHUNK_BYTES, UploadExpired
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.locks import Locked, Path, check_locks
 from penncloud.services.cloud import Cloud
-from penncloud.services.files.entries import BadName, Entry, FilesError, NameTaken, NoSuchEntry
+from penncloud.services.files.entries import (
+    BadName,
+    Changed,
+    Entry,
+    FilesError,
+    NameTaken,
+    NoSuchEntry,
+)
 from penncloud.services.files.home import Home
 from penncloud.services.files.paths import UPLOAD
 from penncloud.services.identity.accounts import Account
@@ -47,7 +57,7 @@ _DESKTOP_CLIENT: Final = re.compile(r"mirall/([0-9]{1,4})\.([0-9]{1,4})")
 
 
 class _Refused(PennCloudError):
-    """A file is damaged, or its condition is false."""
+    """A file is damaged, its condition is false, or the user may store no more."""
 
 
 # These concern one file. The others end the request.
@@ -104,7 +114,8 @@ class _BulkUpload:
             if path in self._batch:
                 await self.store_batch()
             if part.size > _BATCH_BYTES:
-                await self._store(part, path, parts.content(), None)
+                account = await self._cloud.accounts.get(self._user)
+                await self._store(part, path, parts.content(), account)
                 continue
             self._batch[path] = part, b"".join([piece async for piece in parts.content()])
             size = sum(each.size for each, _ in self._batch.values())
@@ -126,6 +137,9 @@ class _BulkUpload:
         name = part.headers[b"x-file-path"].decode(errors="replace")
         home = self._cloud.files.for_request(account).home(self._user)
         try:
+            # The login was checked when the request began, which can be long ago.
+            if account is None or account.disabled:
+                raise _Refused("the account has been disabled")
             entry = await _store_file(home, part, path, content)
         except _FILE_ERRORS as error:
             self.results[name] = {"error": True, "message": sentence(error)}
@@ -155,32 +169,43 @@ async def _store_file(
     existing = slot.existing
     if existing is not None and existing.is_folder:
         raise NameTaken(existing)
+    checksum = Checksum(f"{part.text(b'oc-checksum')} MD5:{part.text(b'x-file-md5')}")
+    modified = parse_time(part.text(b"x-file-mtime") or part.text(b"x-oc-mtime"))
+
+    def is_stored(file: Entry) -> bool:
+        sent = checksum.text, part.size, modified
+        return bool(checksum.text) and (file.checksum, file.size, file.modified) == sent
+
+    if existing is not None and is_stored(existing):
+        return existing
     expected = part.text(b"if-match")
     if expected and (existing is None or expected.strip('"') not in (existing.etag, "*")):
         raise _Refused("the file has been changed in the meantime")
     await _check_locks(home, path, existing)
-    md5 = part.text(b"x-file-md5")
-    checksum = Checksum(f"{part.text(b'oc-checksum')} MD5:{md5}")
     options: dict[str, Any] = {
-        "overwrite": not expected,
-        "replace": existing.version if existing is not None and expected else None,
-        "modified": parse_time(part.text(b"x-file-mtime") or part.text(b"x-oc-mtime")),
+        "replace": None if existing is None else existing.version,
+        "modified": modified,
         "created": parse_time(part.text(b"x-oc-ctime")),
         "checksum": checksum.text,
     }
-    if isinstance(content, bytes):
-        checksum.update(content)
-        _check(checksum)
-        entry = await home.create_file(slot.folder.id, path[-1], content, **options)
-    else:
-        upload = await home.upload(slot.folder.id, path[-1], size_bytes=part.size, **options)
-        with aborted_on_error(upload):
-            async for piece in content:
-                checksum.update(piece)
-                await upload.write(piece)
+    try:
+        if isinstance(content, bytes):
+            checksum.update(content)
             _check(checksum)
-            await _check_locks(home, path, existing)
-            entry = await upload.finish()
+            entry = await home.create_file(slot.folder.id, path[-1], content, **options)
+        else:
+            upload = await home.upload(slot.folder.id, path[-1], size_bytes=part.size, **options)
+            with aborted_on_error(upload):
+                async for piece in content:
+                    checksum.update(piece)
+                    await upload.write(piece)
+                _check(checksum)
+                await _check_locks(home, path, existing)
+                entry = await upload.finish()
+    except (NameTaken, Changed) as error:
+        if not is_stored(error.entry):
+            raise
+        entry = error.entry
     return entry if existing is None else msgspec.structs.replace(entry, owner=existing.owner)
 
 

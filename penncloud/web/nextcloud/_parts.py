@@ -47,14 +47,11 @@ class PartReader:
 
     async def next(self) -> Part | None:
         """Skip the rest of the present part. Return the next one, or None at the end."""
-        async for _ in self.content():
-            pass
-        line = await self._line()
-        if not line:
-            line = await self._line()
-        elif not self._is_first:
-            raise WebError(400, "A part is longer than its Content-Length.")
+        if not self._is_first:
+            async for _ in self.content():
+                pass
         self._is_first = False
+        line = await self._line() or await self._line()
         if line.rstrip() == self._delimiter + b"--":
             async for _ in self._body:
                 pass
@@ -77,8 +74,6 @@ class PartReader:
 
     async def content(self) -> AsyncIterator[bytes]:
         """Yield the rest of the present part. It ends only if the part has its announced size."""
-        if not self._unread_bytes:
-            return
         while self._unread_bytes:
             if not self._buffer and not await self._fill():
                 raise WebError(400, "The last part is incomplete.")

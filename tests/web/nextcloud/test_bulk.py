@@ -86,6 +86,28 @@ class BulkTests(ClientCase):
         await self.post(part("/f", b"1"), part("/f", b"2"), part("/g", b"1"), part("/g", _LARGE))
         self.assertEqual((await self.content("f"), await self.content("g")), (b"2", _LARGE))
 
+    async def test_repeated_file_keeps_its_etag(self):
+        for name, content in (("small", b"1"), ("large", _LARGE)):
+            etag = (await self.put(name, b"old")).header("etag")
+            for path, headers in ((name, {"if_match": etag}), (f"new {name}", {})):
+                file = part(path, content, x_file_mtime=7, **headers)
+                self.assertEqual(await self.post(file), await self.post(file))
+        await self.post(part("small", b"2", x_file_mtime=7))
+        self.assertEqual(await self.content("small"), b"2")
+
+    async def test_file_that_is_repeated_while_it_is_stored(self):
+        check_locks, waiting, results = _bulk._check_locks, [], []
+
+        async def let_the_repetition_overtake(*arguments):
+            if waiting:
+                results.append(await self.post(waiting.pop()))
+            await check_locks(*arguments)
+
+        self.patch(_bulk, "_check_locks", let_the_repetition_overtake)
+        for name, content in (("a", b"new"), ("a", b"changed"), ("b", _LARGE)):
+            waiting.append(part(name, content, x_file_mtime=7))
+            self.assertEqual(await self.post(*waiting), results.pop())
+
     async def test_damaged_files(self):
         stored = await self.stored(
             part("/a", b"1", x_file_md5="00"),
@@ -128,6 +150,7 @@ class BulkTests(ClientCase):
     async def test_broken_body_tells_what_was_stored(self):
         for broken, end in (
             (part("/b", b"123", content_length=2, x_file_md5=""), _END),
+            (part("/b", b"123", content_length=0, x_file_md5=""), _END),
             (part("/b", _LARGE, x_file_md5="")[:-100], b""),
             (part("/b", b"1", content_length="x"), _END),
             (part("/b", b"1", long="x" * 40_000), _END),
@@ -146,6 +169,18 @@ class BulkTests(ClientCase):
     async def test_login_is_required(self):
         self.log_in("ann", "wrong")
         await self.check(401, "POST", "/remote.php/dav/bulk", _END, content_type=_TYPE)
+
+    async def test_disabled_account_stores_no_further_files(self):
+        accounts, store_file = self.frontend.context.cloud.accounts, _bulk._store_file
+
+        async def store_and_disable(*arguments):
+            entry = await store_file(*arguments)
+            await accounts.set_enabled("ann", False)
+            return entry
+
+        self.patch(_bulk, "_store_file", store_and_disable)
+        stored = await self.stored(part("/a", _LARGE), part("/b", _LARGE), part("/c", b"1"))
+        self.assertEqual(stored, {"/a": True, "/b": False, "/c": False})
 
     async def test_old_desktop_clients_are_not_offered_it(self):
         url = "/ocs/v1.php/cloud/capabilities?format=json"
