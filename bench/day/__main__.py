@@ -58,8 +58,7 @@ def main() -> int:
         parser.error("expected at least two users, a message, a file and a positive speed")
     if arguments.prepare and not arguments.keep:
         parser.error("--prepare needs --keep")
-    # Clean up after SIGTERM too.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    signal.signal(signal.SIGTERM, _terminate)
     raise_descriptor_limit()
     organisation = Organisation(arguments.users, arguments.messages, arguments.files)
     errors = 0
@@ -75,6 +74,12 @@ def main() -> int:
                 with start_seeded(setup, directory / setup) as servers:
                     errors += asyncio.run(_measure(organisation, setup, servers, arguments))
     return int(errors > 0)
+
+
+def _terminate(*_: object) -> None:
+    # `timeout` sends the signal twice, and the second one would interrupt the cleanup.
+    signal.signal(signal.SIGTERM, lambda *_: None)
+    sys.exit("terminated")
 
 
 def _prepare(organisation: Organisation, setup: str, directory: Path) -> None:
