@@ -123,6 +123,10 @@ FORMS = [
     b'--b\r\nContent-Disposition: form-data; name="a"; filename="b%22"\r\n'
     b"Content-Type: a/b\r\n\r\nc\r\n--b--",
 ]
+BULK_UPLOADS = [
+    b"--b\r\nX-File-Path: /a\r\nContent-Length: 3\r\n\r\n--b\r\n"
+    b"--b\r\nX-File-Path: /b\r\nContent-Length: 0\r\n\r\n\r\n--b--\r\n",
+]
 MBOXES = [
     b"From a@b Mon May  4 10:00:00 2026\nFrom: a@b\nStatus: RO\nX-Status: F\nContent-Length: 8\n\n>From a\n\n"
     b'From 1@xxx Mon May 04 10:00:00 +0000 2026\nX-GM-THRID: 1\nX-Gmail-Labels: Inbox,"a,b"/c\nTo: c\n\nd\n',

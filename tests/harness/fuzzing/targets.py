@@ -40,7 +40,7 @@ from penncloud.web.dav.core import if_header, xml
 from penncloud.web.dav.core.addresses import Root
 from penncloud.web.dav.files import times
 from penncloud.web.files import _downloads
-from penncloud.web.nextcloud import _search
+from penncloud.web.nextcloud import _conditions, _parts
 from tests.harness.fuzzing import samples
 
 
@@ -224,7 +224,7 @@ def dav_xml(given):
     with suppress(WebError):
         root = xml.parse(request, "searchrequest")
         for element in () if root is None else root:
-            _search._Compiler("ada", None).condition(element)
+            _conditions.Compiler("ada", SimpleNamespace(includes=bool), []).condition(element)
 
 
 def dav_header(given):
@@ -246,6 +246,29 @@ def form(given):
         parser = forms.MultipartFormParser("multipart/form-data; boundary=b")
         for piece in _pieces(given, 100):
             parser.feed(piece)
+
+
+class _Body:
+    def __init__(self, pieces):
+        self._pieces = iter(pieces)
+
+    async def read(self):
+        return next(self._pieces, b"")
+
+    async def __aiter__(self):
+        for piece in self._pieces:
+            yield piece
+
+
+def bulk_upload(given):
+    async def read():
+        parts = _parts.PartReader(_Body(_pieces(given, 100)), "multipart/related; boundary=b")
+        while (part := await parts.next()) is not None:
+            assert sum([len(piece) async for piece in parts.content()]) == part.size
+
+    # Nothing waits, so it ends with its first step.
+    with suppress(WebError, StopIteration):
+        read().send(None)
 
 
 def mbox(given):
@@ -276,6 +299,7 @@ TARGETS = {
         Target(dav_xml, samples.DAV_XML, 128 * _KIB),
         Target(dav_header, samples.DAV_HEADERS, 32 * _KIB),
         Target(form, samples.FORMS, 256 * _KIB),
+        Target(bulk_upload, samples.BULK_UPLOADS, 256 * _KIB),
         Target(mbox, samples.MBOXES, 64 * _KIB),
     )
 }
