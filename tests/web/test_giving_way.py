@@ -1,10 +1,14 @@
 """Listings and zip files give way after a number of files that does not depend on the folder."""
 
+import io
+import zipfile
+
 from penncloud.platform.environment import Environment
 from penncloud.services.base import zip_format
 from penncloud.services.files.entries import ROOT
 from penncloud.web.dav.core.properties import Responses
 from penncloud.web.files import _zip
+from tests.harness.memory_table import MemoryTable
 from tests.harness.slices import Slices
 from tests.web import frontend
 from tests.web.dav.client import DavCase
@@ -49,3 +53,16 @@ class GivingWayTests(DavCase):
             self.assertEqual((await browser.get(f"/file/zip?folder={folder.id}")).status, 200)
             self.assertLessEqual(self.slices.longest, 2 * Slices.ITEMS)
             self.assertGreater(self.slices.pauses, 0)
+
+    async def test_zip_file_reads_small_files_together(self):
+        browser = self.frontend.browser()
+        await browser.log_in("ann")
+        reads = []
+        get = MemoryTable.get
+        self.patch(MemoryTable, "get", lambda *a, **k: reads.append(a[2]) or get(*a, **k))
+        for size in (10, 150):
+            folder = await self.fill(size)
+            answer = await browser.get(f"/file/zip?folder={folder.id}")
+            archive = zipfile.ZipFile(io.BytesIO(answer.body))
+            self.assertEqual([archive.read(f"{size}/{n}") for n in range(size)], [b"x"] * size)
+            self.assertEqual([col for col in reads if col.startswith(b"content/")], [])

@@ -362,6 +362,20 @@ class Blobs:
                 read.addErrback(lambda _: None)
                 read.cancel()
 
+    async def read_inline(self, refs: Sequence[BlobRef]) -> dict[BlobRef, bytes]:
+        """Return the contents of those blobs that are inline, with one read for each owner.
+
+        Damaged ones are left out, so that `read` reports them.
+        """
+        found = {}
+        for row in sorted({ref.row for ref in refs if ref.row}):
+            owned = [ref for ref in refs if ref.row == row]
+            cells = await self._view.get_many(row.encode(), [inline_column(r.id) for r in owned])
+            for ref, cell in zip(owned, cells, strict=True):
+                if cell is not None and cell.size == ref.size:
+                    found[ref] = cell.value
+        return found
+
     async def _parts(self, ref: BlobRef) -> list[BlobRef]:
         """Return the blobs of which a joined blob consists, or the blob itself if it was not joined."""
         if not ref.parts_bytes:

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 from attrs import define, evolve, frozen
 
-from penncloud.services.base.blobs import INLINE_BYTES, BlobRef
+from penncloud.services.base.blobs import INLINE_BYTES, BlobRef, Blobs
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.locks import Locks
 from penncloud.services.files.aside import find_aside
@@ -240,6 +240,10 @@ class Home(Transfers):
         folder, original = await place.tree.find_id(entry.id)
         root = (*folder.names, original.name)
         return self._trees.locks(place.tree.user, root, (names[0],), can_edit=place.can_edit)
+
+    @property
+    def blobs(self) -> Blobs:
+        return self._own.blobs
 
     def read(
         self, entry: Entry, offset: int = 0, length: int | None = None

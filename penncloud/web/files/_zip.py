@@ -26,6 +26,8 @@ MAX_PATHS_BYTES: Final = 32 * 1024 * 1024
 # Members are counted before the response begins. Up to so many are kept meanwhile, with about 1 kB each;
 # more are read again.
 _KEPT_MEMBERS: Final = 5000
+# Members whose contents are read in one request, if they are inline.
+_READ_MEMBERS: Final = 64
 # A form can have 2,000 fields.
 _MAX_SELECTED: Final = 1900
 
@@ -65,23 +67,42 @@ async def send_zip(
         if len(kept) <= _KEPT_MEMBERS:
             kept.append(each)
 
-    def member(path: str, entry: Entry) -> Member:
-        return Member(
-            path, None if entry.is_folder else home.read(entry), entry.modified, entry.size
-        )
-
     async def members() -> AsyncIterator[Member]:
         if len(kept) <= _KEPT_MEMBERS:
-            async for each in paced(request.environment, kept):
-                yield member(*each)
+            found = paced(request.environment, kept)
         else:
             kept.clear()
-            async for each in _find_members(home, selected, pace):
-                yield member(*each)
+            found = _find_members(home, selected, pace)
+        async for batch in _batches(found):
+            small = await home.blobs.read_inline([entry.blob for _, entry in batch])
+            for path, entry in batch:
+                await pace.step()
+                content: AsyncIterator[bytes] | None = None
+                if entry.blob in small:
+                    content = _one_piece(small[entry.blob])
+                elif not entry.is_folder:
+                    content = home.read(entry)
+                yield Member(path, content, entry.modified, entry.size)
 
     request.setHeader("content-type", "application/zip")
     request.setHeader("content-disposition", disposition("attachment", f"{name}.zip"))
     await request.send_all(zip_pieces(members()))
+
+
+async def _batches(
+    found: AsyncIterator[tuple[str, Entry]],
+) -> AsyncIterator[list[tuple[str, Entry]]]:
+    batch = []
+    async for each in found:
+        batch.append(each)
+        if len(batch) == _READ_MEMBERS:
+            yield batch
+            batch = []
+    yield batch
+
+
+async def _one_piece(content: bytes) -> AsyncIterator[bytes]:
+    yield content
 
 
 async def _find_members(
