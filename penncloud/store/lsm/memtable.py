@@ -2,16 +2,18 @@
 
 Cells are in a dictionary, and their keys are only sorted when an ordered scan needs them. Most writes are
 flushed before that happens, and inserting each key into a sorted list would take four times as long. New keys
-are sorted in batches, so that the first scan has little left to do.
+are sorted in batches. Joining all batches would stop the server for too long, so a scan reads them side by
+side, and joins only two.
 
 A flush freezes the memtable: afterwards it is only read.
 """
 
 from __future__ import annotations
 
+import heapq
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
-from itertools import chain, islice
+from itertools import islice
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -55,6 +57,8 @@ Slot: TypeAlias = StoredCell | LargeCell | Tombstone
 LARGE_VALUE_SHARE: Final = 16
 # New keys that are sorted together. This takes about a millisecond.
 _SORT_KEYS: Final = 4096
+# Batches are joined up to this size, which takes a few milliseconds.
+_BATCH_KEYS: Final = 32_768
 # Approximate number of keys in a run of `all_runs`.
 _RUN_KEYS: Final = 512
 # Cells in the runs of a scan. The first run is small, because many readers only need one cell.
@@ -75,8 +79,9 @@ class Memtable:
         # Returns the slot of a key, or None. Every read calls this, so it is the dictionary's own method.
         self.get: Callable[[bytes], Slot | None] = self._slots.get
         self._sorted_keys: Any = SortedList()
-        # Keys that are not yet in `_sorted_keys`: sorted batches, and the latest keys, unsorted.
-        self._sorted_batches: list[list[bytes]] = []
+        # Keys that are not in `_sorted_keys`: sorted batches, and the latest keys, unsorted. Unlike lists,
+        # tuples of bytes are not visited by each full garbage collection.
+        self._sorted_batches: list[tuple[bytes, ...]] = []
         self._new_keys: list[bytes] = []
 
     def __len__(self) -> int:
@@ -117,7 +122,7 @@ class Memtable:
     def _sort_new_keys(self) -> None:
         if self._new_keys:
             self._new_keys.sort()
-            self._sorted_batches.append(self._new_keys)
+            self._sorted_batches.append(tuple(self._new_keys))
             self._new_keys = []
 
     def large_cells(self) -> list[tuple[bytes, LargeCell]]:
@@ -131,11 +136,25 @@ class Memtable:
 
         The iterator becomes invalid when entries are applied.
         """
-        self._sort_new_keys()
-        if self._sorted_batches:
-            self._sorted_keys.update(chain.from_iterable(self._sorted_batches))
-            self._sorted_batches = []
-        return self._cells_of(self._sorted_keys.irange(first, last, (True, False), reverse))
+        if self._new_keys:
+            self._sorted_keys.update(self._new_keys)
+            self._new_keys = []
+        keys = self._sorted_keys.irange(first, last, (True, False), reverse)
+        if not self._sorted_batches:
+            return self._cells_of(keys)
+        self._join_smallest_batches()
+        parts = []
+        for batch in self._sorted_batches:
+            if found := range(bisect_left(batch, first), bisect_left(batch, last)):
+                parts.append(map(batch.__getitem__, reversed(found) if reverse else found))
+        return self._cells_of(iter(heapq.merge(keys, *parts, reverse=reverse)) if parts else keys)
+
+    def _join_smallest_batches(self) -> None:
+        """Replace two batches by a new one. Scans in progress continue with the old ones."""
+        batches = self._sorted_batches
+        batches.sort(key=len)
+        if len(batches) > 1 and len(batches[0]) + len(batches[1]) <= _BATCH_KEYS:
+            batches[:2] = [tuple(sorted(batches[0] + batches[1]))]
 
     def all_runs(self) -> Iterator[list[tuple[bytes, Slot]]]:
         """Return all slots as lists, in ascending order.

@@ -27,6 +27,7 @@ class MemtableTests(SynchronousTestCase):
 
     def setUp(self) -> None:
         self.patch(memtable, "_SORT_KEYS", 3)
+        self.patch(memtable, "_BATCH_KEYS", 8)
         self.patch(memtable, "_RUN_KEYS", 4)
         self.patch(memtable, "FIRST_RUN_CELLS", 1)
         self.patch(memtable, "MAX_RUN_CELLS", 2)
@@ -73,3 +74,40 @@ class MemtableTests(SynchronousTestCase):
         table.apply([_entry(2, [PutEffect(b"row", b"col", b"x" * 10)]), _entry(3, [])])
         self.assertEqual(large - table.size_bytes, 990)
         self.assertEqual((len(table), table.entries), (1, 3))
+
+    def _unscanned(self, count: int) -> Memtable:
+        self.patch(memtable, "_SORT_KEYS", 500)
+        self.patch(memtable, "_BATCH_KEYS", 2000)
+        table = Memtable(0)
+        for number in range(count):
+            table.apply(
+                [_entry(number, [PutEffect(b"row", b"%05d" % (number * 7919 % count), b"")])]
+            )
+        return table
+
+    def test_first_scan_does_not_sort_all_keys(self) -> None:
+        comparisons = []
+
+        class Key(bytes):
+            def __lt__(self, other: bytes) -> bool:
+                comparisons.append(other)
+                return super().__lt__(other)
+
+        self.patch(memtable, "pack", lambda row, col: Key(pack(row, col)))
+        for count in (2000, 8000):
+            table = self._unscanned(count)
+            comparisons.clear()
+            self.assertEqual(next(table.runs(b"", ABOVE_ALL))[0][0], pack(b"row", b"00000"))
+            self.assertLess(len(comparisons), 3000)
+
+    def test_scans_do_not_disturb_each_other(self) -> None:
+        """The readers of a snapshot continue their scans later."""
+        table = self._unscanned(2100)
+        expected = [pack(b"row", b"%05d" % number) for number in range(2100)]
+        earlier = table.runs(b"", ABOVE_ALL)
+        start = next(earlier)
+        for _ in range(3):
+            self.assertEqual(
+                [key for run in table.runs(b"", ABOVE_ALL) for key, _ in run], expected
+            )
+        self.assertEqual([key for run in (start, *earlier) for key, _ in run], expected)
