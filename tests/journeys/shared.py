@@ -16,7 +16,7 @@ from typing import Final
 
 import msgspec
 
-from penncloud.services.mail.queue import Item, row_of
+from penncloud.services.mail.queue import Item, row_of, waiting_column
 from tests.journeys.browser import Chromium
 from tests.processes.cluster import RunningCluster
 
@@ -38,6 +38,7 @@ class VisitedCluster(RunningCluster):
         self.penncloud("kv", "put", f"message/{item.message_id}", "raw", stdin=message)
         row = row_of(item.id).decode()
         self.penncloud("kv", "put", row, f"item/{item.id}", stdin=msgspec.json.encode(item))
+        self.penncloud("kv", "put", row, waiting_column(item).decode(), stdin=b"")
 
 
 class SharedServers:

@@ -47,7 +47,6 @@ class QueueList:
         self._table = table
         self._queue = queue
         self._migrations = migrations
-        self._has_indexed = False
 
     async def following(self, position: str, limit: int) -> list[Item]:
         """Return the first `limit` messages whose `queue_position` is greater than `position`."""
@@ -79,7 +78,9 @@ class QueueList:
 
     async def build_index(self, _owner: str) -> None:
         """Index the whole queue. A migration calls this for each owner, and only the first call has work."""
-        for row in () if self._has_indexed else _ROWS:
+        if await self._table.get(_ROWS[-1], _INDEXED) is not None:
+            return
+        for row in _ROWS:
             if await self._table.get(row, _INDEXED) is None:
                 async for cell in scan_all(self._table, row, ITEMS):
                     item = msgspec.json.decode(cell.value, type=Item)
@@ -87,7 +88,6 @@ class QueueList:
                 async for cell in scan_all(self._table, row, WAITING):
                     await self._repair(row, cell.col)
                 await self._table.put(row, _INDEXED, b"")
-        self._has_indexed = True
 
     async def _repair(self, row: bytes, column: bytes) -> None:
         """Write or delete a cell of the index."""
