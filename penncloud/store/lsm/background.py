@@ -19,6 +19,9 @@ _SLICE_S: Final = 0.002
 _PAUSE_S: Final = 0.002
 # Maximum number of steps (blocks of a table) in a slice.
 _SLICE_STEPS: Final = 32
+# Freeing fewer cells takes about one slice. More are freed in this number of slices.
+MANY_CELLS: Final = 10_000
+_FREEING_SLICES: Final = 16
 
 
 class Pacer:
@@ -50,6 +53,20 @@ class Pacer:
         """Start a new time slice. Call this after waiting for something else."""
         self._steps = 0
         self._started = self._clock.seconds()
+
+
+def free_in_slices(clock: IReactorTime, unused: list[Any] | dict[Any, Any]) -> None:
+    """Empty a container in the background. Freeing all cells of a checkpoint takes up to 50 ms."""
+    remove = unused.popitem if isinstance(unused, dict) else unused.pop
+    count = len(unused) // _FREEING_SLICES + 1
+
+    def free() -> None:
+        for _ in range(min(count, len(unused))):
+            remove()
+        if unused:
+            clock.callLater(_PAUSE_S, free)
+
+    clock.callLater(_PAUSE_S, free)
 
 
 class BackgroundWorker(ABC, Generic[_J]):

@@ -33,7 +33,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.errors import DiskFailed, DiskFull
 from penncloud.store.lsm.appending import Appender
-from penncloud.store.lsm.background import BackgroundWorker, Pacer
+from penncloud.store.lsm.background import MANY_CELLS, BackgroundWorker, Pacer, free_in_slices
 from penncloud.store.lsm.block import encode_runs
 from penncloud.store.lsm.compaction import Compactor
 from penncloud.store.lsm.entry import Entry, encode_entries
@@ -241,6 +241,10 @@ class Flusher(BackgroundWorker[_Job]):
             store.metrics.flushed_bytes.inc(table.size_bytes)
         tablet.frozen = [memtable for memtable in tablet.frozen if memtable not in flushed]
         store.update_memory_bytes()
+        # Only snapshots still read these memtables.
+        if cells >= MANY_CELLS and not store.snapshots:
+            for memtable in flushed:
+                free_in_slices(store.clock, memtable.take_slots())
         store.on_checkpoint(tablet.tablet, tablet.state)
 
     async def _find_deletions(self, tablet: TabletStore, flushed: list[Memtable]) -> Deletions:

@@ -125,6 +125,10 @@ class Memtable:
             self._sorted_batches.append(tuple(self._new_keys))
             self._new_keys = []
 
+    def take_slots(self) -> dict[bytes, Slot]:
+        """Return the cells, to free them. The memtable must not be read any more."""
+        return self._slots
+
     def large_cells(self) -> list[tuple[bytes, LargeCell]]:
         """Return the cells whose values are in value files."""
         return [item for item in self._slots.items() if type(item[1]) is LargeCell]  # type: ignore[misc]

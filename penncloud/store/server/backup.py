@@ -5,7 +5,7 @@ Holds and snapshots expire, so that a backup that was killed does not delay writ
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
 
 from attrs import define
@@ -72,12 +72,14 @@ class BackupServer:
         engine: Engine,
         router: RequestRouter,
         find_tablets: Callable[[], Sequence[HeldTablet]],
+        give_way: Callable[[], Awaitable[None]],
     ) -> None:
         """`find_tablets` returns the tablets of which this server is primary. `clock` has IReactorTime."""
         self._clock = clock
         self._engine = engine
         self._router = router
         self._find_tablets = find_tablets
+        self._give_way = give_way
         # Number of the latest hold, and its end if it is active.
         self._hold = 0
         self._hold_expiry: Any = None
@@ -162,9 +164,10 @@ class BackupServer:
         backup.expiry.reset(EXPIRY_S)
         return backup.snapshots[tablet]
 
-    def _read_snapshot(self, connection: RpcProtocol, call: ReadSnapshot) -> SnapshotPage:
+    async def _read_snapshot(self, connection: RpcProtocol, call: ReadSnapshot) -> SnapshotPage:
         if not 0 < call.limit <= MAX_SCAN_CELLS or call.max_value < 0:
             raise CallFailed("FORMAT", f"the limit must be 1 to {MAX_SCAN_CELLS}")
+        await self._give_way()
         cells: list[SnapshotCell] = []
         size = 0
         snapshot = self._find_snapshot(call.snapshot, call.tablet)
@@ -176,7 +179,8 @@ class BackupServer:
             size += len(value)
         return SnapshotPage(cells, False)
 
-    def _read_cell(self, connection: RpcProtocol, call: ReadCell) -> SnapshotPage:
+    async def _read_cell(self, connection: RpcProtocol, call: ReadCell) -> SnapshotPage:
+        await self._give_way()
         found: StoredCell | None
         found = self._find_snapshot(call.snapshot, call.tablet).get(call.row, call.col)
         if found is None:

@@ -117,7 +117,9 @@ class StorageNode:
         self._maintenance = Maintenance(context, self._replicas)
         self._splitter = Splitter(context, self._replicas, role.split_bytes)
         self._router = RequestRouter(self._replicas, context)
-        self._backup = BackupServer(clock, self._engine, self._router, self._find_led_tablets)
+        self._backup = BackupServer(
+            clock, self._engine, self._router, self._find_led_tablets, environment.give_way
+        )
         self._connections = KeyValueFactory(
             clock, self._router, role.pipeline_depth, slow_s=role.slow_s
         )

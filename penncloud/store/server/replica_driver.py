@@ -20,6 +20,7 @@ from twisted.python.failure import Failure
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.registration import ReplicaStatus, TabletAssignment
+from penncloud.store.lsm.background import MANY_CELLS, free_in_slices
 from penncloud.store.lsm.engine import TabletRecovery
 from penncloud.store.lsm.entry import Entry
 from penncloud.store.lsm.errors import Overloaded, StoreDamaged, TableDamaged, TabletDamaged
@@ -348,7 +349,10 @@ class ReplicaDriver:
         log = self.replica.log
         if not self.uninitialized and log.checkpoint.version <= state.version <= log.committed:
             checkpoint = Checkpoint(state.checkpoint_no, state.version, state.entry_epoch)
+            entries: list[Any] = list(log.between(log.base_version, state.version))
             self.replica.set_checkpoint(checkpoint)
+            if len(entries) >= MANY_CELLS or sum(len(e.effects) for e in entries) >= MANY_CELLS:
+                free_in_slices(self._context.clock, entries)
 
     # -- owner of work in `log_writer` --------------------------------------------------------
 

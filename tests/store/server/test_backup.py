@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Any, cast
 
 import msgspec
-from twisted.internet.defer import Deferred, succeed
+from twisted.internet.defer import Deferred, maybeDeferred, succeed
 from twisted.internet.task import Clock
+from twisted.python.failure import Failure
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.rpc.errors import CallFailed
@@ -78,15 +79,27 @@ class BackupTestCase(SynchronousTestCase):
         server.lead([TabletAssignment(1, 0, HASH_SPACE, 1, "storage-1", ["storage-1"])])
         self.router = server.router
         self.engine = _Engine()
+        self.idle: Deferred[None] = succeed(None)
         self.server = BackupServer(
-            self.clock, cast(Any, self.engine), self.router, lambda: [TABLET]
+            self.clock,
+            cast(Any, self.engine),
+            self.router,
+            lambda: [TABLET],
+            lambda: self.idle,
         )
         self.calls = Calls()
         self.server.serve(self.calls)
 
-    def ask(self, call: object) -> Any:
+    def start(self, call: object) -> Deferred[Any]:
         handler, message = self.calls.calls.decode(msgspec.Raw(msgspec.msgpack.encode(call)), None)
-        return handler(None, message)
+        return maybeDeferred(handler, None, message)
+
+    def ask(self, call: object) -> Any:
+        results: list[Any] = []
+        self.start(call).addBoth(results.append)
+        if isinstance(results[0], Failure):
+            results[0].raiseException()
+        return results[0]
 
     def refused(self, call: object) -> str:
         with self.assertRaises(CallFailed) as caught:
@@ -106,6 +119,23 @@ class BackupTestCase(SynchronousTestCase):
         taken: SnapshotsTaken = self.ask(TakeSnapshots(held.hold, [1]))
         self.ask(ReleaseWrites(held.hold))
         return taken
+
+
+class GivingWayTests(BackupTestCase):
+    def test_reads_wait_for_other_requests(self) -> None:
+        """A read uses its snapshot only afterwards, because that can be closed meanwhile."""
+        number = self.snapshots().snapshot
+        for call in (ReadSnapshot(number, 1, b"", b"", 10, 10), ReadCell(number, 1, b"r", b"a")):
+            self.idle = Deferred()
+            read = self.start(call)
+            self.assertNoResult(read)
+            if isinstance(call, ReadCell):
+                self.ask(CloseSnapshots(number))
+            self.idle.callback(None)
+            if isinstance(call, ReadCell):
+                self.failureResultOf(read, CallFailed)
+            else:
+                self.assertEqual(len(self.successResultOf(read).cells), 3)
 
 
 class HoldTests(BackupTestCase):
