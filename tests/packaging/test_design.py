@@ -140,7 +140,7 @@ class TimeoutTests(test_server.ServerCase):
         site = ClientSite(Resource(), reactor=clock, connections=ConnectionTable(100))
 
         def imap(_):
-            connection = Connection(clock)
+            connection = Connection(self.server.environment)
             connection.setTimeout(60)
             return connection
 

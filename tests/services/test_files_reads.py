@@ -51,6 +51,7 @@ class RootEtagTests(FilesCase):
         changes = [
             lambda: self.home.create_file(first.id, "f", b"1"),
             lambda: self.home.create_file(second.id, "f", b"1"),
+            lambda: self.shares.share(first, "bob", can_edit=True),
             lambda: self.cloud.accounts.set_enabled("ann", False),
             lambda: self.cloud.accounts.set_enabled("ann", True),
             lambda: self.cloud.grants.revoke("files", "ann", third.id, "bob"),

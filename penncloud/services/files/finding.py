@@ -56,17 +56,21 @@ class Bounds:
 
 @frozen
 class Query:
-    """`matches` gets entries as the user sees them. The `limit` with the latest times are wanted."""
+    """`matches` gets entries as the user sees them. The `limit` with the latest times are wanted.
+
+    With `is_oldest_first`, those with the earliest are. Apps rarely ask for them, so all folders are read.
+    """
 
     matches: Callable[[Entry], bool]
     limit: int
     bounds: Bounds = Bounds()
+    is_oldest_first: bool = False
 
 
 async def find_latest(
     files: Files, user: str, path: Path, query: Query
 ) -> list[tuple[Path, Entry]]:
-    """Return entries below a folder of a user, with their paths, the latest first. Raises NoSuchEntry.
+    """Return entries below a folder of a user, with their paths, in the query's order. Raises NoSuchEntry.
 
     A search by time can miss a folder in which nothing has changed at its time, because a client has set it.
     """
@@ -109,7 +113,8 @@ class _Results:
             return False
         if path not in self._entries:
             self._entries[path] = entry
-            heapq.heappush(self._heap, (entry.modified, path))
+            rank = -entry.modified if self.query.is_oldest_first else entry.modified
+            heapq.heappush(self._heap, (rank, path))
             if len(self._heap) > self.query.limit:
                 del self._entries[heapq.heappop(self._heap)[1]]
         return True
@@ -134,12 +139,13 @@ class _Search:
 
     async def run(self, *, is_indexed: bool) -> None:
         bounds = self._bounds
+        is_latest_first = not self._results.query.is_oldest_first
         has_times = (bounds.earliest, bounds.latest) != (-math.inf, math.inf)
         if is_indexed and (bounds.ids is not None or bounds.id_prefix):
             await self._find_ids()
         elif fold(bounds.word).strip() and await self._find_word():
             pass
-        elif is_indexed and (bounds.only_media or has_times):
+        elif is_indexed and is_latest_first and (bounds.only_media or has_times):
             await self._find_by_time()
         else:
             async for _ in self._walk(_PAGE_ENTRIES):

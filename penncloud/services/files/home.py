@@ -494,7 +494,11 @@ class Home(Transfers):
 
         async def read(mounts: Mapping[str, str]) -> dict[str, str]:
             shared = await places.read_shared(mounts)
-            seen = {each: place.seen(entry).etag for each, (place, entry) in shared.items()}
+            # With the right, because sync clients protect what the user may only read.
+            seen = {
+                each: place.seen(entry).etag + ("" if place.can_edit else " read-only")
+                for each, (place, entry) in shared.items()
+            }
             return dict.fromkeys(mounts, "") | seen
 
         etags = await self._trees.shared_etags.get(self._user, await self._own.mounts(), read)

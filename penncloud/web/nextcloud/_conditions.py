@@ -45,6 +45,12 @@ _COMPARISONS: Final[Mapping[str, Callable[[float, float], bool]]] = {
 }
 
 
+def is_by_ascending_time(order: Element) -> bool:
+    """Return whether an element `order` asks for the oldest entries first (RFC 5323, 5.6)."""
+    is_by_time = any(order.find(f"{_DAV}prop/{name}") is not None for name in _MODIFIED)
+    return is_by_time and order.find(f"{_DAV}ascending") is not None
+
+
 @frozen
 class Condition:
     matches: Callable[[Entry], bool]

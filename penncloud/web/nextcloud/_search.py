@@ -22,7 +22,7 @@ from penncloud.web.dav.core.server import WebDav
 from penncloud.web.dav.core.xml import PropertyQuery, parse, property_names
 from penncloud.web.dav.files.properties import File
 from penncloud.web.nextcloud._addresses import base_url
-from penncloud.web.nextcloud._conditions import Compiler, Condition
+from penncloud.web.nextcloud._conditions import Compiler, Condition, is_by_ascending_time
 from penncloud.web.nextcloud._files import FILES_URL, OC, SyncedFiles
 from penncloud.web.nextcloud._ids import file_number
 from penncloud.web.nextcloud._ocs import ocs_route
@@ -52,7 +52,10 @@ def mount_search(app: Application, dav: WebDav[SyncedFiles], files: Files) -> No
         favourite_ids = await tree.favourites.candidates() if has_favourites else []
         condition = Compiler(tree.user, tree.favourites, favourite_ids).condition(where[0])
         prop = query.find(f"{_DAV}select/{_DAV}prop")
-        return await run(partial(_list_latest, prop, condition, limit), tree, tuple(names[1:]))
+        order = query.find(f"{_DAV}orderby/{_DAV}order")
+        is_oldest_first = order is not None and is_by_ascending_time(order)
+        respond = partial(_list_latest, prop, condition, limit, is_oldest_first=is_oldest_first)
+        return await run(respond, tree, tuple(names[1:]))
 
     async def find_names(request: WebRequest) -> dict[str, Any]:
         """Return files and folders whose names contain all words. `cursor` is the number of earlier ones."""
@@ -83,8 +86,15 @@ async def list_favourites(call: Call, rules: Element) -> None:
     await _list_latest(rules.find(f"{_DAV}prop"), condition, _MAX_RESULTS, call)
 
 
-async def _list_latest(prop: Element | None, condition: Condition, limit: int, call: Call) -> None:
-    """Respond with the latest entries below a folder that fulfil the condition."""
+async def _list_latest(
+    prop: Element | None,
+    condition: Condition,
+    limit: int,
+    call: Call,
+    *,
+    is_oldest_first: bool = False,
+) -> None:
+    """Respond with the latest or oldest entries below a folder that fulfil the condition."""
     listing = Listing(call, PropertyQuery("prop", [] if prop is None else property_names(prop)))
 
     def matches(entry: Entry) -> bool:
@@ -92,7 +102,7 @@ async def _list_latest(prop: Element | None, condition: Condition, limit: int, c
             raise ClientGone("the client closed the connection")
         return condition.matches(entry)
 
-    query = Query(matches, limit, condition.bounds)
+    query = Query(matches, limit, condition.bounds, is_oldest_first)
     found = await find_latest(call.tree.cloud.files, call.tree.user, call.path, query)
     await listing.add([File.at(path, entry) for path, entry in found])
     await listing.stream.finish()

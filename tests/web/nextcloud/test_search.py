@@ -52,6 +52,15 @@ class SearchTests(ClientCase):
         media = _MEDIA.format(before=1_600_000_001)
         self.assertEqual(await self.search(media), ["a.jpg"])
 
+    async def test_oldest_first(self) -> None:
+        body = _SEARCH.format(
+            scope="/files/ann", where=_MEDIA.format(before=1_700_000_000), limit=2
+        )
+        order = "<d:order><d:prop><d:getlastmodified/></d:prop><d:ascending/></d:order>"
+        body = body.replace("</d:where>", f"</d:where><d:orderby>{order}</d:orderby>")
+        found = properties(await self.check(207, "SEARCH", "/remote.php/dav/", body.encode()))
+        self.assertEqual(list(found), [f"{FILES}/a.jpg", f"{FILES}/2026/b.mp4"])
+
     async def test_range_can_be_wider_than_the_times_of_files(self) -> None:
         date = "<d:literal>0001-01-01T00:00:00Z</d:literal>"
         where = f"<d:gt><d:prop><d:getlastmodified/></d:prop>{date}</d:gt>"
