@@ -152,3 +152,8 @@ class UserPagesTests(FrontendTests):
         self.assertIn("<td>staff</td>", page)
         await self.post(admin, "/admin/users/admin/groups", group="board")
         self.assertIn("<td>board</td>", (await admin.get("/admin/users")).text)
+        for name in ("c", "d", "e", "f"):
+            await self.post(
+                admin, "/admin/addresses/group", action="create", name=name, members="admin"
+            )
+        self.assertIn("<td>board, c, d and 2 more</td>", (await admin.get("/admin/users")).text)
