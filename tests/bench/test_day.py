@@ -34,4 +34,5 @@ class DayTests(SynchronousTestCase):
     def test_postgres_with_s3(self):
         self.check("postgres")
 
-    test_postgres_with_s3.skip = postgres.MISSING or s3_server.MISSING or None
+    if missing := postgres.MISSING or s3_server.MISSING:
+        test_postgres_with_s3.skip = missing
