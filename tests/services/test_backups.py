@@ -364,6 +364,14 @@ class ChangeTests(BackupTestCase):
         path.write_bytes(whole)
         self.assertEqual(self.saved(second), self.contents(self.table))
 
+    def test_releases_without_layers_cannot_decode_the_manifest(self) -> None:
+        """They would delete the data before they miss the cells."""
+        self.fill()
+        path = self.repository.root / "backups" / self.save_one_tablet().name / "manifest.json"
+        self.assertRaises(
+            msgspec.ValidationError, msgspec.json.decode, path.read_bytes(), type=Manifest
+        )
+
     def test_backup_after_one_without_layers(self) -> None:
         """Up to version 0.3, each backup had a file with all cells of each tablet."""
         self.fill()

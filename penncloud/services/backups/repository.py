@@ -88,6 +88,15 @@ class Manifest(msgspec.Struct, frozen=True):
     missing: int = 0  # files and messages whose contents are lost
 
 
+class _ManifestFile(msgspec.Struct, frozen=True):
+    """Version 0.3 and earlier wrote the manifest itself, and cannot decode this.
+
+    Otherwise they would begin a restore by deleting all data, and only then miss the files of the cells.
+    """
+
+    layered: Manifest | None = None
+
+
 class Digest:
     """Digest of a set of cells, independent of their order and versions.
 
@@ -217,7 +226,9 @@ class Repository:
         """Return the manifest of a backup. Raises NoSuchBackup, BackupDamaged."""
         path = self._path(name) / "manifest.json"
         try:
-            return msgspec.json.decode(path.read_bytes(), type=Manifest)
+            text = path.read_bytes()
+            layered = msgspec.json.decode(text, type=_ManifestFile).layered
+            return layered or msgspec.json.decode(text, type=Manifest)
         except FileNotFoundError as error:
             raise NoSuchBackup(f"{self.root} contains no complete backup {name}") from error
         except OSError as error:
@@ -355,7 +366,7 @@ class BackupWriter:
         )
         for name in ("packs", "layers", "backups"):
             sync_directory(self._root / name)
-        text = msgspec.json.format(msgspec.json.encode(manifest), indent=2)
+        text = msgspec.json.format(msgspec.json.encode(_ManifestFile(manifest)), indent=2)
         write_atomically(self._path / "manifest.json", text + b"\n")
         return manifest
 
