@@ -5,6 +5,7 @@ from __future__ import annotations
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import Item
 from penncloud.services.files.tree import MAX_DEPTH
+from tests.services.files_case import ROW
 from tests.services.test_files_sharing import SharingCase
 
 
@@ -39,6 +40,16 @@ class TimeTests(SharingCase):
         self.assertEqual(self.times(), [start, start, -1.5])
         self.run_now(self.home.create_file(self.summer.id, "new", b""))
         self.assertEqual(self.times(), [self.world.time] * 3)
+
+    def test_times_do_not_depend_on_the_order_in_which_cells_are_restored(self) -> None:
+        self.world.time += 10
+        self.run_now(self.home.create_file(self.summer.id, "new", b""))
+        self.run_now(self.home.change(Item(self.photos.id, "summer"), modified=5))
+        cells = list(self.world.table.rows()[ROW].items())
+        for order in (cells, cells[::-1]):
+            for column, (_, value) in order:
+                self.run_now(self.world.table.put(ROW, column, value))
+            self.assertEqual(self.times(), [self.world.time, self.world.time, 5])
 
     def test_folder_keeps_its_time_when_it_is_shared_renamed_and_restored(self) -> None:
         self.world.time += 10

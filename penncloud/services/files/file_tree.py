@@ -37,6 +37,7 @@ from penncloud.services.files.entries import (
 from penncloud.services.files.folder_sizes import (
     add_to_sizes,
     delete_counter,
+    delete_time,
     put_counter,
 )
 from penncloud.services.files.saving import SavingTree
@@ -230,6 +231,8 @@ class FileTree(SavingTree):
             *put_entry(new, entry),
             *add_to_sizes((folder, 0)),
         ]
+        if entry.is_folder and modified is not None:
+            operations.append(delete_time(entry))
         result = await self.mutate(operations)
         return msgspec.structs.replace(new, version=result.version)
 

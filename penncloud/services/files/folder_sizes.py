@@ -8,8 +8,8 @@ client compares one number to learn that nothing is new. Additions never conflic
 do not slow each other down.
 
 The column after a counter, with a zero byte added, has the Unix time at which something below the folder was
-last added, replaced, moved or deleted. It counts only if it was written after the folder's entry. So a time
-that a client sets in the entry is valid until the contents change again.
+last added, replaced, moved or deleted. It takes precedence over the time in the folder's entry. A client
+that sets a time deletes it, so that time is valid until the contents change again.
 """
 
 from __future__ import annotations
@@ -96,16 +96,20 @@ def delete_counter(folder: Entry) -> list[SubOperation]:
     ]
 
 
+def delete_time(folder: Entry) -> DeleteCell:
+    """Return the operation after which the time in the entry of a folder counts."""
+    return DeleteCell(time_column(size_column(folder.folder, folder.name)))
+
+
 def with_size(folder: Entry, counter: Cell | None, time: Cell | None = None) -> Entry:
     """Return the folder with the total size, version and time that these cells have."""
     if counter is None:
         return folder
-    is_newer = time is not None and time.version > folder.version
     return msgspec.structs.replace(
         folder,
         size=max(0, int(counter.value)),
         tree_version=counter.version,
-        modified=float(time.value) if time and is_newer else folder.modified,
+        modified=float(time.value) if time else folder.modified,
     )
 
 
