@@ -33,6 +33,8 @@ def count_byte(data: bytes, byte: bytes, start: int, end: int) -> int:
 
 def find_bytes(data: bytes, wanted: bytes, start: int, end: int) -> int:
     """Return `data.find(wanted, start, end)`."""
+    if end - start <= PIECE_BYTES:
+        return data.find(wanted, start, end)
     for at in range(start, end, PIECE_BYTES):
         found = data.find(wanted, at, min(at + PIECE_BYTES + len(wanted), end))
         if found >= 0:

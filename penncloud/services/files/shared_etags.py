@@ -77,7 +77,7 @@ class SharedEtags:
         for entry_id, name in mounts.items():
             by_owner[name].add(entry_id)
         if not MAX_READ_OWNERS < len(by_owner) <= MAX_WATCHED_OWNERS:
-            return await read(mounts)
+            return await read(mounts) if mounts else {}
         etags: Etags = {}
         unknown: dict[str, dict[str, Etags]] = {}
         for name, owner in (await self._watch(by_owner)).items():
