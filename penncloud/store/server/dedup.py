@@ -105,8 +105,22 @@ def decode_outcome(data: bytes) -> Outcome:
 class _Client(msgspec.Struct, gc=False):
     # Outcomes of ids up to this one may have been deleted.
     last_deleted: int = -1
-    # By `seq`, in the order of recording.
-    outcomes: dict[int, Outcome] = {}
+    # The outcomes, or their encoding while they are not used. That takes a tenth of the memory, and most
+    # clients in the table are processes that have ended.
+    stored: dict[int, Outcome] | bytes = {}
+
+    @property
+    def outcomes(self) -> dict[int, Outcome]:
+        """By `seq`, in the order of recording."""
+        if isinstance(self.stored, bytes):
+            self.stored = dict(_OUTCOMES_DECODER.decode(self.stored))
+        return self.stored
+
+    def pack(self) -> msgspec.Raw:
+        """Return the encoded outcomes, and keep only that."""
+        if not isinstance(self.stored, bytes):
+            self.stored = _ENCODER.encode(list(self.stored.items()))
+        return msgspec.Raw(self.stored)
 
     def delete_oldest(self) -> None:
         seq = next(iter(self.outcomes))
@@ -192,11 +206,7 @@ class DedupTable:
 
     def encode(self) -> bytes:
         """Return the table for a checkpoint. Equal tables have equal encodings."""
-        # One at a time, because the tuples of all would cause garbage collections.
-        clients = [
-            msgspec.Raw(_ENCODER.encode((name, client.last_deleted, list(client.outcomes.items()))))
-            for name, client in self._clients.items()
-        ]
+        clients = [(name, each.last_deleted, each.pack()) for name, each in self._clients.items()]
         return _ENCODER.encode((clients, list(self._without_outcomes.items())))
 
     def restore(self, data: bytes) -> None:
@@ -211,7 +221,7 @@ class DedupTable:
         except msgspec.DecodeError as error:
             raise CorruptTable(f"invalid table of request ids: {error}") from error
         for name, last_deleted, outcomes in clients:
-            self._clients[name] = _Client(last_deleted, dict(outcomes))
+            self._clients[name] = _Client(last_deleted, _ENCODER.encode(outcomes))
             self._count += len(outcomes)
         self._without_outcomes.update(without_outcomes)
 
@@ -221,4 +231,5 @@ _Encoded: TypeAlias = tuple[
 ]
 _ENCODER = msgspec.msgpack.Encoder()
 _OUTCOME_DECODER: msgspec.msgpack.Decoder[Outcome] = msgspec.msgpack.Decoder(Outcome)
+_OUTCOMES_DECODER = msgspec.msgpack.Decoder(list[tuple[int, Outcome]])
 _DECODER = msgspec.msgpack.Decoder(_Encoded)

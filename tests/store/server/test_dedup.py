@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import tracemalloc
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -82,6 +83,18 @@ class DedupTableTests(SynchronousTestCase):
         self.assertEqual(table.find(b"mid", 1), 2)
         table.record(b"old", 2, 5)
         self.assert_expired(table, b"old", 1)
+
+    def test_outcomes_of_inactive_clients_take_little_memory(self) -> None:
+        """That holds after a checkpoint and after a restart, and the outcomes are still found."""
+        tracemalloc.start()
+        self.addCleanup(tracemalloc.stop)
+        before = tracemalloc.get_traced_memory()[0]
+        table, restored = DedupTable(), DedupTable()
+        for number in range(10_000):
+            table.record(b"client%d" % (number % 20), number, number + 1)
+        restored.restore(table.encode())
+        self.assertLess(tracemalloc.get_traced_memory()[0] - before, 2 * 10_000 * 30)
+        self.assertEqual([each.find(b"client3", 9_003) for each in (table, restored)], [9_004] * 2)
 
     def test_too_many_clients(self) -> None:
         """The least recently active client is deleted."""
