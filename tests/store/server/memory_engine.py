@@ -144,6 +144,9 @@ class MemoryEngine:
         _, done = self.waiting.pop(0)
         done.errback(error)
 
+    def free_idle_memory(self) -> None:
+        """It has no cache, and nowhere to flush to."""
+
     def commit(self, tablet: int, version: int) -> None:
         store = self.tablets[tablet]
         while store.tail and store.tail[0].version <= version:
