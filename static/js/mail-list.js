@@ -96,9 +96,11 @@ export async function refresh() {
   try {
     while (again) {
       again = false;
-      const page = await loadPage(url);
+      const address = url;
+      const page = await loadPage(address);
       isOutdated = isPressed;
-      if (!isPressed) {
+      // The user may have typed another search meanwhile.
+      if (!isPressed && address === url) {
         replace(page);
       }
       await new Promise((resolve) => setTimeout(resolve, REFRESH_MS));

@@ -8,6 +8,11 @@ from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
 
+_REFRESH = """async () => {
+    const script = document.querySelector('script[src$="mail-search.js"]');
+    window.refreshed = (await import(new URL("mail-list.js", script.src))).refresh();
+}"""
+
 
 class MailSearchJourney(Journey):
     def test_results_appear_while_typing(self) -> None:
@@ -28,8 +33,18 @@ class MailSearchJourney(Journey):
         expect(results).to_contain_text("Garden party")
         expect(page).to_have_url(re.compile(r"/mail/search\?q=in%3Ainbox\+gard$"))
         self.check_page(mia)
+        # A refresh of this list is answered after the next search, and must not replace its results.
+        held = []
+        page.route(re.compile("gard$"), lambda route: held.append(route))  # noqa: PLW0108
+        with page.expect_request(re.compile("gard$")):
+            page.evaluate(_REFRESH)
         field.fill("nothing")
         expect(page.get_by_text("No messages found")).to_be_visible()
+        with page.expect_response(re.compile("gard$")) as answered:
+            held[0].continue_()
+        answered.value.finished()
+        page.evaluate("window.refreshed")
+        self.assertEqual(results.count(), 0)
         field.fill("invoice")
         field.press("Enter")
         results.first.get_by_role("link").click()
