@@ -135,6 +135,7 @@ class ScriptTests(SynchronousTestCase):
         script = f"/opt/checkout/tests/documentation/{name}"
         machine.run("env", f"PATIENCE_S={PATIENCE_S}", "bash", script, timeout_s=10 * PATIENCE_S)
 
+    @long_test
     def test_local_cluster(self) -> None:
         self.run_script(
             "local_cluster.sh", "curl", "nextcloudcmd", "openssl", "rclone", "rsync", "slowhttptest"
