@@ -25,7 +25,7 @@ class RunInThread(Protocol):
 
 
 async def _continue() -> None:
-    """Do not give way, where there is nobody to give way to."""
+    """Return at once, for a process that serves no other requests."""
 
 
 @frozen

@@ -45,7 +45,7 @@ class UploadedFile(msgspec.Struct, frozen=True, omit_defaults=True):
     folder: str
     record: Entry
     stored: float = 0.0  # Unix time
-    # Those that the same mutation has stored before it, newest first. A mutation appends only one cell.
+    # The files that the same mutation stored earlier, newest first. A mutation appends only one cell.
     earlier: tuple[UploadedFile, ...] = ()
 
     @staticmethod
@@ -154,7 +154,7 @@ class CombinedSaves:
         except Exception as error:  # noqa: BLE001 - it is passed on to the callers
             failure = Failure()
             if not isinstance(error, _REFUSALS):
-                # Those that wait would otherwise wait for a second deadline.
+                # The queued saves fail too, or they would wait for a second deadline.
                 saves, self._waiting[row] = saves + self._waiting[row], []
             elif len(saves) > 1:
                 await gather(self._write(row, _alone(save)) for save in saves)

@@ -44,7 +44,7 @@ _ENTRIES_PER_REQUEST: Final = 10
 
 @frozen
 class Bounds:
-    """What is true of all entries that a query matches. The default says nothing."""
+    """Conditions that every match of a query fulfils. The default excludes no entry."""
 
     earliest: float = -math.inf  # of `modified`, inclusive
     latest: float = math.inf

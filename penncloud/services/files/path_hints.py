@@ -1,4 +1,4 @@
-"""Where names and ids have led before, as far as this process has seen it.
+"""A cache of the entries that this process has found for names and ids.
 
 The column of an entry contains the id of its folder, so a path can be read in one request only if these ids
 are guessed. Hints are never more than that: they choose which cells are read, and the cells decide.
@@ -20,7 +20,7 @@ _T = TypeVar("_T")
 
 
 class Hint(msgspec.Struct, frozen=True, gc=False):
-    """What of an entry leads to further cells."""
+    """The fields of an entry that determine which further cells a request reads."""
 
     id: str
     kind: Kind

@@ -82,7 +82,7 @@ class SharedEtags:
         unknown: dict[str, dict[str, Etags]] = {}
         for name, owner in (await self._watch(by_owner)).items():
             if (found := owner.find(user, by_owner[name])) is None:
-                # If the owner changes something during the read, the result goes where nobody looks.
+                # A change during the read replaces this dictionary, which discards the result.
                 unknown[name] = owner.known
             else:
                 etags |= found

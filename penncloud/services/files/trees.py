@@ -35,7 +35,7 @@ class Trees:
         self._hints = PathHints()
         self._saves = CombinedSaves(self.table)
         self.paths: PathReader | None = None
-        # In the trees of a request: those that read everything from the store.
+        # Set by `for_request`: the same trees without reading ahead.
         self.direct: Trees | None = None
 
     def for_request(self, account: Account | None = None) -> Self:
