@@ -16,8 +16,8 @@ from penncloud.services.mail.queue import (
     Queue,
     row_of,
 )
+from tests.harness.costs import CountingTable
 from tests.services.mail_world import MailWorld
-from tests.web.test_list_costs import CountingTable
 
 
 class DueTests(TestCase):

@@ -3,19 +3,10 @@
 from __future__ import annotations
 
 import html
-import json
 import re
-from collections import Counter
-from urllib.parse import quote
-
-from attrs import define, field
-from twisted.internet import reactor
-from twisted.internet.defer import Deferred
-from twisted.trial.unittest import TestCase
 
 from penncloud.services.base import job_administration
 from penncloud.services.base.jobs import JobKind
-from penncloud.services.base.migrations import DataVersion
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.favourites import Favourites
 from penncloud.services.files.file_tree import Item
@@ -23,9 +14,8 @@ from penncloud.services.mail import queue, queue_list
 from penncloud.web.admin import _addresses, _jobs, _mail_queue, _users
 from penncloud.web.files import _actions, _search, _shares, _trash
 from penncloud.web.nextcloud._ids import file_number
-from tests.harness.memory_table import MemoryTable
-from tests.web.api.case import PASSWORD, basic
-from tests.web.frontend import start_frontend
+from tests.harness.costs import CostCase
+from tests.web.api.case import PASSWORD
 
 PAGE = 5
 FILES = "/remote.php/dav/files/ann"
@@ -63,83 +53,6 @@ FAVOURITES = (
     f"<oc:filter-files {NAMESPACES}>{PROP}<oc:filter-rules><oc:favorite>1</oc:favorite>"
     "</oc:filter-rules></oc:filter-files>"
 )
-
-
-@define
-class CountingTable(MemoryTable):
-    cost: Counter = field(factory=Counter)
-
-    def count(self, cells):
-        size = sum(len(cell.col) + len(cell.value) for cell in cells)
-        self.cost.update(requests=1, cells=len(cells), bytes=size)
-
-    async def get(self, *args, **options):
-        cell = await MemoryTable.get(self, *args, **options)
-        self.count([cell] if cell else [])
-        return cell
-
-    async def scan(self, *args, **options):
-        page = await MemoryTable.scan(self, *args, **options)
-        self.count(page.cells)
-        return page
-
-    async def _read_cells(self, *args):
-        page = await MemoryTable._read_cells(self, *args)
-        self.count(page.cells)
-        return page
-
-
-class CostCase(TestCase):
-    """`user` has a browser and an app."""
-
-    user = "ann"
-
-    async def setUp(self):
-        self.now, self.table, self.size = 1_700_000_000.0, CountingTable(), 0
-        self.frontend = start_frontend(reactor, table=self.table, now=lambda: self.now)
-        self.addCleanup(lambda: Deferred.fromCoroutine(self.frontend.stop()))
-        self.cloud = cloud = self.frontend.context.cloud
-        await cloud.migrations.advance(DataVersion(*[cloud.migrations.latest] * 3))
-        await cloud.accounts.create(self.user, PASSWORD, reserved_names=True)
-        self.browser, self.app = self.frontend.browser(), self.frontend.browser()
-        await self.browser.log_in(self.user)
-        password = await cloud.authenticator.app_passwords.create(self.user, "phone")
-        self.app.headers |= {"Authorization": basic(self.user, password), "OCS-APIRequest": "true"}
-
-    async def send(self, method, address, body="", depth="1"):
-        client = self.app if address.startswith(("/remote", "/ocs")) else self.browser
-        client = self.script if address.startswith("/api") else client
-        answer = await client.send(method, address, body.encode() or None, {"depth": depth})
-        self.assertIn(answer.status, (200, 207), (address, answer.text))
-        return answer.text
-
-    async def costs(self, size):
-        """Grow to a size. Return the cost of each of `requests`, once the caches are warm."""
-        for number in range(self.size, size):
-            self.now += 1
-            await self.add(number)
-        self.size, costs = size, {}
-        for name, (expected, *request) in (await self.requests()).items():
-            await self.send(*request)
-            self.table.cost.clear()
-            self.assertIn(expected, await self.send(*request), name)
-            costs[name] = Counter(self.table.cost)
-        return costs
-
-    async def check_costs(self, small_size, large_size):
-        small, large = await self.costs(small_size), await self.costs(large_size)
-        # Larger numbers have more digits.
-        allowed = {"requests": 1.0, "cells": 1.0, "bytes": 1.1}
-        grown = {
-            name: (dict(cost), dict(large[name]))
-            for name, cost in small.items()
-            if any(large[name][unit] > factor * cost[unit] for unit, factor in allowed.items())
-        }
-        self.assertEqual(grown, {})
-
-    async def second_page(self, address, key):
-        cursor = json.loads(await self.send("GET", address))[key]
-        return f"{address}&cursor={quote(cursor)}"
 
 
 class FileListTests(CostCase):
