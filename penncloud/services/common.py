@@ -62,7 +62,7 @@ class Common:
         self.jobs = Jobs(table, environment)
         server = self.role.id or "a command"
         self.job_runner = JobRunner(self.jobs, table, environment, server, self.incarnation)
-        self.migrations = Migrations(table)
+        self.migrations = Migrations(table, directory)
         self.audit = AuditLog(table, environment)
         self.throttle = Throttle(table, environment.now)
         self.accounts = Accounts(table, environment, hasher)

@@ -61,6 +61,13 @@ class GrantTests(OwnersCase):
         self.table.unavailable = True
         self.assertEqual(self.right("ann"), Right.OWN)
 
+    def test_readers_of_a_group_only_read_what_it_owns(self):
+        self.run_now(self.groups.update("lab", readers=["carl"]))
+        for user, right in ("bob", Right.EDIT), ("carl", Right.READ), ("dora", Right.NONE):
+            self.assertEqual(self.right(user, owner="lab"), right)
+            rights = self.run_now(self.grants.rights("notes", {"lab": ["a"]}, user))
+            self.assertEqual(rights, {("lab", "a"): right})
+
     def test_grant_applies_to_one_user_item_and_feature(self):
         self.assertTrue(self.give("bob"))
         self.assertEqual(self.right("bob"), Right.READ)

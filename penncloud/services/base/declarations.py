@@ -153,6 +153,9 @@ class Feature:
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
         """Update what a user sees who has joined or left a group. Access itself needs nothing of this."""
 
+    async def group_changed(self, group: str) -> None:
+        """Follow the settings of a group. Called after each change, also when it is deleted."""
+
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         """Yield all data of an owner. By default, each row becomes a JSON object of its cells.
 

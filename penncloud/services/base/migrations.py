@@ -18,10 +18,10 @@ from typing import Final
 import msgspec
 from attrs import frozen
 
-from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.rpc.registration import DATA_ROLES
 from penncloud.services.base.concurrency import retry_on_conflict
-from penncloud.store.client.directory import NodeInfo
+from penncloud.store.client.directory import NodeInfo, ServerDirectory
 from penncloud.store.table import Subscription, Table
 
 ROW: Final = b"migrations"
@@ -35,6 +35,10 @@ Conversion = Callable[[str], Awaitable[None]]
 
 class DataTooNew(ConfigurationError):
     """A later release has converted the data. The message tells what to do."""
+
+
+class UpgradePending(PennCloudError):
+    """Servers of an older release are left. The message tells what to do."""
 
 
 @frozen
@@ -67,8 +71,9 @@ def decode_version(value: bytes | None) -> DataVersion:
 class Migrations:
     """The migrations that this release knows, and the version of the data. Coroutines raise Unavailable."""
 
-    def __init__(self, table: Table) -> None:
+    def __init__(self, table: Table, directory: ServerDirectory | None = None) -> None:
         self._table = table
+        self._directory = directory
         self.conversions: dict[Migration, Conversion] = {}
         # Both stay true while this process runs, because a restore stops the servers.
         self._complete = 0
@@ -93,6 +98,17 @@ class Migrations:
     def older_servers(self, nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
         """Return the servers for which migrations wait. Dead ones count, because they can be started."""
         return [n for n in nodes if n.role in DATA_ROLES and n.data_version < self.latest]
+
+    async def require_upgrade(self, what: str) -> None:
+        """Raise UpgradePending while a server could run that would ignore `what`, such as "the deletion"."""
+        if self._directory is None or (await self.version()).complete >= self.latest:
+            return
+        if older := self.older_servers((await self._directory.view()).nodes):
+            raise UpgradePending(
+                f"Servers of an older release would ignore {what}:"
+                f" {', '.join(node.id for node in older)}. Upgrade and start them, or remove those that"
+                " are gone with “penncloud node remove ID”."
+            )
 
     async def version(self, deadline_s: float | None = None) -> DataVersion:
         cell = await self._table.get(ROW, COLUMN, deadline_s=deadline_s)

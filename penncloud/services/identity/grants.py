@@ -24,7 +24,13 @@ from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.read_ahead import view_of
 from penncloud.services.identity.accounts import Accounts, find_account, is_valid_name
-from penncloud.services.identity.groups import INDEX_MEMBERSHIPS, Groups, find_group, group_members
+from penncloud.services.identity.groups import (
+    INDEX_MEMBERSHIPS,
+    Group,
+    Groups,
+    find_group,
+    group_members,
+)
 from penncloud.services.identity.names import GROUPS
 from penncloud.store.table import Table, delete_all, scan_all
 
@@ -51,6 +57,13 @@ class Right(IntEnum):
     READ = 1
     EDIT = 2
     OWN = 3  # may also share it
+
+
+def member_right(group: Group | None, user: str) -> Right:
+    """Return the right that a user has as a member to what a group owns."""
+    if group is None or user not in group.members:
+        return Right.NONE
+    return Right.READ if user in group.readers else Right.EDIT
 
 
 class Grant(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -105,7 +118,7 @@ class Grants:
     async def right(self, feature: str, owner: str, item: str, user: str) -> Right:
         """Return what a user may do with an item. This takes no read for the user's own.
 
-        The members of a group may edit what it owns. Grants do not apply while their owner is disabled.
+        Members have `member_right` to what a group owns. Grants do not apply while their owner is disabled.
         """
         if user == owner:
             return Right.OWN
@@ -114,7 +127,7 @@ class Grants:
         )
         if account is not None:
             return Right.NONE if account.disabled else granted
-        return Right.EDIT if user in await group_members(self._table, owner) else granted
+        return max(granted, member_right(await find_group(self._table, owner), user))
 
     async def rights(
         self, feature: str, items: Mapping[str, Sequence[str]], user: str
@@ -142,11 +155,11 @@ class Grants:
         grants = [grant for found in await gather(map(read, items)) for grant in found]
         decisive = {each.grantee for each in grants if each.is_group} | (items.keys() & groups)
         joined = {
-            g.name for g in await self._groups.find_all(sorted(decisive)) if user in g.members
+            g.name: g for g in await self._groups.find_all(sorted(decisive)) if user in g.members
         }
         rights: dict[tuple[str, str], Right] = {}
         for owner in items:
-            right = Right.OWN if owner == user else Right.EDIT if owner in joined else Right.NONE
+            right = Right.OWN if owner == user else member_right(joined.get(owner), user)
             rights |= {(owner, item): right for item in items[owner]}
         for grant in grants:
             if not grant.is_group or grant.grantee in joined:

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Final, TypedDict, Unpack
 
 import msgspec
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.addresses import comparable, parse_address
 from penncloud.services.base.concurrency import TaskPool, gather, retry_on_conflict
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.jobs import JobKind, Jobs
@@ -49,6 +50,7 @@ FOLLOW_MEMBERS: Final = JobKind(
     "group-members", "Shows the members of a group what is shared with it.", is_per_owner=True
 )
 INDEX_MEMBERSHIPS: Final = Migration(4, "Indexes the groups and shares of each user.")
+MAX_OUTSIDE_MEMBERS: Final = 500
 _ROW: Final = GROUPS
 _INDEX: Final = MEMBERSHIP_ROWS.pattern.encode()
 _MEMBERS_AT_ONCE: Final = 8
@@ -60,13 +62,37 @@ class NoSuchGroup(PennCloudError):
     """There is no group with this name."""
 
 
+class BadGroup(PennCloudError):
+    """A group cannot have these settings. The message gives the reason."""
+
+
 class Group(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A group. `members` are names of users in alphabetical order."""
+    """A group. `members` are names of users; they and the other lists are in alphabetical order."""
 
     members: tuple[str, ...] = ()
     description: str = ""
-    quota: int | None = None  # in bytes, see `quotas`; None: the default
+    quota: int | None = None  # in bytes, see `quotas`; 0: no limit; None: the default
+    readers: tuple[str, ...] = ()  # members who cannot change what the group owns
+    managers: tuple[str, ...] = ()  # members who add and remove members
+    outside: tuple[str, ...] = ()  # mail addresses that get the group's mail, and no rights
+    has_folder: bool = False
+    has_mailbox: bool = False  # its mail stays there, and is not copied to the members
+    members_only: bool = False  # it accepts mail only from members
     name: str = ""
+
+
+class GroupChanges(TypedDict, total=False):
+    """The fields of a `Group` that get new values."""
+
+    members: Collection[str]
+    description: str
+    quota: int | None
+    readers: Collection[str]
+    managers: Collection[str]
+    outside: Collection[str]
+    has_folder: bool
+    has_mailbox: bool
+    members_only: bool
 
 
 async def find_group(table: Table, name: str) -> Group | None:
@@ -184,11 +210,29 @@ class Groups:
             elif group.name not in names and user in group.members:
                 await self.remove(group.name, user)
 
-    @retry_on_conflict
     async def set_quota(self, name: str, quota: int | None) -> None:
         """Set how many bytes a group may store (0: no limit, None: the default). Raises NoSuchGroup."""
+        await self.update(name, quota=quota)
+
+    @retry_on_conflict
+    async def update(self, name: str, **changes: Unpack[GroupChanges]) -> Group:
+        """Change some fields of a group at once.
+
+        Raises NoSuchGroup, NoSuchAccount, BadAddress, BadGroup, UpgradePending.
+        """
         group, version = await self._read(name)
-        await self._store(name, version, msgspec.structs.replace(group, quota=quota))
+        members = set(changes.get("members", group.members))
+        await self._check_accounts(members - {*group.members})
+        if strangers := {*changes.get("readers", ()), *changes.get("managers", ())} - members:
+            raise BadGroup(f"{min(strangers)} is not a member of {name}.")
+        outside = _outside_addresses(changes.get("outside", group.outside))
+        fields = {**changes, "outside": outside}
+        changed = _with_members(msgspec.structs.replace(group, **fields), members)
+        # Version 0.3 drops the fields that it does not know.
+        if changed != Group(changed.members, changed.description, changed.quota, name=name):
+            await self._migrations.require_upgrade("these settings")
+        await self._store(name, version, changed)
+        return changed
 
     @retry_on_conflict
     async def delete(self, name: str) -> None:
@@ -197,13 +241,15 @@ class Groups:
         await self._store(name, version, None)
 
     async def follow(self, name: str) -> None:
-        """Tell the features who has joined or left a group since the last call, and update the index."""
+        """Tell the features of a changed group and who has joined or left it, and update the index."""
         indexed = set(await self._indexed(f"group/{name}/"))
         members = set(await group_members(self._table, name))
         pool = TaskPool(_MEMBERS_AT_ONCE)
         for user in sorted(indexed ^ members):
             await pool.start(self._follow_member, name, user, user in members)
         await pool.finish()
+        for feature in self._features:
+            await feature.group_changed(name)
 
     async def _follow_member(self, name: str, user: str, is_member: bool) -> None:
         for feature in self._features:
@@ -219,7 +265,7 @@ class Groups:
     @retry_on_conflict
     async def _change(self, name: str, change: Callable[[tuple[str, ...]], set[str]]) -> Group:
         group, version = await self._read(name)
-        changed = msgspec.structs.replace(group, members=tuple(sorted(change(group.members))))
+        changed = _with_members(group, change(group.members))
         await self._store(name, version, changed)
         return changed
 
@@ -244,6 +290,24 @@ class Groups:
         if cell is None:
             raise NoSuchGroup(f"There is no group {name}.")
         return _group(cell), cell.version
+
+
+def _with_members(group: Group, members: set[str]) -> Group:
+    """Return the group with these members. Whoever leaves it loses their role."""
+    return msgspec.structs.replace(
+        group,
+        members=tuple(sorted(members)),
+        readers=tuple(sorted(members.intersection(group.readers))),
+        managers=tuple(sorted(members.intersection(group.managers))),
+    )
+
+
+def _outside_addresses(addresses: Collection[str]) -> tuple[str, ...]:
+    """Return one spelling of each address. Raises BadAddress, BadGroup."""
+    spellings = {comparable(each): str(parse_address(each)) for each in addresses}
+    if len(spellings) > MAX_OUTSIDE_MEMBERS:
+        raise BadGroup(f"A group has at most {MAX_OUTSIDE_MEMBERS} outside members.")
+    return tuple(spellings[key] for key in sorted(spellings))
 
 
 def _group(cell: Cell) -> Group:

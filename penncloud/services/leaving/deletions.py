@@ -28,6 +28,7 @@ from penncloud.services.base.audit import AuditEntry
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import Inheritance
 from penncloud.services.base.jobs import MARGIN_S, JobKind, NoSuchJob
+from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import (
     Account,
@@ -303,15 +304,10 @@ class Deletions:
 
     async def _check_servers(self) -> None:
         """Refuse while a server could run that writes to a locked account, or gives its name away."""
-        directory, migrations = self._common.directory, self._common.migrations
-        if directory is None or (await migrations.version()).complete >= migrations.latest:
-            return
-        if older := migrations.older_servers((await directory.view()).nodes):
-            raise DeletionRefused(
-                "Servers of an older release would ignore the deletion:"
-                f" {', '.join(node.id for node in older)}. Upgrade and start them, or remove those that"
-                " are gone with “penncloud node remove ID”. Until then, you can disable an account."
-            )
+        try:
+            await self._common.migrations.require_upgrade("the deletion")
+        except UpgradePending as error:
+            raise DeletionRefused(f"{error} Until then, you can disable an account.") from error
 
     async def _check_other_administrator(self, leaving: Collection[str]) -> None:
         async for account in self._accounts.all():
