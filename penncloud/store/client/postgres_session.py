@@ -88,9 +88,21 @@ _CLEANUP: Final = "delete from sessions where used < now() - interval '7 days'"
 _FIND_CHANGES: Final = "select shard from changes limit 0"
 
 GET: Final = "select version, value from cells where shard = %s and row = %b and col = %b"
-_GET_CELLS: Final = (
-    "select col, version, value from cells where shard = %s and row = %b and col = any(%b)"
+# The planner expects a few cells in a row, and would read all of them to test `col = any(...)`. With
+# these subqueries, it looks up each whole key.
+_KEYS: Final = "(select %s::int as shard, %b::bytea as row, unnest(%b::bytea[]) as col) as wanted"
+_HAS_KEY: Final = "cells.shard = wanted.shard and cells.row = wanted.row and cells.col = wanted.col"
+# Sources for `scan_cells`.
+IN_COLUMNS: Final = (
+    f"(select cell.* from {_KEYS}, lateral (select * from cells where {_HAS_KEY} limit 1) as cell)"
+    " as found"
 )
+# The subqueries hide the row. If the planner underestimated its size, it would sort the whole range.
+FROM_COLUMN: Final = (
+    "cells where shard = (select %s::int) and row = (select %b::bytea) and col >= %b"
+)
+FROM_CELL: Final = "cells where shard = %s and (row, col) >= (%b, %b)"
+_GET_CELLS: Final = f"select col, version, value from {IN_COLUMNS}"
 # Servers of release 0.3 write no marks. After such a gap, the earlier ones would have wrong positions.
 _NEXT_VERSION: Final = f"""
 with shard as (update shards set version = version + 1 where id = %(shard)s returning version),
@@ -104,7 +116,7 @@ _LOCK_SHARD: Final = f"{_NEXT_VERSION} select version from shard"
 _PUT_CELLS: Final = """
 insert into cells select %s, %b, col, %s, value from unnest(%b::bytea[], %b::bytea[]) as new (col, value)
 on conflict (shard, row, col) do update set version = excluded.version, value = excluded.value"""
-_DELETE_CELLS: Final = "delete from cells where shard = %s and row = %b and col = any(%b)"
+_DELETE_CELLS: Final = f"delete from cells using {_KEYS} where {_HAS_KEY}"
 _GET_RESULT: Final = "select version, sums from sessions where name = %s and seq = %s"
 _SET_RESULT: Final = """
 insert into sessions (name, seq, version, sums) values (%s, %s, %s, %s::bigint[])
@@ -133,7 +145,7 @@ select row, col, version, size,
        case when total <= %s or number = 1 then substr(value, 1, %s) end
 from (select row, col, version, value, octet_length(value) as size,
              sum(least(octet_length(value), %s)) over page as total, row_number() over page as number
-      from cells where {condition} window page as (order by {order}) order by {order} limit %s) as page
+      from {source} window page as (order by {order}) order by {order} limit %s) as page
 order by {order}"""
 
 Connection: TypeAlias = psycopg.Connection[Any]
@@ -405,7 +417,7 @@ def _write(connection: Connection, shard: int, version: int, effects: Sequence[E
 
 def scan_cells(
     connection: Connection,
-    condition: str,
+    source: str,
     arguments: Sequence[object],
     limit: int,
     max_value: int | None,
@@ -415,7 +427,7 @@ def scan_cells(
     """Return up to `limit` cells, and fewer if they exceed MAX_SCAN_BYTES."""
     shown = MAX_VALUE_BYTES if max_value is None else max_value
     order = "row desc, col desc" if reverse else "row, col"
-    query = _SCAN.replace("{condition}", condition).replace("{order}", order)
+    query = _SCAN.replace("{source}", source).replace("{order}", order)
     parameters = (MAX_SCAN_BYTES, shown, shown, *arguments, limit + 1)
     rows = connection.cursor(binary=True).execute(query, parameters).fetchall()
     cells = []

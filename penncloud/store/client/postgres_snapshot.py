@@ -9,6 +9,7 @@ import psycopg
 
 from penncloud.platform.environment import Environment
 from penncloud.store.client.postgres_session import (
+    FROM_CELL,
     GET,
     SHARDS,
     Connection,
@@ -49,10 +50,10 @@ class PostgresSnapshot:
     async def cells(
         self, tablet: TabletSnapshot, max_value: int
     ) -> AsyncIterator[Sequence[SnapshotCell]]:
-        condition, row, col = "shard = %s and (row, col) >= (%b, %b)", b"", b""
+        row, col = b"", b""
         while True:
             start = tablet.id - 1, row, col
-            page = await self._read(scan_cells, condition, start, MAX_SCAN_CELLS, max_value)
+            page = await self._read(scan_cells, FROM_CELL, start, MAX_SCAN_CELLS, max_value)
             yield [SnapshotCell(c.row, c.col, c.version, c.size, c.value) for c in page.cells]
             if not page.more:
                 return

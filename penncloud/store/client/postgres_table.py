@@ -18,7 +18,10 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.backoff import Backoff
 from penncloud.store.client.mutations import MutationMethods
 from penncloud.store.client.postgres_session import (
+    FROM_CELL,
+    FROM_COLUMN,
     GET,
+    IN_COLUMNS,
     MARK_BYTES,
     SHARDS,
     Connection,
@@ -147,11 +150,10 @@ class PostgresTable(ReadMethods, MutationMethods):
         row, cols, max_value = request.row, list(request.cols), request.max_value
 
         def read(connection: Connection) -> Cells:
-            condition = "shard = %s and row = %b and col = any(%b)"
             found = Cells((), more=False)
             if cols:
                 arguments = shard_of(row), row, cols
-                found = scan_cells(connection, condition, arguments, len(cols), max_value)
+                found = scan_cells(connection, IN_COLUMNS, arguments, len(cols), max_value)
             for each in request.ranges:
                 if found.more:
                     break
@@ -174,10 +176,10 @@ class PostgresTable(ReadMethods, MutationMethods):
         deadline_s: float | None = None,
     ) -> Page:
         check_scan(row, limit)
-        condition, arguments = _within(row, start, stop)
+        source, arguments = _within(row, start, stop)
 
         def read(connection: Connection) -> Cells:
-            return scan_cells(connection, condition, arguments, limit, max_value, reverse=reverse)
+            return scan_cells(connection, source, arguments, limit, max_value, reverse=reverse)
 
         return expect_page(await self._read(read, deadline_s))
 
@@ -244,9 +246,9 @@ class PostgresTable(ReadMethods, MutationMethods):
         deadline_s: float | None = None,
     ) -> Cells:
         """Return cells of a tablet from (row, col) on, in the order of (row, column)."""
-        condition, arguments = "shard = %s and (row, col) >= (%b, %b)", (tablet - 1, row, col)
+        arguments = tablet - 1, row, col
         return await self._read(
-            lambda connection: scan_cells(connection, condition, arguments, limit, max_value),
+            lambda connection: scan_cells(connection, FROM_CELL, arguments, limit, max_value),
             deadline_s,
         )
 
@@ -308,11 +310,10 @@ class PostgresTable(ReadMethods, MutationMethods):
 
 
 def _within(row: bytes, start: bytes, stop: bytes) -> tuple[str, list[object]]:
-    """Return the condition for a range of columns, and its arguments."""
-    condition = "shard = %s and row = %b and col >= %b"
+    """Return the source of a range of columns, and its arguments."""
     if stop:
-        return condition + " and col < %b", [shard_of(row), row, start, stop]
-    return condition, [shard_of(row), row, start]
+        return FROM_COLUMN + " and col < %b", [shard_of(row), row, start, stop]
+    return FROM_COLUMN, [shard_of(row), row, start]
 
 
 def _with_timeout(running: Deferred[_T], timeout_s: float, clock: Any) -> Deferred[_T]:

@@ -19,6 +19,7 @@ from penncloud.store.placement.tablets import row_hash
 from penncloud.store.table import (
     AddToCell,
     AppendCell,
+    DeleteCell,
     PutCell,
     StorageFailed,
     SubOperation,
@@ -29,7 +30,7 @@ from tests.processes import pgbouncer
 from tests.processes.postgres import MISSING, shared_server
 from tests.store import table_contract
 from tests.store.table_contract import raised
-from tests.waiting import PATIENCE_S
+from tests.waiting import PATIENCE_S, wait_until
 
 COUNT: list[SubOperation] = [AddToCell(b"n", 1), AppendCell(b"m/", b"", counter=b"n")]
 
@@ -93,6 +94,30 @@ class PostgresTableTests(WithDatabase, table_contract.TableContract):
         await self.table.put(b"row", b"c", b"1")
         self.administrator.execute("drop table changes")
         self.assertEqual(await self.connect().put(b"row", b"c", b"2"), 2)
+
+    async def test_cost_does_not_depend_on_the_size_of_the_row(self):
+        """The statistics say that rows are small. This one has grown since they were collected."""
+        fill = "insert into cells select %s, %b, ('c' || n)::bytea, 1, '' from generate_series(1, %s) n"
+        await self.table.put(b"other", b"c", b"")
+        self.administrator.execute("alter table cells set (autovacuum_enabled = off)")
+        self.administrator.execute(
+            "insert into cells select n % 256, ('r' || n)::bytea, '', 1, '' from generate_series(1, 5000) n"
+        )
+        self.administrator.execute("analyze")
+        self.administrator.execute(fill, (postgres_session.shard_of(b"row"), b"row", 5000))
+        for number in range(1, 13):  # Statements are prepared after some executions.
+            columns = [b"c%d" % number, b"c99%d" % number]
+            await self.table.get_many(b"row", columns)
+            await self.table.scan(b"row", b"c", b"d", limit=5)
+            deletions = [DeleteCell(column) for column in columns]
+            await self.table.mutate(b"row", [AddToCell(b"n", 1), AddToCell(b"m", 1), *deletions])
+        await self.table.stop()
+        counts = "select n_tup_del, idx_tup_fetch + seq_tup_read from pg_stat_user_tables"
+        counts += " where relname = 'cells'"
+        wait_until(
+            lambda: self.administrator.execute(counts).fetchone()[0] >= 21, "statistics", PATIENCE_S
+        )
+        self.assertLess(self.administrator.execute(counts).fetchone()[1], 500)
 
     async def test_failed_connection(self) -> None:
         """A mutation that cannot connect at first is executed, although the previous one has a result."""
