@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any, Final
 
 import msgspec
@@ -81,7 +81,9 @@ def mount_bulk(app: Application, context: WebContext) -> None:
     )
     async def post(request: WebRequest) -> bytes:
         parts = PartReader(request.body, request.getHeader("content-type") or "")
-        upload = _BulkUpload(context.cloud, request.login.name)
+        upload = _BulkUpload(
+            context.cloud, request.login.name, lambda: app.verify_basic_credentials(request)
+        )
         try:
             await upload.receive(parts)
         except WebError as error:
@@ -92,9 +94,11 @@ def mount_bulk(app: Application, context: WebContext) -> None:
 
 
 class _BulkUpload:
-    """The files of one request."""
+    """The files of one request. `log_in` checks its credentials again, and raises WebError."""
 
-    def __init__(self, cloud: Cloud, user: str) -> None:
+    def __init__(self, cloud: Cloud, user: str, log_in: Callable[[], Awaitable[Account]]) -> None:
+        self._log_in = log_in
+        self._is_locked_out = False
         self._cloud = cloud
         self._user = user
         self._batch: dict[Path, tuple[Part, bytes]] = {}
@@ -114,7 +118,7 @@ class _BulkUpload:
             if path in self._batch:
                 await self.store_batch()
             if part.size > _BATCH_BYTES:
-                account = await self._cloud.accounts.get(self._user)
+                account = await self._account()
                 await self._store(part, path, parts.content(), account)
                 continue
             self._batch[path] = part, b"".join([piece async for piece in parts.content()])
@@ -126,10 +130,20 @@ class _BulkUpload:
     async def store_batch(self) -> None:
         batch, self._batch = self._batch, {}
         if batch:
-            account = await self._cloud.accounts.get(self._user)
+            account = await self._account()
             await gather(
                 self._store(part, path, content, account) for path, (part, content) in batch.items()
             )
+
+    async def _account(self) -> Account | None:
+        """Return the account if the login still works. The request can have begun long ago."""
+        if not self._is_locked_out:
+            try:
+                return await self._log_in()
+            except WebError:
+                # Further attempts would count as guesses of the password.
+                self._is_locked_out = True
+        return None
 
     async def _store(
         self, part: Part, path: Path, content: bytes | AsyncIterator[bytes], account: Account | None
@@ -137,9 +151,8 @@ class _BulkUpload:
         name = part.headers[b"x-file-path"].decode(errors="replace")
         home = self._cloud.files.for_request(account).home(self._user)
         try:
-            # The login was checked when the request began, which can be long ago.
-            if account is None or account.disabled:
-                raise _Refused("the account has been disabled")
+            if account is None:
+                raise _Refused("the password is no longer valid, or the account has been disabled")
             entry = await _store_file(home, part, path, content)
         except _FILE_ERRORS as error:
             self.results[name] = {"error": True, "message": sentence(error)}

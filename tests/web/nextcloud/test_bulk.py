@@ -170,17 +170,32 @@ class BulkTests(ClientCase):
         self.log_in("ann", "wrong")
         await self.check(401, "POST", "/remote.php/dav/bulk", _END, content_type=_TYPE)
 
-    async def test_disabled_account_stores_no_further_files(self):
-        accounts, store_file = self.frontend.context.cloud.accounts, _bulk._store_file
+    async def check_stopped_by(self, change):
+        """The change happens after the first file."""
+        store_file = _bulk._store_file
 
-        async def store_and_disable(*arguments):
+        async def store_and_change(*arguments):
             entry = await store_file(*arguments)
-            await accounts.set_enabled("ann", False)
+            await change(self.frontend.context.cloud)
             return entry
 
-        self.patch(_bulk, "_store_file", store_and_disable)
+        self.patch(_bulk, "_store_file", store_and_change)
         stored = await self.stored(part("/a", _LARGE), part("/b", _LARGE), part("/c", b"1"))
         self.assertEqual(stored, {"/a": True, "/b": False, "/c": False})
+
+    async def test_disabled_account_stores_no_further_files(self):
+        await self.check_stopped_by(lambda cloud: cloud.accounts.set_enabled("ann", False))
+
+    async def test_changed_password_stores_no_further_files(self):
+        self.log_in("ann", "correct horse")
+        await self.check_stopped_by(
+            lambda cloud: cloud.accounts.set_password("ann", "another horse")
+        )
+
+    async def test_revoked_app_password_stores_no_further_files(self):
+        await self.check_stopped_by(
+            lambda cloud: cloud.authenticator.app_passwords.revoke_used("ann", self.password)
+        )
 
     async def test_old_desktop_clients_are_not_offered_it(self):
         url = "/ocs/v1.php/cloud/capabilities?format=json"
