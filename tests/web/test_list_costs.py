@@ -10,8 +10,9 @@ from penncloud.services.base.jobs import JobKind
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.favourites import Favourites
 from penncloud.services.files.file_tree import Item
+from penncloud.services.leaving.deletions import LATE_ROUND_S
 from penncloud.services.mail import queue, queue_list
-from penncloud.web.admin import _addresses, _jobs, _mail_queue, _users
+from penncloud.web.admin import _addresses, _deletions, _jobs, _mail_queue, _users
 from penncloud.web.files import _actions, _search, _shares, _trash
 from penncloud.web.nextcloud._ids import file_number
 from tests.harness.costs import CostCase
@@ -187,7 +188,7 @@ class AdministrationTests(CostCase):
 
     async def setUp(self):
         await super().setUp()
-        for module in (_addresses, _jobs, _mail_queue, _users):
+        for module in (_addresses, _deletions, _jobs, _mail_queue, _users):
             self.patch(module, "PER_PAGE", 2)
         self.patch(_users, "MAX_NATURAL", PAGE)
         self.patch(job_administration, "MAX_COUNTED", 2)
@@ -234,6 +235,27 @@ class AdministrationTests(CostCase):
 
     async def test_costs(self):
         await self.check_costs(12, 60)
+
+    async def test_deletions(self):
+        deletions, costs = self.cloud.deletions, []
+        await self.cloud.accounts.create("zoe", PASSWORD)
+        for numbers in (range(4), range(4, 12)):
+            for name in (f"user{number:02}" for number in numbers):
+                await self.cloud.accounts.create(name, PASSWORD)
+                await deletions.start(name, actor="admin")
+                await deletions.complete(name)
+                self.now += LATE_ROUND_S + 1
+                await deletions.complete(name)
+            await self.browser.log_in("admin")
+            self.table.cost.clear()
+            page = await self.send("GET", "/admin/deletions")
+            costs.append((self.table.cost["requests"], self.table.cost["cells"]))
+        self.assertEqual(costs[0], costs[1])
+        self.assertIn("/admin/deletions?after=user01", page)
+        await deletions.start("zoe", actor="admin")
+        for query, names in (("", "zoe user00 user01"), ("?after=user01", "user02 user03")):
+            page = await self.send("GET", "/admin/deletions" + query)
+            self.assertEqual(re.findall(r"<p><strong>(\w+)</strong><br>", page), names.split())
 
     async def test_search_among_many_users(self):
         for number in range(22):

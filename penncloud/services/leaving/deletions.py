@@ -199,6 +199,12 @@ class Deletions:
         cells = await scan_after(self._table, DELETIONS, _column(name), limit, RESERVED_PREFIX)
         return [await self._with_problem(_decode(cell)) for cell in cells]
 
+    async def unfinished(self) -> list[Deletion]:
+        """Return those of `all` whose data is not gone. Only they and the latest others have a job."""
+        columns = [_column(name) async for name, _ in self._jobs.all(DELETION)]
+        found = map(_decode, filter(None, await self._table.get_many(DELETIONS, columns)))
+        return [await self._with_problem(each) for each in found if each.stage != "deleted"]
+
     async def warning(self, name: str) -> str:
         """Return what an administrator should know before deleting this owner, or ""."""
         groups = [

@@ -13,6 +13,7 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
+PER_PAGE: Final = 200
 _DONE: Final = {
     "start": "The deletion has started. It continues if you leave this page.",
     "retry": "Trying again.",
@@ -26,11 +27,19 @@ class DeletionPages(AdminPages):
     done = _DONE
 
     async def show(self, request: WebRequest, problem: str = "") -> bytes:
-        deletions = await self._cloud.deletions.all()
+        """List a page of the reserved names, and on the first one all unfinished deletions before them."""
+        service, after = self._cloud.deletions, request.query.text("after", "")
+        page = await service.following(after, PER_PAGE + 1)
+        listed = [*page[:PER_PAGE], *(() if after else await service.unfinished())]
+        deletions = list({each.name: each for each in listed}.values())
         deletions.sort(key=lambda each: (each.stage == "deleted", natural_key(each.name)))
-        inheritance = self._cloud.deletions.inheritance()
         return self._page(
-            request, "deletions", problem, deletions=deletions, inheritance=inheritance
+            request,
+            "deletions",
+            problem,
+            deletions=deletions,
+            next=page[PER_PAGE - 1].name if len(page) > PER_PAGE else "",
+            inheritance=service.inheritance(),
         )
 
     async def confirm(
