@@ -2,6 +2,7 @@
 
 from twisted.internet.defer import Deferred, succeed
 
+from penncloud.services.files.combined_saves import MAX_TURN_WAIT_S
 from penncloud.services.files.entries import ROOT, NameTaken
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.store.table import Unavailable
@@ -79,6 +80,21 @@ class CombinedSavesTests(FilesCase):
         self.successResultOf(first)
         self.successResultOf(other)
         self.failureResultOf(same, NameTaken)
+
+    def test_uploads_to_one_name_take_turns(self):
+        self.world.table.hold = lambda row: row == b"files/ann"
+        saves = self.store("a" * 20, overwrite=True)
+        while self.world.table.held:
+            self.world.table.release()
+        self.assertEqual(len({self.successResultOf(save).etag for save in saves}), 20)
+        self.assertEqual(self.mutations, 20)
+
+    def test_wait_for_a_turn_is_limited(self):
+        first, second = self.start("aa", overwrite=True)
+        self.world.environment.reactor.advance(MAX_TURN_WAIT_S)
+        self.failureResultOf(second, Unavailable)
+        self.gate.callback(None)
+        self.successResultOf(first)
 
     def test_quota_holds(self):
         self.run_now(self.world.cloud.accounts.set_quota("ann", 10))

@@ -269,7 +269,7 @@ class BlobWriter:
     async def _write_chunk(self) -> None:
         if self._chunks >= self._pending.chunks or self._now() - self._pending.touched > RENEW_S:
             await self.renew()
-        row, chunk = _chunk_row(self.id, self._chunks), self._buffer.getvalue()
+        row, chunk = chunk_row(self.id, self._chunks), self._buffer.getvalue()
         self._chunks += 1
         self._buffer = BytesIO()
         await self._writes.start(self._put, row, chunk)
@@ -388,7 +388,7 @@ class Blobs:
         if ref.row:
             cell = await self._view.get(ref.row.encode(), inline_column(ref.id))
         else:
-            cell = await self._table.get(_chunk_row(ref.id, number), BLOB_COLUMN)
+            cell = await self._view.get(chunk_row(ref.id, number), BLOB_COLUMN)
         expected = min(ref.chunk_bytes, ref.size - number * ref.chunk_bytes)
         if cell is None or len(cell.value) != expected:
             found = "is missing" if cell is None else f"has {len(cell.value)} bytes"
@@ -501,7 +501,7 @@ def chunk_cells(ref: BlobRef) -> Iterator[tuple[bytes, bytes, int]]:
         yield ref.row.encode(), inline_column(ref.id), ref.size
     for number in range(ref.chunks):
         remaining = (ref.parts_bytes or ref.size) - number * ref.chunk_bytes
-        yield _chunk_row(ref.id, number), BLOB_COLUMN, min(ref.chunk_bytes, remaining)
+        yield chunk_row(ref.id, number), BLOB_COLUMN, min(ref.chunk_bytes, remaining)
 
 
 def inline_column(blob_id: str) -> bytes:
@@ -509,7 +509,7 @@ def inline_column(blob_id: str) -> bytes:
     return _CONTENT + blob_id.encode()
 
 
-def _chunk_row(blob_id: str, number: int) -> bytes:
+def chunk_row(blob_id: str, number: int) -> bytes:
     return BLOB_ROWS + f"{blob_id}/{number}".encode()
 
 
@@ -517,4 +517,4 @@ async def _delete_chunks(table: Table, blob_id: str, start: int, stop: int) -> N
     """Delete the chunks with start <= number < stop. Missing chunks are no error."""
     for first in range(start, stop, _CONCURRENT_DELETIONS):
         numbers = range(first, min(stop, first + _CONCURRENT_DELETIONS))
-        await gather(table.delete(_chunk_row(blob_id, number), BLOB_COLUMN) for number in numbers)
+        await gather(table.delete(chunk_row(blob_id, number), BLOB_COLUMN) for number in numbers)

@@ -16,7 +16,9 @@ _P = ParamSpec("_P")
 _T = TypeVar("_T")
 _U = TypeVar("_U")
 
-_MAX_ATTEMPTS: Final = 16
+# Each conflict means that another change has succeeded. Of two processes that keep changing the same cell,
+# one can lose many times in a row.
+_MAX_ATTEMPTS: Final = 64
 
 
 def retry_on_conflict(

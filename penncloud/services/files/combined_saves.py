@@ -6,16 +6,23 @@ their row is under way share the next one. A single file does not wait.
 
 Files are combined only if none has a condition on a cell that another one changes. The result is then the
 same as if they were stored one after the other. If the store refuses the mutation, each is tried alone.
+
+Uploads to the same name take turns. Otherwise only one of them would succeed in each round of reading and
+writing, and the same one could lose every round.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from typing import Final
+from weakref import WeakValueDictionary
 
 import msgspec
 from attrs import define, field
-from twisted.internet.defer import Deferred
+from twisted.internet.defer import Deferred, DeferredLock
+from twisted.internet.defer import TimeoutError as DeferredTimeout
+from twisted.internet.interfaces import IReactorTime
 from twisted.python.failure import Failure
 
 from penncloud.services.base.concurrency import gather
@@ -32,9 +39,11 @@ from penncloud.store.table import (
     StorageFull,
     SubOperation,
     Table,
+    Unavailable,
 )
 from penncloud.store.wire.limits import MAX_COUNTER, MAX_MUTATIONS
 
+MAX_TURN_WAIT_S: Final = 30.0
 # Nothing was changed, and the reason can be a single file.
 _REFUSALS: Final = (Conflict, LimitExceeded, InvalidRequest, StorageFull)
 
@@ -116,10 +125,27 @@ class _Batch:
 class CombinedSaves:
     """The mutations with which this process stores files."""
 
-    def __init__(self, table: Table) -> None:
+    def __init__(self, table: Table, clock: IReactorTime) -> None:
         self._table = table
+        self._clock = clock
+        self._turns: WeakValueDictionary[tuple[bytes, str, str], DeferredLock]
+        self._turns = WeakValueDictionary()
         # For each row with a mutation under way. Each save belongs to a request, which waits for it.
         self._waiting: dict[bytes, list[_Save]] = {}
+
+    @asynccontextmanager
+    async def turn(self, row: bytes, folder_id: str, name: str) -> AsyncIterator[bool]:
+        """Wait for the earlier uploads to a name, and yield whether there were any. Raises Unavailable."""
+        lock = self._turns.setdefault((row, folder_id, name), DeferredLock())
+        has_to_wait, acquired = lock.locked, lock.acquire()
+        try:
+            await (acquired.addTimeout(MAX_TURN_WAIT_S, self._clock) if has_to_wait else acquired)
+        except DeferredTimeout as error:
+            raise Unavailable("earlier uploads of this file are still being stored") from error
+        try:
+            yield has_to_wait
+        finally:
+            lock.release()
 
     async def save(
         self, row: bytes, operations: Sequence[SubOperation], upload: UploadedFile

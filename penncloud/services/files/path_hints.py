@@ -13,8 +13,10 @@ import msgspec
 
 from penncloud.services.files.entries import Entry, Kind
 
-# For folders, for files and for the places of ids each, so that many files do not displace the folders.
+# For each kind of hint, so that many files do not displace the folders.
 MAX_HINTS: Final = 10_000
+# A larger content is not read on a guess.
+MAX_GUESSED_BYTES: Final = 64 * 1024
 
 _T = TypeVar("_T")
 
@@ -24,14 +26,26 @@ class Hint(msgspec.Struct, frozen=True, gc=False):
 
     id: str
     kind: Kind
-    is_shared: bool  # it stands for the entry with this id in the tree of another owner
+    owner: str  # if it stands for the entry with this id in the tree of another owner
     has_versions: bool
-    inline_id: str  # of its blob, if that is stored in the same row
+    small_blob: str  # the id of its blob, if that is one small cell
+    is_inline: bool  # that cell is in the same row
 
     @staticmethod
     def of(entry: Entry) -> Hint:
-        inline_id = entry.blob.id if entry.blob.row else ""
-        return Hint(entry.id, entry.kind, bool(entry.owner), entry.has_versions, inline_id)
+        blob = entry.blob
+        is_small = blob.row or (0 < blob.size <= MAX_GUESSED_BYTES and not blob.parts_bytes)
+        small_blob = blob.id if is_small else ""
+        return Hint(
+            entry.id, entry.kind, entry.owner, entry.has_versions, small_blob, bool(blob.row)
+        )
+
+
+class OwnerHint(msgspec.Struct, frozen=True, gc=False):
+    """What determines the cells that a request reads about an owner, outside of the tree."""
+
+    is_group: bool = False
+    has_quota: bool = False
 
 
 class _Recent(Generic[_T]):
@@ -59,6 +73,13 @@ class PathHints:
         self._folders: _Recent[Hint] = _Recent()
         self._files: _Recent[Hint] = _Recent()
         self._places: _Recent[tuple[str, str]] = _Recent()
+        self._owners: _Recent[OwnerHint] = _Recent()
+
+    def owner(self, owner: str) -> OwnerHint:
+        return self._owners.get((owner,)) or OwnerHint()
+
+    def set_owner(self, owner: str, hint: OwnerHint) -> None:
+        self._owners.set((owner,), hint)
 
     def entry(self, owner: str, folder_id: str, name: str) -> Hint | None:
         key = owner, folder_id, name

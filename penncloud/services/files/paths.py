@@ -4,25 +4,29 @@
 cells on the way into a `ReadAhead`, and repeats that until nothing is missing. With right hints that is one
 request; each folder for which the process has none takes one more. Then the trees find their cells there.
 
+Cells of other rows are guessed too, and read at the same time: the tree and account of the owner of a shared
+folder, the counters for a quota, and a small content.
+
 The cell `tree` is in the first request. So the condition that it is unchanged covers all that is read.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Final
+from collections.abc import Coroutine, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Final
 
 from attrs import define, field, frozen
 
-from penncloud.services.base.blobs import inline_column
-from penncloud.services.base.concurrency import both
+from penncloud.services.base.blobs import BLOB_COLUMN, chunk_row, inline_column
+from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.declarations import USED
 from penncloud.services.base.locks import LOCKS
 from penncloud.services.base.read_ahead import ReadAhead
 from penncloud.services.files.aside import mark_column
 from penncloud.services.files.entries import ROOT, BadName, Entry, clean_name
 from penncloud.services.files.folder_sizes import ROOT_SIZE, size_column, sizes_prefix, time_column
-from penncloud.services.files.path_hints import Hint, PathHints
+from penncloud.services.files.path_hints import Hint, OwnerHint, PathHints
 from penncloud.services.files.space import FILES
 from penncloud.services.files.tree import (
     MAX_DEPTH,
@@ -40,8 +44,10 @@ from penncloud.services.files.tree import (
 from penncloud.services.files.versions import versions_prefix
 from penncloud.services.identity.accounts import find_account, user_row
 from penncloud.services.identity.grants import Grants
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.names import GROUPS
-from penncloud.store.table import Cell
+from penncloud.services.identity.quotas import Quotas
+from penncloud.store.table import Cell, StorageFailed
 from penncloud.store.wire.limits import MAX_SCAN_CELLS
 
 _MAX_REQUESTS: Final = 2 * MAX_DEPTH
@@ -53,6 +59,7 @@ class Needs:
 
     is_file: the path is expected to lead to a file, or to nothing.
     is_change: something is written there.
+    content: of a file that has it in its own row. `chunk`: also of another small file.
     members: so many entries of the folder are listed.
     prefixes: of further cells in the user's own row.
     """
@@ -60,11 +67,14 @@ class Needs:
     is_file: bool = False
     is_change: bool = False
     content: bool = False
+    chunk: bool = False
     members: int = 0
     prefixes: tuple[bytes, ...] = ()
 
 
 DOWNLOAD: Final = Needs(is_file=True, content=True)
+# One that will certainly send the content, because it has no condition.
+PLAIN_DOWNLOAD: Final = Needs(is_file=True, content=True, chunk=True)
 UPLOAD: Final = Needs(is_file=True, is_change=True)
 CHANGE: Final = Needs(is_change=True)
 
@@ -82,6 +92,7 @@ class _Plan:
     listed: str = ""  # id of the folder whose entries are needed
     shared: str = ""  # id of the entry at which the path leaves this tree
     last: tuple[str, str] | None = None  # the id of its last folder, and the name in it
+    chunk_row: bytes = b""  # of the content of the file
 
     @property
     def limits(self) -> dict[bytes, int]:
@@ -120,7 +131,7 @@ class _Plan:
         for position, name in enumerate(names[: MAX_DEPTH + 1], 1):
             is_last = position == len(names)
             hint = self._add_entry(folder_id, name, is_last)
-            if hint is not None and hint.is_shared:
+            if hint is not None and hint.owner:
                 self.shared = hint.id
                 self.columns += MOUNTS + hint.id.encode(), entry_column(ROOT, "file", name)
                 return
@@ -159,8 +170,10 @@ class _Plan:
             return
         if needs.is_change and hint.has_versions:
             self.prefixes.append(versions_prefix(hint.id))
-        if needs.content and hint.inline_id:
-            self.columns.append(inline_column(hint.inline_id))
+        if needs.content and hint.is_inline:
+            self.columns.append(inline_column(hint.small_blob))
+        elif needs.chunk and hint.small_blob:
+            self.chunk_row = chunk_row(hint.small_blob, 0)
         if hint.kind == "folder" and needs.members:
             self.columns.append(node_column(hint.id))
             self._add_members(hint.id)
@@ -173,11 +186,12 @@ class _Plan:
 
 @define
 class PathReader:
-    """Loads paths for one request. `grants` reads through `table`."""
+    """Loads paths for one request. `grants` and `quotas` read through `table`."""
 
     _table: ReadAhead
     _hints: PathHints
     _grants: Grants
+    _quotas: Quotas
     # The arguments of `read` for what is loaded, and the generation of the table in which it was.
     _loaded: dict[tuple[object, ...], int] = field(factory=dict)
 
@@ -198,23 +212,26 @@ class PathReader:
             return
         if not is_id(folder_id) or (shared and not is_id(shared)):
             return
-        row = files_row(user)
+        row, guess = files_row(user), None
         if shared:
             await self._table.load(row, [TREE, MOUNTS + shared.encode()], {})
         else:
-            shared = await self._read(user, folder_id, names, needs)
+            if folder_id == ROOT and names:
+                guess = self._hints.entry(user, ROOT, names[0])
+            own = self._read(user, folder_id, names, needs)
             folder_id, names = "", names[1:]
+            if guess is not None and guess.owner:
+                other = self._read_shared(user, guess.owner, guess.id, names, needs, folder_id="")
+                shared, _ = await both(own, other)
+            elif needs == UPLOAD:
+                shared, _ = await both(own, self._read_owner(user, needs))
+            else:
+                shared = await own
         mount = self._table.known(row).get(MOUNTS + shared.encode()) if shared else None
         if mount is not None:
             owner = mount.value.decode()
-            grant = self._grants.columns_of_right(FILES, shared, user)
-            # The right also depends on these.
-            self._table.keep(user_row(owner))
-            self._table.keep(GROUPS)
-            await both(
-                find_account(self._table, owner),
-                self._read(owner, folder_id, names, needs, (shared, *grant)),
-            )
+            if guess is None or (guess.owner, guess.id) != (owner, shared):
+                await self._read_shared(user, owner, shared, names, needs, folder_id=folder_id)
 
     def remember(self, owner: str, entry: Entry) -> None:
         """Note an entry that the request has written."""
@@ -223,6 +240,44 @@ class PathReader:
     def forget(self) -> None:
         """Drop what was loaded, because time passes."""
         self._table.forget()
+
+    async def _read_shared(
+        self,
+        user: str,
+        owner: str,
+        shared: str,
+        names: Sequence[str],
+        needs: Needs,
+        *,
+        folder_id: str,
+    ) -> None:
+        """Load a path below another owner's entry `shared`, and what the user's right to it depends on."""
+        grant = self._grants.columns_of_right(FILES, shared, user)
+        await both(
+            self._read_owner(owner, needs),
+            self._read(owner, folder_id, names, needs, (shared, *grant)),
+        )
+
+    async def _read_owner(self, owner: str, needs: Needs) -> None:
+        """Load the account or group of an owner, and for an upload what its other features use."""
+        table, hint = self._table, self._hints.owner(owner)
+        table.keep(user_row(owner))
+        table.keep(GROUPS)
+        reads: list[Coroutine[Any, Any, object]] = [find_account(table, owner)]
+        if hint.is_group:
+            reads.append(find_group(table, owner))
+        if hint.has_quota and needs == UPLOAD:
+            rows = set(self._quotas.counted_rows(owner)) - {files_row(owner)}
+            reads += (table.load(row, [USED], {}) for row in sorted(rows))
+        account, *_ = await gather(reads)
+        has_quota = await self._quotas.quota(owner) > 0
+        self._hints.set_owner(owner, OwnerHint(account is None, has_quota))
+
+    async def _read_chunk(self, row: bytes) -> None:
+        self._table.keep(row)
+        # If the guess is right, the download reads it again and reports the damage.
+        with suppress(StorageFailed):
+            await self._table.get(row, BLOB_COLUMN)
 
     async def _read(
         self,
@@ -243,7 +298,7 @@ class PathReader:
         if share is not None:
             shared, columns, prefixes = share[0], [*columns, share[1]], (share[2],)
         generation = self._table.generation
-        for _ in range(_MAX_REQUESTS):
+        for attempt in range(_MAX_REQUESTS):
             known = self._table.known(row)
             plan = _Plan(owner, known, self._hints, needs, [*columns], [*prefixes])
             needs_nodes = needs.is_change or bool(shared)
@@ -254,7 +309,10 @@ class PathReader:
                 # Listings tell the owner of the shared entry, which they look up with its size.
                 plan.add_size(*place)
                 plan.descend(place[0], [place[1], *names], needs_nodes=needs_nodes)
-            if not await self._table.load(row, plan.columns, plan.limits):
+            load = self._table.load(row, plan.columns, plan.limits)
+            if plan.chunk_row and not attempt:
+                await both(load, self._read_chunk(plan.chunk_row))
+            elif not await load:
                 break
         if plan.last is not None:
             # A tree asks for the same by the id of the folder.

@@ -33,7 +33,7 @@ class Trees:
         self.shared_entries = SharedEntries()
         self.shared_etags = SharedEtags(self.table, self.environment.reactor)
         self._hints = PathHints()
-        self._saves = CombinedSaves(self.table)
+        self._saves = CombinedSaves(self.table, self.environment.reactor)
         self.paths: PathReader | None = None
         # Set by `for_request`: the same trees without reading ahead.
         self.direct: Trees | None = None
@@ -50,7 +50,7 @@ class Trees:
         view.direct = self.direct or self
         view.table, view.blobs = table, self.blobs.through(table)
         view._common = self._common.through(table)
-        view.paths = PathReader(table, self._hints, view._common.grants)
+        view.paths = PathReader(table, self._hints, view._common.grants, view._common.quotas)
         return view
 
     @property

@@ -228,7 +228,6 @@ class UploadTree(WritableTree):
         await self._uploads.delete_expired()
         return await self._uploads.next_expiry()
 
-    @retry_on_conflict
     async def store_file(
         self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
     ) -> Entry:
@@ -236,6 +235,15 @@ class UploadTree(WritableTree):
 
         Raises NameTaken, Changed, NoSuchEntry, UploadExpired, QuotaExceeded.
         """
+        async with self._saves.turn(self.row, file.folder_id, file.name) as has_waited:
+            if has_waited and self._paths is not None:
+                self._paths.forget()
+            return await self._store_unless_stored(file, upload_id, content, uploaded)
+
+    @retry_on_conflict
+    async def _store_unless_stored(
+        self, file: NewFile, upload_id: str, content: BlobRef, uploaded: BlobWriter | InlineBlob
+    ) -> Entry:
         paths = self._paths
         try:
             if paths is not None:

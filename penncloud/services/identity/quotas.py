@@ -109,13 +109,22 @@ class Quotas:
         view._table, view._counted = table, self._counted
         return view
 
+    async def quota(self, owner: str) -> int:
+        """Return the bytes that an owner may store; 0 is no limit."""
+        found = await find_account(self._table, owner) or await find_group(self._table, owner)
+        return self._default_bytes if found is None or found.quota is None else found.quota
+
+    def counted_rows(self, owner: str) -> list[bytes]:
+        """Return the rows whose counters `usage` reads."""
+        return [kind.row(owner) for each in self._counted for kind in each.rows if kind.is_counted]
+
     async def usage(self, owner: str) -> Usage:
-        parts, quota = await both(self._parts(owner), self._quota(owner))
+        parts, quota = await both(self._parts(owner), self.quota(owner))
         return self._usage(parts, quota)
 
     async def room(self, owner: str) -> Usage:
         """Return the usage, to decide what fits. Without a quota its parts are not read, and are 0."""
-        quota = await self._quota(owner)
+        quota = await self.quota(owner)
         parts = await self._parts(owner) if quota else {each.name: 0 for each in self._counted}
         return self._usage(parts, quota)
 
@@ -155,10 +164,6 @@ class Quotas:
     async def _parts(self, owner: str) -> dict[str, int]:
         sizes = await gather(each.through(self._table).usage(owner) for each in self._counted)
         return {each.name: size for each, size in zip(self._counted, sizes, strict=True)}
-
-    async def _quota(self, owner: str) -> int:
-        found = await find_account(self._table, owner) or await find_group(self._table, owner)
-        return self._default_bytes if found is None or found.quota is None else found.quota
 
     def _usage(self, parts: Mapping[str, int], quota: int) -> Usage:
         labels = {each.name: each.usage_label or each.name for each in self._counted}

@@ -1,5 +1,8 @@
 """How often requests use the store, and changes by others between their reads and their write."""
 
+from twisted.internet import reactor
+from twisted.internet.defer import Deferred
+
 from penncloud.services.files import path_hints
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import Item
@@ -76,6 +79,8 @@ class RequestCountTests(CountingCase):
     async def test_put_with_a_blob(self):
         await self.check_count((2, 3), 201, "PUT", "/f", bytes(SMALL_BYTES))
         await self.check_count((3, 0), 200, "GET", "/f")
+        await self.check_count((2, 0), 200, "HEAD", "/f")
+        await self.check_count((2, 0), 304, "GET", "/f", if_none_match="*")
 
     async def test_large_put_reads_again_when_the_content_has_arrived(self):
         await self.check_count((4, 3), 201, "PUT", "/f", bytes(SMALL_BYTES + 1))
@@ -152,6 +157,71 @@ class RequestCountTests(CountingCase):
         await self.check_count((4, 1), 204, "DELETE", "/f")
 
 
+class RoundTripTests(DavCase):
+    """Reads that are under way at the same time are one round trip. The login is the first."""
+
+    async def setUp(self):
+        await super().setUp()
+        self.cloud = self.frontend.context.cloud
+        await self.cloud.accounts.set_quota("ann", 1_000_000)
+        await self.check(201, "MKCOL", "/dav/a")
+        await self.check(201, "MKCOL", "/dav/a/b")
+        self.waiting, self.trips = [], 0
+        for name in ("get", "_read_cells", "scan"):
+            self.patch(UnreliableTable, name, self.delayed(getattr(UnreliableTable, name)))
+
+    def delayed(self, method):
+        async def call(*arguments, **options):
+            if not self.waiting:
+                reactor.callLater(0, self.answer)
+            self.waiting.append(answered := Deferred())
+            await answered
+            return await method(*arguments, **options)
+
+        return call
+
+    def answer(self):
+        waiting, self.waiting = self.waiting, []
+        self.trips += 1
+        for each in waiting:
+            each.callback(None)
+
+    async def check_two_trips(self):
+        await self.check(201, "PUT", "/dav/a/b/first", b"1")
+        for content in _CONTENTS:
+            url = f"/dav/a/b/{len(content)}"
+            for status, method, body in (
+                (201, "PUT", content),
+                (204, "PUT", content),
+                (200, "GET", None),
+                (207, "PROPFIND", None),
+            ):
+                self.trips = 0
+                answer = await self.check(status, method, url, body)
+                self.assertEqual(self.trips, 2, (method, url))
+                if method == "GET":
+                    self.assertEqual(answer.body, content)
+
+    async def share(self):
+        await self.cloud.accounts.create("bob", "correct horse")
+        top = await self.cloud.files.home("ann").lookup(["a"])
+        await self.cloud.files.shares("ann").share(top, "bob", can_edit=True)
+        self.log_in("bob", await self.cloud.authenticator.app_passwords.create("bob", "sync"))
+
+    async def test_own_folder_with_a_quota(self):
+        await self.check_two_trips()
+
+    async def test_shared_folder_with_a_quota(self):
+        await self.share()
+        await self.check_two_trips()
+
+    async def test_what_was_read_on_a_guess_gives_no_right(self):
+        await self.share()
+        await self.check(201, "PUT", "/dav/a/b/f", _CONTENTS[1])
+        await self.cloud.accounts.set_enabled("ann", False)
+        await self.check(404, "GET", "/dav/a/b/f")
+
+
 class WrongHintTests(DavCase):
     """Another frontend changes what this one has seen."""
 
@@ -179,8 +249,9 @@ class WrongHintTests(DavCase):
 
     async def test_replaced_content(self):
         folder = await self.other.lookup(["a"])
-        await self.other.create_file(folder.id, "a", b"new", overwrite=True)
-        self.assertEqual((await self.check(200, "GET", "/dav/a/a")).body, b"new")
+        for content in (*_CONTENTS, b"x" * 10_000):
+            await self.other.create_file(folder.id, "a", content, overwrite=True)
+            self.assertEqual((await self.check(200, "GET", "/dav/a/a")).body, content)
 
 
 class OvertakenPutTests(DavCase):

@@ -27,7 +27,7 @@ from penncloud.services.files.entries import (
 )
 from penncloud.services.files.favourites import FAVOURITES, Favourites
 from penncloud.services.files.file_tree import Item
-from penncloud.services.files.paths import CHANGE, DOWNLOAD, UPLOAD, Needs
+from penncloud.services.files.paths import CHANGE, DOWNLOAD, PLAIN_DOWNLOAD, UPLOAD, Needs
 from penncloud.services.identity.quotas import Usage
 from penncloud.store.table import PAGE_CELLS
 from penncloud.web.core.errors import sentence
@@ -51,6 +51,7 @@ from penncloud.web.dav.files.times import CREATED, MODIFIED, Times, parse_time
 from penncloud.web.files import aborted_on_error, send_content
 
 _NEEDS: Final = {b"GET": DOWNLOAD, b"HEAD": DOWNLOAD, b"PUT": UPLOAD, b"PROPFIND": Needs()}
+_REVALIDATIONS: Final = ("if-none-match", "if-modified-since")
 _BOOLEANS: Final = {"1": True, "true": True, "0": False, "false": False, "": False}
 
 
@@ -73,6 +74,8 @@ class DavFiles(ResourceTree[File]):
         self.files = cloud.files.for_request(request.login.account)
         self.home = self.files.home(self.user)
         self._needs = _NEEDS.get(request.method, CHANGE)
+        if request.method == b"GET" and not any(map(request.getHeader, _REVALIDATIONS)):
+            self._needs = PLAIN_DOWNLOAD
         # Owner and space are read once for the user's own files, and once for each shared folder.
         self._owners: dict[Path, tuple[str, Usage | None]] = {}
 
