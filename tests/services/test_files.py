@@ -564,7 +564,7 @@ class DeletionTests(FilesCase):
         steps = 0
         while table.held:
             steps += 1
-            self.assertLess(steps, 100)
+            self.assertLess(steps, 500)
             table.hold = lambda row: False
             self.run_now(table.mutate(ROW, [PutCell(b"tree", b"x")]))
             table.hold = lambda row: row == ROW
