@@ -140,6 +140,15 @@ class Http(Role, frozen=True, kw_only=True):
     sign_up: Literal["open", "invitation", "closed"] = "open"
     admin_name: str = "admin"
     admin_password: str = ""
+    oidc_issuer: str = ""
+    oidc_client_id: str = ""
+    oidc_client_secret: str = ""
+    oidc_name: str = "your organisation"
+    oidc_scopes: list[str] = msgspec.field(default_factory=lambda: ["openid", "email", "profile"])
+    oidc_allow: list[str] = msgspec.field(default_factory=list)
+    oidc_groups: list[str] = msgspec.field(default_factory=list)
+    oidc_groups_claim: str = "groups"
+    oidc_access_days: Annotated[float, msgspec.Meta(ge=0, le=3650)] = 30
 
 
 class Smtp(Role, frozen=True, kw_only=True):
@@ -227,7 +236,7 @@ SECTIONS: Mapping[str, type[Section]] = {
 }
 
 # These are no command line options, because all users of a machine can read those.
-SECRET_KEYS = frozenset({"admin_password", "smart_host_password"})
+SECRET_KEYS = frozenset({"admin_password", "oidc_client_secret", "smart_host_password"})
 
 
 def read_file(path: str) -> dict[str, Any]:

@@ -25,6 +25,7 @@ from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.grants import Grants
 from penncloud.services.identity.groups import Groups
 from penncloud.services.identity.invitations import Invitations
+from penncloud.services.identity.oidc_links import OidcLinks
 from penncloud.services.identity.passkeys import Passkeys
 from penncloud.services.identity.quotas import Quotas
 from penncloud.services.identity.sessions import Sessions
@@ -81,6 +82,9 @@ class Common:
             migrations=self.migrations,
         )
         self.invitations = Invitations(table, environment)
+        self.oidc_links = OidcLinks(
+            table, environment, self.accounts, self.groups, self.migrations, self.audit
+        )
         self.quotas = Quotas(table, self.features, cluster.quota_bytes)
         self.job_admin = JobAdministration(self.jobs, self.migrations, self.audit)
         self.user_admin = UserAdministration(

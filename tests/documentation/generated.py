@@ -148,7 +148,7 @@ def _key_table(keys):
 def configuration():
     sections = _example_keys()
     introduction = (ROOT / _EXAMPLE).read_text().partition("\n\n")[0].splitlines()[1:]
-    secrets = " and ".join(f"`{key}`" for key in sorted(SECRET_KEYS))
+    secrets = ", ".join(f"`{key}`" for key in sorted(SECRET_KEYS))
     yield from _head("Configuration", f"[{_EXAMPLE}](../../{_EXAMPLE})")
     yield from (line[2:] for line in introduction)
     yield ""

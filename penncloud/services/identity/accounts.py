@@ -56,6 +56,8 @@ PENDING_LOGINS: Final = b"pending-logins"
 RESET_LINK_S: Final = 24 * 3600.0
 _RESET: Final = b"reset"
 ACCOUNT: Final = b"account"
+# Instead of a hash. Not empty, for which version 0.3 would compare with the hash of a known text.
+_NO_PASSWORD: Final = "!"
 # Every name is also the local part of a mail address, a dot-atom (RFC 5322, section 3.2.3).
 _NAME: Final = re.compile(r"(?!.*\.\.)[a-z](?:[a-z0-9._-]{0,30}[a-z0-9_-])?")
 # Sessions, app passwords and API tokens each, deleted in one mutation, which may have 256 sub-operations.
@@ -97,6 +99,16 @@ class _Leaving(msgspec.Struct, frozen=True):
     was_disabled: bool
 
 
+class ProviderLink(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Who the user is at an OpenID Connect provider, see `oidc_links`. Times are Unix seconds, or 0."""
+
+    issuer: str
+    subject: str
+    label: str = ""  # mail address or name there, only to be shown
+    passed: float = 0.0  # the latest login there
+    ends: float = 0.0  # see `Account.access_ends`
+
+
 class Account(msgspec.Struct, frozen=True, omit_defaults=True):
     """An account. `name` and `version` are not stored, they follow from its cell."""
 
@@ -110,6 +122,7 @@ class Account(msgspec.Struct, frozen=True, omit_defaults=True):
     quota: int | None = None  # in bytes, see `quotas`; None: the default
     two_factor: bool = False  # the password alone is not enough to log in
     leaving: _Leaving | None = None  # see `Accounts.lock`
+    link: ProviderLink | None = None
     name: str = ""
     version: int = 0
 
@@ -126,6 +139,22 @@ class Account(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def is_admin(self) -> bool:
         return self.administrator or self.name == ADMIN
+
+    @property
+    def has_password(self) -> bool:
+        return self.password_hash != _NO_PASSWORD
+
+    @property
+    def access_ends(self) -> float:
+        """The Unix time from which only a login at the provider gives access again, or 0.
+
+        Administrators with a password do not depend on the provider, so that they can repair it.
+        """
+        is_local = self.is_admin and self.has_password
+        return 0.0 if self.link is None or is_local else self.link.ends
+
+    def has_lapsed(self, now: float) -> bool:
+        return 0 < self.access_ends <= now
 
     @property
     def if_unchanged(self) -> IfVersion:
@@ -230,6 +259,14 @@ class Accounts:
             administrator=administrator,
             creator=_hash_token(creator_token) if creator_token else "",
         )
+        return await self._add(name, account)
+
+    async def create_without_password(self, name: str, link: ProviderLink | None = None) -> Account:
+        """Create and return an account that no password opens. Raises BadName, NameTaken."""
+        await self.check_name(name)
+        return await self._add(name, Account(_NO_PASSWORD, self._environment.now(), link=link))
+
+    async def _add(self, name: str, account: Account) -> Account:
         await self._table.put(USERS, name.encode(), b"")
         try:
             version = await self._table.put_if_version(
@@ -248,6 +285,12 @@ class Accounts:
         default_password: bool = False,
     ) -> None:
         """Raise the errors of `create` before anything is stored."""
+        await self.check_name(name, reserved_names=reserved_names)
+        if not default_password:
+            check_password(name, password)
+
+    async def check_name(self, name: str, *, reserved_names: bool = False) -> None:
+        """Raise BadName or NameTaken unless a new account can have this name."""
         check_not_foreign(name)
         if not is_valid_name(name):
             raise BadName(
@@ -256,8 +299,6 @@ class Accounts:
             )
         if name in RESERVED and not reserved_names:
             raise NameTaken(f"The username {name} is taken.")
-        if not default_password:
-            check_password(name, password)
         if await self.exists(name):
             raise NameTaken(f"The username {name} is taken.")
         # The user would get the mail for this address.
@@ -289,9 +330,8 @@ class Accounts:
         use `Authenticator` for passwords that come from the network.
         """
         account = await self.get(name)
-        matches = await self.passwords.verify(
-            account.password_hash if account else None, password, client=client, account=name
-        )
+        stored = account.password_hash if account and account.has_password else None
+        matches = await self.passwords.verify(stored, password, client=client, account=name)
         return account if account and matches and not account.disabled else None
 
     async def change_password(self, account: Account, new: str, *, client: str = "") -> Account:
@@ -370,6 +410,14 @@ class Accounts:
     async def set_quota(self, name: str, quota: int | None) -> Account:
         """Set how many bytes a user may store (0: no limit, None: the default). Raises NoSuchAccount."""
         return await self._change(name, None, end_sessions=False, quota=quota)
+
+    async def set_link(self, name: str, link: ProviderLink | None) -> Account:
+        """Set or remove the link to a provider, and end all sessions. Raises NoSuchAccount."""
+        return await self._change(name, None, end_sessions=True, link=link)
+
+    async def renew_link(self, account: Account, link: ProviderLink) -> Account:
+        """Store the times of a login at the provider. Raises AccountChanged."""
+        return await self._change(account.name, account.version, end_sessions=False, link=link)
 
     async def last_login(self, name: str) -> float:
         """Return the time of the latest login in Unix seconds, or 0."""
@@ -464,7 +512,7 @@ class Accounts:
         *,
         end_sessions: bool,
         reset_token: str = "",
-        **changes: str | bool | int | None,
+        **changes: str | bool | int | ProviderLink | None,
     ) -> Account:
         """Change fields of an account, and execute `more` operations in the same mutation.
 

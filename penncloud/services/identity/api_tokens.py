@@ -233,7 +233,9 @@ class ApiTokens:
         if account is None or account.disabled or cell is None:
             return None
         record, now = _record(cell), self._environment.now()
-        has_expired = record.expires is not None and record.expires <= now
+        has_expired = account.has_lapsed(now) or (
+            record.expires is not None and record.expires <= now
+        )
         if has_expired or record.is_revoked or not hmac.compare_digest(record.hash, digest):
             return None
         if record.used is None or now - record.used >= _USE_INTERVAL_S:

@@ -76,6 +76,7 @@ class Authenticator:
 
     def __init__(self, table: Table, environment: Environment, accounts: Accounts) -> None:
         self._clock = environment.reactor
+        self._now = environment.now
         self._entropy = environment.entropy
         self._accounts = accounts
         self._throttle = Throttle(table, environment.now)
@@ -181,6 +182,8 @@ class Authenticator:
         account, is_app_password = await self.app_passwords.verify(name, password, address)
         if account is None:
             return await self.log_in(name, password, address)
+        if account.has_lapsed(self._now()):
+            return None
         if is_app_password:
             return account
         if account.two_factor:

@@ -28,6 +28,7 @@ from penncloud.services.identity.groups import (
     find_group,
 )
 from penncloud.services.identity.invitations import Invitations
+from penncloud.services.identity.oidc_links import LINK_ROWS, forget_link, public_link
 from penncloud.store.table import Table
 
 
@@ -41,7 +42,7 @@ class IdentityFeature(Feature):
             "user/{owner}",
             "An account, with everything that it needs to log in.",
             {
-                "account": "JSON: password hash, rights, quota and recovery address",
+                "account": "JSON: password hash, rights, quota, recovery address, link to a provider",
                 "logins": "time of the latest login",
                 "reset": "JSON: a link for choosing a new password",
                 "session/HASH": "JSON: a session in a browser, by the SHA-256 of its token",
@@ -56,6 +57,7 @@ class IdentityFeature(Feature):
         RowKind("groups", "All groups.", {"NAME": "JSON: members, description and quota"}),
         MEMBERSHIP_ROWS,
         GRANT_ROWS,
+        LINK_ROWS,
         RowKind(
             "invitations",
             "Links with which one person each can sign up.",
@@ -97,6 +99,7 @@ class IdentityFeature(Feature):
         await self._groups.set_groups(owner, ())
         await self._invitations.delete_of(owner)
         await delete_app_logins(self._table, owner)
+        await forget_link(self._table, owner)
         await self._authenticator.forget_failures(owner)
         is_group = await find_group(self._table, owner) is not None
         if is_group:
@@ -119,6 +122,7 @@ class IdentityFeature(Feature):
             "quota_bytes": account.quota,
             "recovery_address": account.recovery_address,
             "two_factor": account.two_factor,
+            "oidc_link": public_link(account),
             "groups": await self._groups.of(name),
             "app_passwords": [
                 {"label": each.label, "created": utc_time(each.created)}

@@ -16,6 +16,7 @@ failure is accepted wrongly, for at most `_CACHE_S`.
 from __future__ import annotations
 
 import hashlib
+import math
 import re
 from collections import OrderedDict
 from collections.abc import Sequence
@@ -67,6 +68,7 @@ class _Record(msgspec.Struct, frozen=True):
     administrator: bool = False
     device: str = ""  # for example "Firefox on Linux"
     address: str = ""  # of the client at the login
+    is_fixed: bool = False  # It is not renewed, so that the user has to pass the provider again.
 
 
 @define
@@ -135,17 +137,20 @@ class Sessions:
 
         `device` and `address` describe the client to the user.
 
-        Return None if the account has been changed since.
+        Return None if the account has been changed since, or its access has ended.
         """
         now = self._environment.now()
+        if account.has_lapsed(now):
+            return None
         token = base64url.encode(self._environment.entropy(_TOKEN_BYTES))
         record = _Record(
             now,
-            now + self.lifetime_s,
+            min(now + self.lifetime_s, account.access_ends or math.inf),
             account.default_password,
             account.is_admin,
             device,
             address,
+            is_fixed=bool(account.access_ends),
         )
         operations: list[SubOperation] = [
             account.if_unchanged,
@@ -184,7 +189,7 @@ class Sessions:
         if record.expires <= now:
             return None
         self._add_to_cache(cookie, record)
-        if record.expires - now > self.lifetime_s - self._renew_after_s:
+        if record.is_fixed or record.expires - now > self.lifetime_s - self._renew_after_s:
             return _session(name, token, record)
         return await self._renew(name, token, record, cell.version)
 
@@ -203,7 +208,7 @@ class Sessions:
             record = msgspec.json.decode(cell.value, type=_Record)
             if record.expires > self._environment.now():
                 id_ = cell.col.removeprefix(SESSION_PREFIX).decode()
-                used = record.expires - self.lifetime_s
+                used = record.created if record.is_fixed else record.expires - self.lifetime_s
                 found.append(
                     ActiveSession(id_, record.device, record.address, record.created, used)
                 )
