@@ -83,7 +83,8 @@ class ListTests(CommandCase):
             (ada["name"], ada["enabled"], ada["quota_bytes"]), ("ada", True, 2 * 10**9)
         )
         group = {"name": "board", "description": "", "members": []}
-        self.assertEqual(self.listed("group list"), {"groups": [group]})
+        [listed] = self.listed("group list")["groups"]
+        self.assertEqual({key: listed[key] for key in group}, group)
         alias = {"address": "info", "targets": ["ada"]}
         self.assertEqual(self.listed("alias list"), {"aliases": [alias]})
         self.run_command("user", "delete", "ada", "--yes")
@@ -139,3 +140,22 @@ class AuditLogTests(CommandCase):
                 "delete group: board",
             ],
         )
+
+
+class GroupSettingsTests(CommandCase):
+    def test_set_changes_only_what_is_named(self):
+        self.patch(sys, "stdin", io.StringIO("correct horse\n"))
+        for command in (
+            "user add ada",
+            "group create lab",
+            "group add lab ada",
+            "group set Lab --folder --mailbox --managers Ada --readers ada --quota 1,5",
+            "group set lab --no-mailbox --members-only --readers --description Lab",
+        ):
+            self.run_command(*command.split())
+        self.assertEqual(
+            self.run_command("group", "show", "lab"),
+            "description: Lab\nmembers: ada\nreaders: -\nmanagers: ada\noutside: -\nfolder: yes\n"
+            "mailbox: no\nmembers-only: yes\nquota: 1.5 GB\nused: 0 B\n",
+        )
+        self.assertRaises(ConfigurationError, self.run_command, "group", "set", "lab")

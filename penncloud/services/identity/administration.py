@@ -26,7 +26,7 @@ from penncloud.services.identity.accounts import (
     is_valid_name,
 )
 from penncloud.services.identity.authentication import Authenticator
-from penncloud.services.identity.groups import Group, Groups
+from penncloud.services.identity.groups import BadGroup, Group, GroupChanges, Groups
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.quotas import Quotas, Usage
 
@@ -67,16 +67,39 @@ class User(msgspec.Struct, frozen=True):
 
 
 class UserGroup(msgspec.Struct, frozen=True):
-    """A group of users, which is also a mail address."""
+    """A group of users, which is also a mail address.
+
+    `readers` cannot change what the group owns, and `managers` add and remove members; both are members.
+    `outside` are addresses that only get its mail. With `members_only`, it accepts mail only from members.
+    `quota_bytes` is null for the default of the cloud, and 0 for no limit.
+    """
 
     name: str
     description: str
     members: tuple[str, ...]
+    readers: tuple[str, ...]
+    managers: tuple[str, ...]
+    outside: tuple[str, ...]
+    folder: bool
+    mailbox: bool
+    members_only: bool
+    quota_bytes: int | None
 
 
 def public_group(group: Group) -> UserGroup:
     """Return the form for scripts, in the API and in `--json`."""
-    return UserGroup(group.name, group.description, group.members)
+    return UserGroup(
+        name=group.name,
+        description=group.description,
+        members=group.members,
+        readers=group.readers,
+        managers=group.managers,
+        outside=group.outside,
+        folder=group.has_folder,
+        mailbox=group.has_mailbox,
+        members_only=group.members_only,
+        quota_bytes=group.quota,
+    )
 
 
 @frozen
@@ -205,6 +228,18 @@ class UserAdministration:
     ) -> Group:
         group = await self._groups.create(name, description, members)
         await self._audit.record(actor, "create group", name)
+        return group
+
+    async def update_group(self, actor: str, name: str, changes: GroupChanges) -> Group:
+        """Change some settings of a group. `outside` has results of `user_name`, so no local address."""
+        for each in changes.get("outside", ()):
+            if "@" not in each:
+                raise BadGroup(f"“{each[:100]}” is not a mail address outside this cloud.")
+        old = await self._groups.get(name)
+        group = await self._groups.update(name, **changes)
+        before, after = (msgspec.structs.asdict(public_group(each)) for each in (old, group))
+        if changed := [key for key in after if before[key] != after[key]]:
+            await self._audit.record(actor, f"change {', '.join(changed)} of group", name)
         return group
 
     async def set_members(self, actor: str, name: str, users: Collection[str]) -> Group:

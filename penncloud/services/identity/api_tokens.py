@@ -48,6 +48,7 @@ from penncloud.store.table import (
 )
 
 ACCOUNT_SCOPE: Final = "account"
+GROUPS_SCOPE: Final = "groups"
 TOKENS_SCOPE: Final = "tokens"
 ADMIN_SCOPE: Final = "admin"
 MAX_TOKENS: Final = 100
@@ -126,7 +127,7 @@ class ApiTokens:
         self._environment = environment
         self._audit = audit
         # The rights of a program that sends a password, which proves no second factor.
-        self.password_scopes = (ACCOUNT_SCOPE, *features)
+        self.password_scopes = (ACCOUNT_SCOPE, *features, GROUPS_SCOPE)
         self.scopes = (*self.password_scopes, TOKENS_SCOPE, ADMIN_SCOPE)
 
     async def create(

@@ -17,6 +17,7 @@ _REACHES: Final = {
     "account": "See your quota and used space",
     "files": "Manage your shares and links",
     "mail": "Send mail",
+    "groups": "See your groups, and change the members of those that you manage",
     "tokens": "Create and revoke your tokens",
     "admin": "Everything that an administrator can do",
 }

@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import cache
 from typing import Any
 
-from penncloud.web.api import _addresses, _operations, _tokens, _users
+from penncloud.web.api import _addresses, _groups, _operations, _tokens, _users
 from penncloud.web.api._description import describe
 from penncloud.web.core.api import ROOT, error_body
 from penncloud.web.core.application import Application, json_response
@@ -18,7 +18,8 @@ from penncloud.web.core.request import WebRequest
 
 def mount(app: Application, context: WebContext) -> None:
     app.set_error_body(ROOT, error_body)
-    for api in (_users.own_api, _tokens.api, _users.api, _addresses.api, _operations.api):
+    own = (_users.own_api, _groups.own_api, _tokens.api)
+    for api in (*own, _users.api, _groups.api, _addresses.api, _operations.api):
         api.mount(app, context)
 
     @cache

@@ -150,13 +150,12 @@ class UserTests(ApiCase):
 class AddressTests(ApiCase):
     async def test_groups(self):
         body = {"name": "sales", "description": "Sales", "members": ["Ada@penncloud"]}
-        self.assertEqual(
-            await self.admin.call("POST", "/groups", body), body | {"members": ["ada"]}
-        )
+        group = await self.admin.call("POST", "/groups", body)
+        self.assertEqual([group[key] for key in body], ["sales", "Sales", ["ada"]])
         await self.admin.call("PUT", "/groups/sales/members/grace")
         await self.admin.call("DELETE", "/groups/sales/members/ada")
         groups = (await self.admin.call("GET", "/groups"))["groups"]
-        self.assertEqual(groups, [body | {"members": ["grace"]}])
+        self.assertEqual(groups, [group | {"members": ["grace"]}])
         refusal = await self.admin.refusal("PUT", "/groups/sales/members", {"members": ["bob"]})
         self.assertEqual(refusal, (404, "no_such_user"))
         await self.admin.call("PUT", "/groups/sales/members", {"members": ["ada"]})

@@ -1,0 +1,51 @@
+"""Groups as their members see them. Managers add and remove members without being administrators."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.identity.accounts import is_valid_name
+from penncloud.services.identity.administration import UserAdministration
+from penncloud.services.identity.groups import Group, Groups, NoSuchGroup
+
+
+class NotAllowed(PennCloudError):
+    """A member of a group lacks the right to this change."""
+
+
+@frozen
+class OwnGroups:
+    """The groups of one user. Methods raise Unavailable, and NoSuchGroup unless the user is a member."""
+
+    _groups: Groups
+    _admin: UserAdministration
+    _user: str
+
+    async def all(self) -> list[Group]:
+        return await self._groups.find_all(await self._groups.of(self._user))
+
+    async def get(self, name: str) -> Group:
+        for group in await self._groups.find_all([name] if is_valid_name(name) else []):
+            if self._user in group.members:
+                return group
+        raise NoSuchGroup(f"You are not in a group {name}.")
+
+    async def add_members(self, name: str, users: Sequence[str]) -> Group:
+        """Raises NotAllowed, NoSuchAccount."""
+        await self._managed(name)
+        return await self._admin.add_members(self._user, name, users)
+
+    async def remove_member(self, name: str, user: str) -> Group:
+        """Raises NotAllowed, BadName."""
+        if user in (await self._managed(name)).managers:
+            raise NotAllowed("Only an administrator can remove a manager.")
+        return await self._admin.remove_members(self._user, name, [user])
+
+    async def _managed(self, name: str) -> Group:
+        group = await self.get(name)
+        if self._user not in group.managers:
+            raise NotAllowed(f"Only the managers of {name} can change its members.")
+        return group

@@ -1,0 +1,170 @@
+"""Endpoints for groups: all of them for administrators, and the caller's own."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Final
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from penncloud.services.base.addresses import BadAddress
+from penncloud.services.base.migrations import UpgradePending
+from penncloud.services.identity.administration import UserGroup, public_group
+from penncloud.services.identity.api_tokens import ADMIN_SCOPE, GROUPS_SCOPE
+from penncloud.services.identity.groups import BadGroup, Group, NoSuchGroup
+from penncloud.services.identity.own_groups import NotAllowed, OwnGroups
+from penncloud.services.leaving.deletions import NotConfirmed
+from penncloud.web.api._users import BAD_NAME, DELETION_REFUSED, NAME_TAKEN, NO_SUCH_USER, NewName
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+
+own_api = Endpoints(GROUPS_SCOPE)
+api = Endpoints(ADMIN_SCOPE)
+
+MAX_NAMES: Final = 10_000
+UPGRADE_PENDING: Final = Refusal(409, "upgrade_pending", UpgradePending)
+_NO_SUCH_GROUP: Final = Refusal(404, "no_such_group", NoSuchGroup)
+_NOT_ALLOWED: Final = Refusal(403, "not_allowed", NotAllowed)
+# The fields of `GroupChange` that have another name in `GroupChanges`.
+_FIELDS: Final = {"folder": "has_folder", "mailbox": "has_mailbox", "quota_bytes": "quota"}
+_Names = Annotated[list[Name], Meta(max_length=MAX_NAMES)]
+_Description = Annotated[str, Meta(max_length=1000)]
+
+
+class NewGroup(Body, frozen=True):
+    name: NewName
+    description: _Description = ""
+    members: _Names = []
+
+
+class GroupChange(Body, frozen=True):
+    """Missing fields stay as they are, and a list replaces the present one. See `UserGroup`."""
+
+    description: _Description | UnsetType = UNSET
+    readers: _Names | UnsetType = UNSET
+    managers: _Names | UnsetType = UNSET
+    outside: _Names | UnsetType = UNSET
+    folder: bool | UnsetType = UNSET
+    mailbox: bool | UnsetType = UNSET
+    members_only: bool | UnsetType = UNSET
+    quota_bytes: Annotated[int, Meta(ge=0, le=10**18)] | UnsetType | None = UNSET
+
+
+class Members(Body, frozen=True):
+    members: _Names
+
+
+class OwnGroup(msgspec.Struct):
+    """A group as its members see it."""
+
+    name: str
+    description: str
+    members: tuple[str, ...]
+    readers: tuple[str, ...]
+    managers: tuple[str, ...]
+
+
+@own_api.route("GET", "/account/groups")
+async def list_own_groups(call: Call, paging: Paging) -> Page[OwnGroup]:
+    """List your groups in the order of their names."""
+    return paging.cut(map(_for_members, await _own(call).all()), lambda each: each.name)
+
+
+@own_api.route(
+    "PUT", "/account/groups/{name}/members/{user}", _NO_SUCH_GROUP, _NOT_ALLOWED, NO_SUCH_USER
+)
+async def add_member_as_manager(call: Call, name: Name, user: Name) -> OwnGroup:
+    """Add a user to a group that you manage."""
+    return _for_members(await _own(call).add_members(call.name(name), [call.name(user)]))
+
+
+@own_api.route(
+    "DELETE", "/account/groups/{name}/members/{user}", _NO_SUCH_GROUP, _NOT_ALLOWED, BAD_NAME
+)
+async def remove_member_as_manager(call: Call, name: Name, user: Name) -> None:
+    """Remove a user who is no manager from a group that you manage."""
+    await _own(call).remove_member(call.name(name), call.name(user))
+
+
+@api.route("GET", "/groups")
+async def list_groups(call: Call, paging: Paging) -> Page[UserGroup]:
+    """List the groups in the order of their names."""
+    groups = await call.cloud.groups.following(paging.after, paging.limit + 1)
+    return paging.page(list(map(public_group, groups)), lambda each: each.name)
+
+
+@api.route("POST", "/groups", BAD_NAME, NAME_TAKEN, NO_SUCH_USER, status=201)
+async def create_group(call: Call, body: NewGroup) -> UserGroup:
+    """Create a group."""
+    name, members = call.name(body.name), unique_names(call, body.members)
+    group = await call.cloud.user_admin.create_group(call.user, name, body.description, members)
+    return public_group(group)
+
+
+@api.route("GET", "/groups/{name}", _NO_SUCH_GROUP)
+async def get_group(call: Call, name: Name) -> UserGroup:
+    """Return a group."""
+    return public_group(await call.cloud.groups.get(call.name(name)))
+
+
+@api.route(
+    "PATCH",
+    "/groups/{name}",
+    _NO_SUCH_GROUP,
+    Refusal(409, "bad_group", (BadGroup, BadAddress)),
+    UPGRADE_PENDING,
+)
+async def change_group(call: Call, name: Name, body: GroupChange) -> UserGroup:
+    """Give a group a team folder or a shared mailbox, or change its roles and other settings."""
+    given: Any = {
+        _FIELDS.get(key, key): unique_names(call, value) if isinstance(value, list) else value
+        for key, value in msgspec.structs.asdict(body).items()
+        if value is not UNSET
+    }
+    return public_group(await call.cloud.user_admin.update_group(call.user, call.name(name), given))
+
+
+@api.route(
+    "DELETE",
+    "/groups/{name}",
+    _NO_SUCH_GROUP,
+    Refusal(409, "group_has_data", NotConfirmed),
+    DELETION_REFUSED,
+)
+async def delete_group(call: Call, name: Name) -> None:
+    """Delete a group that has no data. Its members keep their accounts."""
+    await call.cloud.deletions.delete_group(call.name(name), actor=call.user)
+
+
+@api.route("PUT", "/groups/{name}/members", _NO_SUCH_GROUP, NO_SUCH_USER)
+async def set_members(call: Call, name: Name, body: Members) -> UserGroup:
+    """Replace the members of a group."""
+    members = unique_names(call, body.members)
+    return public_group(
+        await call.cloud.user_admin.set_members(call.user, call.name(name), members)
+    )
+
+
+@api.route("PUT", "/groups/{name}/members/{user}", _NO_SUCH_GROUP, NO_SUCH_USER)
+async def add_member(call: Call, name: Name, user: Name) -> UserGroup:
+    """Add a user to a group."""
+    admin = call.cloud.user_admin
+    return public_group(await admin.add_members(call.user, call.name(name), [call.name(user)]))
+
+
+@api.route("DELETE", "/groups/{name}/members/{user}", _NO_SUCH_GROUP, BAD_NAME)
+async def remove_member(call: Call, name: Name, user: Name) -> None:
+    """Remove a user from a group, if the user is a member."""
+    await call.cloud.user_admin.remove_members(call.user, call.name(name), [call.name(user)])
+
+
+def unique_names(call: Call, typed: list[str]) -> list[str]:
+    return list(dict.fromkeys(map(call.name, typed)))
+
+
+def _own(call: Call) -> OwnGroups:
+    return OwnGroups(call.cloud.groups, call.cloud.user_admin, call.user)
+
+
+def _for_members(group: Group) -> OwnGroup:
+    return OwnGroup(group.name, group.description, group.members, group.readers, group.managers)

@@ -1,0 +1,80 @@
+"""The settings of groups, and their managers."""
+
+from tests.web.api.case import PASSWORD, ApiCase, basic
+
+
+class GroupCase(ApiCase):
+    """The group `lab` has the manager ada and the member grace. linus is a stranger."""
+
+    async def create_accounts(self):
+        await super().create_accounts()
+        await self.cloud.accounts.create("linus", PASSWORD)
+        await self.cloud.groups.create("lab", members=["ada", "grace"])
+        await self.cloud.groups.update("lab", managers=["ada"])
+
+    async def group(self):
+        return await self.cloud.groups.get("lab")
+
+
+class SettingsTests(GroupCase):
+    async def test_only_the_given_settings_change(self):
+        change = {"folder": True, "readers": ["Grace@penncloud"], "quota_bytes": 5000}
+        await self.admin.call("PATCH", "/groups/lab", change)
+        self.assertEqual(
+            await self.audited(1), ["admin: change readers, folder, quota_bytes of group: lab"]
+        )
+        change = {"mailbox": True, "members_only": True, "outside": ["Kim <kim@example.org>"]}
+        self.assertEqual(
+            await self.admin.call("PATCH", "/groups/lab", change | {"quota_bytes": None}),
+            {
+                "name": "lab",
+                "description": "",
+                "members": ["ada", "grace"],
+                "readers": ["grace"],
+                "managers": ["ada"],
+                "outside": ["kim@example.org"],
+                "folder": True,
+                "mailbox": True,
+                "members_only": True,
+                "quota_bytes": None,
+            },
+        )
+
+    async def test_refusals_change_nothing(self):
+        before = await self.group()
+        for change in (
+            {"managers": ["linus"]},
+            {"outside": ["ada@penncloud"]},
+            {"outside": ["a@"]},
+        ):
+            refusal = await self.admin.refusal("PATCH", "/groups/lab", change | {"folder": True})
+            self.assertEqual(refusal, (409, "bad_group"))
+        refusal = await self.ada.refusal("PATCH", "/groups/lab", {"folder": True})
+        self.assertEqual(refusal, (403, "insufficient_scope"))
+        self.assertEqual(await self.group(), before)
+
+
+class ManagerTests(GroupCase):
+    path = "/account/groups/lab/members"
+
+    async def test_manager_adds_and_removes_members(self):
+        await self.ada.call("PUT", f"{self.path}/Linus")
+        await self.ada.call("DELETE", f"{self.path}/grace")
+        [group] = (await self.ada.call("GET", "/account/groups"))["groups"]
+        self.assertEqual((group["members"], group["managers"]), (["ada", "linus"], ["ada"]))
+        self.assertIn("ada: add linus to group: lab", await self.audited(2))
+        self.assertEqual(await self.ada.refusal("DELETE", f"{self.path}/ada"), (403, "not_allowed"))
+
+    async def test_others_cannot(self):
+        old_token = await self.with_token("ada", "account")
+        for method in ("PUT", "DELETE"):
+            for client, refusal in (
+                (self.client(basic("grace")), (403, "not_allowed")),
+                (self.client(basic("linus")), (404, "no_such_group")),
+                (old_token, (403, "insufficient_scope")),
+            ):
+                self.assertEqual(await client.refusal(method, f"{self.path}/linus"), refusal)
+        await self.cloud.groups.remove("lab", "ada")
+        self.assertEqual(await self.ada.refusal("PUT", f"{self.path}/ada"), (404, "no_such_group"))
+        self.assertEqual((await self.ada.call("GET", "/account/groups"))["groups"], [])
+        self.assertEqual((await self.group()).members, ("grace",))
