@@ -72,13 +72,14 @@ class StatusNotifier:
         raw = _compose(
             message, item, recipients, action, original=original, hostname=self._hostname
         )
-        references = [mailbox_reference("inbox", item.user)]
+        author = item.group or item.user
+        references = [mailbox_reference("inbox", author)]
         await writer.write(raw)
         await writer.finish(references)
         summary = await self._environment.run_in_thread(summarize, raw, len(raw))
         try:
             await self._local_delivery.deliver(
-                [item.user], NewEntry(token, message_id, summary, return_path="")
+                [author], NewEntry(token, message_id, summary, return_path="")
             )
         except RecipientsLeft:
             self.log.info("{id} {action}: the sender has left", id=item.id, action=action)

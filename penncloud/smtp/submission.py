@@ -165,6 +165,9 @@ class UserMessage:
             if not is_own:
                 text = f"From: {each} is not an address of {self._delivery.user}"
                 raise Refusal(550, "5.7.1", text)
+        # Recipients see this field, and scripts may have another sender in the envelope.
+        for each in self._header.authors[:1]:
+            await self._message.set_author(each.address)
 
     async def deliver(self) -> None:
         """Send the message. Raises Refusal, Unavailable. After Unavailable, the client can send it again."""

@@ -12,15 +12,16 @@ from msgspec.structs import replace
 from werkzeug.routing import BaseConverter
 
 from penncloud.services.mail.folders import INBOX, TRASH
+from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import MAX_UID, SEEN
 from penncloud.services.mail.mailbox_reader import NoSuchEntry
 from penncloud.services.mail.mailbox_upgrade import find_converted
 from penncloud.web.core.application import Application, json_response, see_other
-from penncloud.web.core.context import WebContext
+from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
-from penncloud.web.mail import MailPages, folder_path
+from penncloud.web.mail import folder_path
 
 _POSITION: Final = "[0-9a-f]{16}"
 # One form deletes at most the messages of one page.
@@ -48,7 +49,10 @@ def mount(app: Application, context: WebContext) -> None:
     app.route("/mail/delete", methods=["POST"])(pages.delete_many)
 
 
-class _OldPages(MailPages):
+class _OldPages(Pages):
+    def _mailbox(self, request: WebRequest) -> Mailbox:
+        return self._cloud.mail.mailbox(request.login.name)
+
     async def servers(self, request: WebRequest) -> bytes:
         overview = await self._context.administration.overview()
         freshness = f"Stale: {overview.age_s:.0f} seconds old." if overview.stale else "Live."

@@ -1,6 +1,7 @@
 // Saves a message while it is written, and sends it without leaving the page, so that it can show progress and errors.
 
 // The first import restores the fields, before the editor reads them.
+import { mailUrl } from "./mail-place.js";
 import { forgetUnsaved, keepUnsaved, restored } from "./unsaved-message.js";
 import { pickFiles } from "./file-picker.js";
 import { RequestFailed, csrf } from "./http.js";
@@ -146,7 +147,7 @@ async function saveChanges() {
     firstChange = 0;
     progress.hidden = !(added.length || images.length);
     try {
-      const answer = await post("/mail/save", data);
+      const answer = await post(`${mailUrl}/save`, data);
       hasFailed = false;
       isStored = !answer.is_empty;
       setStoredImages(answer.images ?? {});
@@ -160,7 +161,7 @@ async function saveChanges() {
       progress.hidden = true;
     }
     // A reload continues with the draft.
-    history.replaceState(null, "", isStored ? `/mail/compose?draft=${form.elements.token.value}` : "/mail/compose");
+    history.replaceState(null, "", isStored ? `${mailUrl}/compose?draft=${form.elements.token.value}` : `${mailUrl}/compose`);
   }
   forgetUnsaved();
 }
@@ -179,7 +180,7 @@ function saveFinally() {
   }
   const data = new FormData(form);
   const headers = { accept: "application/json" };
-  fetch("/mail/save", { method: "POST", body: data, headers, keepalive: !isLong() }).catch(() => {});
+  fetch(`${mailUrl}/save`, { method: "POST", body: data, headers, keepalive: !isLong() }).catch(() => {});
 }
 
 form.addEventListener("input", changed);
@@ -366,7 +367,7 @@ form.addEventListener("submit", async (event) => {
       firstChange ||= Date.now();
       await save();
     }
-    const { location: next } = await post(isDiscarded ? "/mail/discard" : "/mail/send", new FormData(form));
+    const { location: next } = await post(`${mailUrl}/${isDiscarded ? "discard" : "send"}`, new FormData(form));
     forgetUnsaved();
     location.replace(next);
   } catch (error) {

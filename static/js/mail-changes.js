@@ -3,6 +3,7 @@
 
 import { request } from "./http.js";
 import { checkboxOf, linkOf, refresh, rows } from "./mail-list.js";
+import { mailUrl, messageAt } from "./mail-place.js";
 import { isPaneShown, leaveMessage } from "./reading-pane.js";
 
 const NOTICE_MS = 15_000;
@@ -12,9 +13,6 @@ const MAX_RETRIES = 30;
 const notices = document.getElementById("notices");
 let hideTimer = 0;
 let everything = null; // all messages of the folder or search, as the server expects them
-
-/** Return the folder and UID of a message from its address. */
-const messageAt = (path) => [path.split("/")[2], Number(path.split("/")[3])];
 
 const selectedRows = () => rows().filter((row) => checkboxOf(row).checked);
 
@@ -109,7 +107,7 @@ function showProblem(text) {
 async function send(change) {
   for (let retries = 0; ; retries += 1) {
     try {
-      const response = await request("/mail/change", { method: "POST", json: change });
+      const response = await request(`${mailUrl}/change`, { method: "POST", json: change });
       return new DOMParser().parseFromString(await response.text(), "text/html").body.firstElementChild;
     } catch (error) {
       if (!error.retryable || retries === MAX_RETRIES) {

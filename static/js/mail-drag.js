@@ -12,7 +12,7 @@ let dragged = null; // the row
 
 /** Return the link of a folder that accepts the dragged message. */
 function targetOf(event) {
-  const link = dragged && event.target.closest?.(".mail-folders a[data-folder]");
+  const link = dragged && event.target.closest?.(".mail-folders a[data-target]");
   return link && !link.hasAttribute("aria-current") && !OWN.includes(link.dataset.folder) ? link : null;
 }
 
@@ -55,7 +55,7 @@ folders?.addEventListener("drop", (event) => {
     return;
   }
   event.preventDefault();
-  const action = { action: "move", target: link.dataset.folder };
+  const action = { action: "move", target: link.dataset.target };
   if (checkboxOf(dragged).checked) {
     changeSelection(action);
   } else {

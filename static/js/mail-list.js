@@ -1,6 +1,7 @@
 // The list of messages. It is loaded again when the mailbox changes, and keeps selection, focus and position.
 
 import { request } from "./http.js";
+import { mailUrl } from "./mail-place.js";
 import { localizeTimes } from "./times.js";
 
 const REFRESH_MS = 500; // shortest time between two refreshes
@@ -11,7 +12,7 @@ const folders = document.querySelector(".mail-folders");
 // A message next to the list has an address of its own.
 let url = document.getElementById("list")
   ? location.pathname + location.search
-  : history.state?.list ?? folders?.querySelector("[aria-current]")?.getAttribute("href") ?? "/mail";
+  : history.state?.list ?? folders?.querySelector("[aria-current]")?.getAttribute("href") ?? mailUrl;
 
 let title = document.title;
 
@@ -177,5 +178,6 @@ function replaceFolders(page) {
   }
   if (folders && newFolders && folders.innerHTML !== newFolders.innerHTML) {
     folders.replaceChildren(...newFolders.childNodes);
+    folders.dataset.groups = newFolders.dataset.groups;
   }
 }

@@ -1,6 +1,7 @@
 // Shows the results of a mail search while the user types.
 
 import { refresh, showList } from "./mail-list.js";
+import { mailUrl } from "./mail-place.js";
 
 const DELAY_MS = 200;
 const CONTINUE_MS = 2000;
@@ -11,7 +12,7 @@ let running = new AbortController();
 async function search() {
   running.abort();
   running = new AbortController();
-  const url = `/mail/search?${new URLSearchParams(new FormData(form))}`;
+  const url = `${mailUrl}/search?${new URLSearchParams(new FormData(form))}`;
   try {
     await showList(url, { signal: running.signal });
     history.replaceState(null, "", url);

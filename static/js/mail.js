@@ -5,8 +5,12 @@ import { request } from "./http.js";
 import { refresh } from "./mail-list.js";
 import "./mail-changes.js";
 import "./mail-drag.js";
+import { mailUrl } from "./mail-place.js";
 import "./mail-shortcuts.js";
 import { markRead } from "./reading-pane.js";
+
+// The tabs of a browser share a limited number of topics.
+const MAX_FOLLOWED_GROUPS = 8;
 
 const message = document.getElementById("message");
 
@@ -53,3 +57,21 @@ if (document.getElementById("mail-list") && !document.getElementById("list")) {
   refresh(); // The page of a message has no list yet.
 }
 subscribe("mail", { onEvent: refresh });
+
+const followed = new Set();
+
+/** Follow the open mailbox of a group, and the first of the others. The user can join and leave groups at any time. */
+function followGroups() {
+  const open = mailUrl.split("@").slice(1);
+  const listed = document.querySelector(".mail-folders").dataset.groups.split(" ").filter(Boolean);
+  for (const group of [...open, ...listed.slice(0, MAX_FOLLOWED_GROUPS)]) {
+    if (!followed.has(group)) {
+      followed.add(group);
+      const onDenied = () => (open.includes(group) ? location.replace("/mail") : followed.delete(group));
+      subscribe(`mailbox:${group}`, { onEvent: refresh, onDenied });
+    }
+  }
+}
+
+followGroups();
+document.addEventListener("mail-list", followGroups);

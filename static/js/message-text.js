@@ -2,6 +2,7 @@
 
 import { Editor } from "./editor.js";
 import { postForm } from "./http.js";
+import { mailUrl } from "./mail-place.js";
 
 const form = document.getElementById("compose");
 const area = form.elements.text;
@@ -159,7 +160,7 @@ async function convert() {
   const current = () => (isPlain() ? area.value : editor.value());
   for (;;) {
     const before = current();
-    const { text } = await postForm("/mail/convert", new FormData(form));
+    const { text } = await postForm(`${mailUrl}/convert`, new FormData(form));
     if (current() === before) {
       return { before, text };
     }

@@ -3,6 +3,7 @@
 
 import { request } from "./http.js";
 import { currentRow, linkOf, listUrl, loadPage, parsePage, rows, setCurrent, showTitle } from "./mail-list.js";
+import { mailUrl, messageAt } from "./mail-place.js";
 import { fitFrames } from "./message-frame.js";
 
 const isWide = matchMedia("(min-width: 72rem)"); // as in css/mail.css
@@ -14,8 +15,7 @@ let shownUrl = "";
 
 export const isPaneShown = () => Boolean(pane && list && isWide.matches);
 
-const isMessage = ({ origin, pathname }) =>
-  origin === location.origin && /^\/mail\/[^/]+\/\d+$/.test(pathname) && !pathname.startsWith("/mail/drafts/");
+const isMessage = ({ origin, pathname }) => origin === location.origin && (messageAt(pathname)?.[0] ?? "drafts") !== "drafts";
 
 /** Mark a message as read. This is a separate request, because GET must not change data. */
 export async function markRead(element) {
@@ -25,7 +25,7 @@ export async function markRead(element) {
   }
   delete element.dataset.unread;
   try {
-    await request(`/mail/${folder}/mark`, { method: "POST", body: new URLSearchParams({ uid: unread, as: "read" }) });
+    await request(`${mailUrl}/${folder}/mark`, { method: "POST", body: new URLSearchParams({ uid: unread, as: "read" }) });
   } catch {
     // It stays unread until it is opened again.
   }

@@ -16,7 +16,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import Address, ascii_domain, lower_domain, parse_address
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.identity.accounts import find_account
-from penncloud.services.identity.groups import group_members
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.names import ALIASES, find_name, is_reserved
 from penncloud.store.table import Cell, DeleteCell, IfVersion, PutCell, Table, scan_after, scan_all
 
@@ -88,9 +88,10 @@ class Aliases:
                 f"“{name}” is an address: use the names of users and groups."
                 " Mail cannot be forwarded to other servers"
             )
-        if await find_account(self._table, name) is None and not await group_members(
-            self._table, name
-        ):
+        if await find_account(self._table, name) is not None:
+            return
+        group = await find_group(self._table, name)
+        if group is None or not (group.members or group.has_mailbox):
             raise BadAlias(f"there is no user {name}, and no group {name} with members")
 
     async def delete(self, text: str) -> None:

@@ -57,23 +57,27 @@ class Drafts:
             yield piece
         await self._local_delivery.quotas.check(user, size)
 
-    async def undo_send(self, outbox: Outbox, user: str, token: str, message_id: str) -> int:
+    async def undo_send(
+        self, outbox: Outbox, user: str, token: str, message_id: str, owner: str = ""
+    ) -> int:
         """Cancel a message that was sent with a delay, and save it as a draft. Return the draft's UID.
 
         `message_id` is that of the draft. It must be new, because a token sends only one message. If this
-        server fails meanwhile, another one sends the message. Raises AlreadySent and the errors of `save`.
+        server fails meanwhile, another one sends the message. `owner` gets the draft, by default the user.
+        Raises AlreadySent and the errors of `save`.
         """
+        owner = owner or user
         claimed = await outbox.claim_unsent(user, token)
         if claimed is None:
             raise AlreadySent
         item = claimed.item
         bcc = address_field("Bcc", parse_address_list(item.bcc)) + b"\r\n" if item.bcc else b""
         content = self._local_delivery.bodies.read(item.message_id)
-        uid = await self.save(user, _with_fields(content, message_id.encode(), bcc))
+        uid = await self.save(owner, _with_fields(content, message_id.encode(), bcc))
         try:
             await outbox.cancel(claimed)
         except LeaseLost as error:
-            await self._local_delivery.mailbox(user).delete(DRAFTS, [uid])
+            await self._local_delivery.mailbox(owner).delete(DRAFTS, [uid])
             raise AlreadySent from error
         return uid
 

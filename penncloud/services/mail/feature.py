@@ -40,6 +40,7 @@ from penncloud.services.mail.search.bursts import QUIET_S, is_in_burst
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.sending import Sending
+from penncloud.services.mail.shared_mailboxes import SharedMailboxes
 from penncloud.services.mail.training import TRAINING, TRAINING_JOB
 from penncloud.services.mail.transfer import MailTransfer
 
@@ -54,6 +55,9 @@ _MAILBOX: Final = RowKind(
         "folders/FOLDER/unread": "counter: number of unread messages",
         "folders/FOLDER/listed-uid": "UID of the newest message that a mail program has listed",
         "folders/reading-pane": "`off`: webmail does not show messages next to the list",
+        "folders/shared/GROUP": "empty; this group of the owner has or had a mailbox",
+        "unsubscribed/GROUP": "JSON list of its folders that the owner's mail programs do not show",
+        "announced": "empty; the owner is a group, and its members have `folders/shared/`",
         "last-created": "`Folder.created` of the newest folder, which may have been deleted",
         "deleted-folder/FOLDER": "empty; the folder is deleted, but not yet its messages",
         "subscribed/NAME": "empty; a subscription that has outlived its folder",
@@ -173,6 +177,7 @@ class MailFeature(Feature):
         self.aliases = Aliases(table)
         self.bodies = Bodies(table, environment)
         self.delivery = LocalDelivery(common, self.bodies, self.aliases)
+        self.shared = SharedMailboxes(common, self.mailbox)
         role = common.role
         self.queue = Queue(table, environment, role.id, common.incarnation)
         self.queue_list = QueueList(table, self.queue, common.migrations)
@@ -265,6 +270,12 @@ class MailFeature(Feature):
         if await is_in_burst(index, mailbox):
             return self._environment.now() + QUIET_S
         return self._environment.now() if await index.update() else None
+
+    async def group_changed(self, group: str) -> None:
+        await self.shared.follow_group(group)
+
+    async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
+        await self.shared.follow_member(group, user, is_member=is_member)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         addresses = await self.delivery.sender_addresses(owner)

@@ -9,11 +9,12 @@ from attrs import frozen
 from twisted.internet.defer import DeferredSemaphore
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.addresses import Address, BadAddress, ascii_domain
+from penncloud.services.base.addresses import Address, BadAddress, ascii_domain, parse_address
 from penncloud.services.base.concurrency import gather
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import RESERVED, Account
-from penncloud.services.identity.groups import group_members
+from penncloud.services.identity.grants import Right, member_right
+from penncloud.services.identity.groups import Group, find_group
 from penncloud.services.identity.user_names import user_name
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.aliases import CATCH_ALL, Aliases
@@ -46,15 +47,23 @@ class RecipientsLeft(PennCloudError):
 
 @frozen
 class LocalRecipient:
-    """An account that receives the mail for a local address."""
+    """An owner that receives the mail for a local address: a user, or the `group` with the name `user`."""
 
     user: str
     is_disabled: bool = False
     quota: int | None = None  # see `Quotas.can_store`
+    group: Group | None = None
+    heir: str = ""  # gets the mail while the user is disabled
+
+    def is_used_by(self, user: str) -> bool:
+        """Return whether a user may send mail from the addresses of this owner."""
+        if self.group is not None:
+            return member_right(self.group, user) >= Right.EDIT
+        return self.user == user and not self.is_disabled
 
 
 def _recipient(user: Account) -> LocalRecipient:
-    return LocalRecipient(user.name, user.disabled, user.quota)
+    return LocalRecipient(user.name, user.disabled, user.quota, heir=user.heir)
 
 
 class LocalDelivery:
@@ -98,7 +107,7 @@ class LocalDelivery:
         return user_name(typed, self.domains)
 
     async def find_users(self, address: Address) -> list[LocalRecipient]:
-        """Return the accounts that receive the mail for a local address. Raises Unavailable.
+        """Return the owners that receive the mail for a local address. Raises Unavailable.
 
         An address can be that of a user, a group or an alias, also with a tag as in user+tag.
         """
@@ -111,26 +120,30 @@ class LocalDelivery:
         return found or await self._resolve(CATCH_ALL, address.domain)
 
     async def _resolve(self, name: str, domain: str) -> list[LocalRecipient]:
-        """Return the accounts for the name of a user, a group or an alias, or else their heirs."""
+        """Return the recipients for the name of a user, a group or an alias, or else their heirs."""
         user = await self._accounts.get(name)
         if user is not None:
-            found = [user]
+            found = [_recipient(user)]
         else:
             found = await self._members(
                 await self._aliases.targets(Address(name, domain)) or [name]
             )
-        if all(each.disabled for each in found):
+        if all(each.is_disabled for each in found):
             found = await self._members(each.heir for each in found if each.heir) or found
-        return list(map(_recipient, found))
+        return found
 
-    async def _members(self, names: Iterable[str]) -> list[Account]:
-        """Return the accounts of these users and groups."""
-        found: dict[str, Account] = {}
+    async def _members(self, names: Iterable[str]) -> list[LocalRecipient]:
+        """Return these users, the groups that have a mailbox, and the members of the other groups."""
+        found: dict[str, LocalRecipient] = {}
         for name in names:
-            for member in await group_members(self._common.table, name) or (name,):
+            group = await find_group(self._common.table, name)
+            if group is not None and group.has_mailbox:
+                found[name] = LocalRecipient(name, quota=group.quota, group=group)
+                continue
+            for member in (name,) if group is None else group.members:
                 user = await self._accounts.get(member)
                 if user is not None:
-                    found[user.name] = user
+                    found[user.name] = _recipient(user)
         return list(found.values())
 
     async def has_space(self, users: Iterable[LocalRecipient], size_bytes: int = 0) -> bool:
@@ -147,13 +160,20 @@ class LocalDelivery:
         """Return whether a user can use this address as the sender. Raises Unavailable."""
         if not self.is_local(address):
             return False
-        found = await self.find_users(address)
-        return any(each.user == user and not each.is_disabled for each in found)
+        return any(each.is_used_by(user) for each in await self.find_users(address))
+
+    async def sending_group(self, user: str, sender: str) -> str:
+        """Return the group whose mailbox keeps what a user sends from this address, or ""."""
+        if not sender or sender.rpartition("@")[0].lower() == user:
+            return ""
+        found = [x for x in await self.find_users(parse_address(sender)) if x.is_used_by(user)]
+        return found[0].user if found and all(each.group for each in found) else ""
 
     async def sender_addresses(self, user: str) -> list[str]:
         """Return the addresses from which a user can send, the main one first. Raises Unavailable."""
         domains = self.domains
-        names = [user, *await self._common.groups.of(user)]
+        groups = await self._common.groups.find_all(await self._common.groups.candidates(user))
+        names = [user, *(each.name for each in groups if _sends_as(each, user))]
         found = [f"{name}@{domain}" for name in names for domain in domains]
         for alias in await self._aliases.all():
             if alias.local != CATCH_ALL and not set(names).isdisjoint(alias.targets):
@@ -228,3 +248,8 @@ class LocalDelivery:
             return None
         vacation = delivered.settings.vacation if folder_id == INBOX else None
         return vacation if vacation and self._common.environment.now() < vacation.until else None
+
+
+def _sends_as(group: Group, user: str) -> bool:
+    """The readers of a mailbox cannot add to its folder Sent."""
+    return member_right(group, user) >= (Right.EDIT if group.has_mailbox else Right.READ)

@@ -24,6 +24,7 @@ from penncloud.services.mail.mailbox_cells import (
     SEEN,
     Change,
     Entry,
+    ReferenceKind,
     add_message,
     change_counters,
     change_message,
@@ -94,14 +95,17 @@ class Mailbox(MailboxReader):
         await writer.settle()
 
     @retry_on_conflict
-    async def replace(self, folder_id: str, new_entry: NewEntry) -> int:
+    async def replace(
+        self, folder_id: str, new_entry: NewEntry, kind: ReferenceKind = "inbox"
+    ) -> int:
         """Add a message to a folder and delete the previous one with this Message-ID. Return the new UID.
 
-        Both happen in one mutation. Raises the errors of `Additions`.
+        Both happen in one mutation. `kind` is the reference of the previous one.
+        Raises the errors of `Additions`.
         """
         message_id = new_entry.summary.message_id
         threaded = await self.row.get(mid_column(message_id))
-        uids = await self._uids_of(folder_id, threaded)
+        uids = await self._uids_of(folder_id, threaded, kind)
         cells = await self._selected(folder_id, uids)
         deleted, operations = self._delete_operations(folder_id, cells)
         unread = (SEEN not in new_entry.flags) - _unread(cells)

@@ -20,8 +20,10 @@ from penncloud.services.mail.mailbox_cells import (
     MAX_UID,
     READING_PANE,
     SEEN,
+    SHARED,
     Change,
     Entry,
+    ReferenceKind,
     ThreadedMessage,
     at_prefix,
     counter_column,
@@ -75,10 +77,14 @@ class FolderStatus:
 
 @frozen
 class Overview:
-    """The folders in the order of their creation, and whether webmail shows messages next to the list."""
+    """The folders in the order of their creation, and whether webmail shows messages next to the list.
+
+    `groups` may have a mailbox for the owner, see `shared_mailboxes`.
+    """
 
     folders: list[FolderStatus]
     has_reading_pane: bool
+    groups: Sequence[str]
 
 
 class MessageFlags(msgspec.Struct, frozen=True, gc=False):
@@ -164,7 +170,8 @@ class MailboxReader:
                     folder, last_uid, messages, unread, listed_uid, modseq, mailbox_version
                 )
             )
-        return Overview(found, has_reading_pane=READING_PANE not in counters)
+        groups = [col.removeprefix(SHARED).decode() for col in counters if col.startswith(SHARED)]
+        return Overview(found, has_reading_pane=READING_PANE not in counters, groups=groups)
 
     async def folder(self, folder_id: str) -> FolderStatus:
         """Raises NoSuchFolder."""
@@ -191,18 +198,31 @@ class MailboxReader:
             raise NoSuchEntry("this message has been deleted")
         return _message(folder_id, cell)
 
-    async def find(self, folder_id: str, message_id: str) -> list[int]:
+    async def find(
+        self, folder_id: str, message_id: str, kind: ReferenceKind = "inbox"
+    ) -> list[int]:
         """Return the UIDs of the message with this Message-ID field in a folder. It may have copies."""
         threaded = await self.row.get(mid_column(message_id))
-        return await self._uids_of(folder_id, threaded)
+        return await self._uids_of(folder_id, threaded, kind)
 
-    async def _uids_of(self, folder_id: str, threaded: Cell | None) -> list[int]:
+    async def _uids_of(
+        self, folder_id: str, threaded: Cell | None, kind: ReferenceKind
+    ) -> list[int]:
         """Return the UIDs in a folder of the message that a cell `mid` contains."""
         if threaded is None:
             return []
         message = msgspec.json.decode(threaded.value, type=ThreadedMessage)
-        prefix = at_prefix(message.id, "inbox") + b"/%b/" % folder_id.encode()
+        prefix = at_prefix(message.id, kind) + b"/%b/" % folder_id.encode()
         return [uid_of(cell) async for cell in self.row.cells(prefix)]
+
+    async def places(self, message_id: str) -> dict[str, list[int]]:
+        """Return the UIDs of the message with this Message-ID field in all folders, by folder."""
+        found: dict[str, list[int]] = {}
+        if threaded := await self.row.get(mid_column(message_id)):
+            message = msgspec.json.decode(threaded.value, type=ThreadedMessage)
+            async for cell in self.row.cells(at_prefix(message.id)):
+                found.setdefault(_folder_of(cell), []).append(uid_of(cell))
+        return found
 
     async def thread(self, message: MailboxMessage) -> list[MailboxMessage]:
         """Return a message and up to `THREAD_NEIGHBOURS` on each side in its thread, oldest first."""

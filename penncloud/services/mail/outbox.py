@@ -15,6 +15,7 @@ For messages that can be undone, mail servers do step 3 after a delay, and `Draf
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import suppress
 
 import msgspec
 from attrs import define, evolve, field, frozen
@@ -46,8 +47,10 @@ from penncloud.services.mail.queue import (
 )
 from penncloud.services.mail.sending_limits import TooManyRecipients
 from penncloud.services.mail.settings import Vacation
-from penncloud.services.mail.summary import HEAD_BYTES, summarize
+from penncloud.services.mail.summary import HEAD_BYTES, Summary, summarize
+from penncloud.services.mail.teamwork import record_sent
 from penncloud.services.mail.tombstones import MessageExpired
+from penncloud.store.table import Conflict
 
 # Recipients of one message.
 MAX_RECIPIENTS = 100
@@ -136,11 +139,15 @@ class Outbox:
         """Return whether a message has been accepted, but not processed."""
         return await self._queue.has(submission_id(user, token))
 
+    async def sending_group(self, user: str, sender: str) -> str:
+        return await self._local_delivery.sending_group(user, sender)
+
     async def begin(
         self, user: str, sender: str, recipients: Sequence[Address], *, keeps_copy: bool = True
     ) -> SubmittedMessage:
         """Check the recipients and limits, and return a message to write. `keeps_copy`: in the folder Sent.
 
+        The mailbox of a group keeps a copy of all that is sent from its addresses.
         Raises UnknownRecipients, MailboxesFull, QuotaExceeded, TooManyRecipients, Unavailable.
         """
         domain = self._local_delivery.domain
@@ -152,7 +159,8 @@ class Outbox:
         )
         if not 0 < len(addresses) <= MAX_RECIPIENTS:
             raise TooManyRecipients(f"a message has 1 to {MAX_RECIPIENTS} recipients")
-        await self._local_delivery.quotas.check(user)
+        group = await self.sending_group(user, sender)
+        await self._local_delivery.quotas.check(group or user)
         local, external = await self._classify(addresses)
         domains = {address.domain for address in external}
         if len(domains) > MAX_DOMAINS:
@@ -161,11 +169,9 @@ class Outbox:
         limits = self._local_delivery.mailbox(user).limits
         await limits.check_recipients(len(addresses), self.max_recipients_per_day)
         references = [mailbox_reference("inbox", name) for name in local]
-        if keeps_copy:
-            references.append(mailbox_reference("sent", user))
         writer = await self._bodies.open()
         return SubmittedMessage(
-            self, writer, user, sender, addresses, len(domains), references, keeps_copy
+            self, writer, user, sender, addresses, len(domains), references, keeps_copy, group
         )
 
     async def finish(
@@ -174,7 +180,7 @@ class Outbox:
         """Store and process a complete message, see `send`."""
         user, writer, count = message.user, message.writer, len(message.addresses)
         limits = self._local_delivery.mailbox(user).limits
-        await self._local_delivery.quotas.check(user, writer.size)
+        await self._local_delivery.quotas.check(message.group or user, writer.size)
         await limits.count_recipients(count, self.max_recipients_per_day)
         message.is_finished = True
         item_id = submission_id(user, token)
@@ -183,6 +189,8 @@ class Outbox:
             queue_reference(item_id),
             *(queue_reference(f"{item_id}.{n}") for n in range(message.domains)),
         ]
+        if message.group or message.keeps_copy:
+            references.append(mailbox_reference("sent", message.group or user))
         await writer.finish(references)
         now = self._environment.now()
         item = Item(
@@ -197,6 +205,7 @@ class Outbox:
             delay_s=delay_s,
             keeps_copy=message.keeps_copy,
             bcc=bcc,
+            group=message.group,
         )
         claimed = None
         try:
@@ -263,19 +272,8 @@ class Outbox:
         if item.user:
             # The user has logged in, also if a mail program has sent the message.
             summary = evolve(summary, is_external=False)
-        if item.user and item.keeps_copy:
-            sent = NewEntry(
-                _sent_token(item.id),
-                item.message_id,
-                summary,
-                reference="sent",
-                flags=frozenset({SEEN}),
-            )
-            mailbox = self._local_delivery.mailbox(item.user)
-            try:
-                await mailbox.additions.add(SENT, sent)
-            except MailboxClosed:  # The author has left, but the message is still sent.
-                await mailbox.references.release_unused("sent", item.message_id)
+        if item.group or (item.user and item.keeps_copy):
+            await self._keep_copy(item, summary)
         addresses = [parse_address(recipient.address) for recipient in item.recipients]
         inbox = NewEntry(f"submission-{item.id}", item.message_id, summary, item.sender)
         # The accounts were found when the message was accepted. Groups may have changed since.
@@ -314,6 +312,22 @@ class Outbox:
             await self._bodies.release(item.message_id, mailbox_reference("inbox", name))
         await self._bodies.release_done(item.message_id, item.reference)
         await self.send_vacation_replies(vacations, inbox)
+
+    async def _keep_copy(self, item: Item, summary: Summary) -> None:
+        token, flags = _sent_token(item.id), frozenset({SEEN})
+        sent = NewEntry(token, item.message_id, summary, reference="sent", flags=flags)
+        mailbox = self._local_delivery.mailbox(item.group or item.user)
+        try:
+            if item.group:
+                await record_sent(mailbox, item.user, sent)
+            else:
+                await mailbox.additions.add(SENT, sent)
+        except MailboxClosed:  # The author has left, but the message is still sent.
+            await mailbox.references.release_unused("sent", item.message_id)
+        if item.group:
+            own = self._local_delivery.mailbox(item.user)
+            with suppress(Conflict, MailboxClosed):  # `was_sent` looks for the mark there.
+                await own.row.change(own.additions.delivered.put(token, b""))
 
     async def _returned_item(self, submission: Item, owners: Sequence[str]) -> Item:
         """Return an item with which a mail server tells the author that these recipients have left."""
@@ -398,6 +412,7 @@ class SubmittedMessage:
     domains: int
     references: Sequence[str]
     keeps_copy: bool
+    group: str  # see `LocalDelivery.sending_group`
     is_finished: bool = field(default=False, init=False)
 
     _log = Logger()
@@ -411,6 +426,11 @@ class SubmittedMessage:
         await self.writer.write(piece)
         if self.writer.size > self._outbox.max_bytes:
             raise TooLarge(self._outbox.max_bytes)
+
+    async def set_author(self, address: str) -> None:
+        """Tell the address in the field From. It decides which mailbox keeps the copy."""
+        if address != self.sender:
+            self.group = await self._outbox.sending_group(self.user, address)
 
     async def send(self, token: str) -> bool:
         """Send the complete message, see `Outbox.send`."""

@@ -97,6 +97,9 @@ class Item(msgspec.Struct, frozen=True):
     delay_s: float = 0.0  # of a submission
     bcc: str = ""  # of a submission, as the author has written it
     lease: Lease | None = None
+    group: str = (
+        ""  # whose mailbox gets the copy and the delivery reports, instead of that of `user`
+    )
 
     @property
     def reference(self) -> str:

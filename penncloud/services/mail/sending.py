@@ -54,7 +54,8 @@ class Sending:
         An empty `sender` is the user's main address. Raises InvalidMessage, and the errors of `Outbox.send`.
         """
         sender = await self._sender(user, sender)
-        settings = await self._delivery.mailbox(user).settings.read()
+        group = await self._delivery.sending_group(user, sender)
+        settings = await self._delivery.mailbox(group or user).settings.read()
         message = evolve(
             message,
             html=await self._environment.run_in_thread(with_directions, message.html),

@@ -17,6 +17,7 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import download_type
 from penncloud.web.files import MAX_TEXT_BYTES, icon, viewer_page
 from penncloud.web.mail._messages import MessagePages, ParsedMessage, preview_type
+from penncloud.web.mail._places import place_of
 
 _DOWNLOAD_POLICY = "default-src 'none'; sandbox"
 _IMAGE_POLICY = "sandbox; default-src 'none'; img-src 'self'; style-src 'unsafe-inline'"
@@ -33,11 +34,11 @@ class AttachmentPages(MessagePages):
         With `?view=1`, browsers show images. `?preview=1` is the page of the viewer, and
         `?picture=1` an image that browsers can decode.
         """
-        parsed = await self._messages.open(request.login.name, folder_id, uid)
+        parsed = await self._messages.open(place_of(request).owner, folder_id, uid)
         item = _find(parsed, number)
         part = item.part
         if request.query.text("preview", ""):
-            return await self._viewer(request, f"/mail/{folder_id}/{uid}", item)
+            return await self._viewer(request, f"{place_of(request).url}/{folder_id}/{uid}", item)
         if request.query.text("picture", ""):
             return await self._picture(request, item)
         shown_type = preview_type(part) if request.query.text("view", "") == "1" else None
@@ -78,7 +79,7 @@ class AttachmentPages(MessagePages):
 
     async def archive(self, request: WebRequest, folder_id: str, uid: int) -> None:
         """Send all attachments as a ZIP archive."""
-        parsed = await self._messages.open(request.login.name, folder_id, uid)
+        parsed = await self._messages.open(place_of(request).owner, folder_id, uid)
         name = mime.clean_name(parsed.subject) or "attachments"
         set_download_headers(request, f"{name}.zip", "application/zip")
         await request.send_large(await self._messages.archive(parsed))
@@ -86,7 +87,7 @@ class AttachmentPages(MessagePages):
     async def save(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
         """Store an attachment, or all of them, in the user's files. A number is added to existing names."""
         number = request.form().integer("number", -1, 0, mime.MAX_PARTS)
-        parsed = await self._messages.open(request.login.name, folder_id, uid)
+        parsed = await self._messages.open(place_of(request).owner, folder_id, uid)
         if number == -1:
             view = await self._messages.view(parsed, as_text=False)
             items = [_find(parsed, each.number) for each in view.attachments]
@@ -96,7 +97,7 @@ class AttachmentPages(MessagePages):
         for item in items:
             content = await self._messages.content(item)
             await home.create_file(ROOT, item.part.download_name, content, keep_both=True)
-        return see_other(request, f"/mail/{folder_id}/{uid}?saved=1#attached")
+        return see_other(request, f"{place_of(request).url}/{folder_id}/{uid}?saved=1#attached")
 
 
 async def _pieces(content: bytes) -> AsyncGenerator[bytes, None]:

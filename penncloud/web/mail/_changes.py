@@ -19,7 +19,8 @@ from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._filters import folder_name
-from penncloud.web.mail._layout import MailPages, folder_path
+from penncloud.web.mail._layout import MailPages
+from penncloud.web.mail._places import place_of
 
 # Messages on a page of a list. One form changes at most as many.
 MESSAGES_PER_PAGE: Final = 50
@@ -40,18 +41,20 @@ class ChangePages(MailPages):
         except NoSuchFolder as error:
             raise WebError(404, "There is no such folder.") from error
         if form.text("undo", ""):
-            return see_other(request, folder_path(target))
+            return see_other(request, place_of(request).folder_path(target))
         uids = "-".join(map(str, moved.values()))
         done = f"?to={target}&moved={uids}" if moved else ""
-        return see_other(request, folder_path(folder_id) + done)
+        return see_other(request, place_of(request).folder_path(folder_id) + done)
 
     async def delete(self, request: WebRequest) -> bytes:
         """Delete messages in the trash, after a confirmation."""
         uids = selected(request)
         if uids and not request.form().text("confirmed", ""):
-            return self._context.page(request, "mail/delete.html", uids=uids)
+            return self._context.page(
+                request, "mail/delete.html", uids=uids, mail_url=place_of(request).url
+            )
         await self._mailbox(request).delete(TRASH, uids)
-        return see_other(request, folder_path(TRASH))
+        return see_other(request, place_of(request).folder_path(TRASH))
 
     async def mark(self, request: WebRequest, folder_id: str) -> bytes:
         """Mark messages as read, unread, starred or not starred."""
@@ -63,7 +66,7 @@ class ChangePages(MailPages):
         await self._mailbox(request).change_flags(
             folder_id, selected(request), lambda old: old | changed if is_set else old - changed
         )
-        return see_other(request, folder_path(folder_id))
+        return see_other(request, place_of(request).folder_path(folder_id))
 
     async def change(self, request: WebRequest) -> bytes:
         """Start, continue or undo a `BulkChange`. Return a notice, which contains the next change to send."""
@@ -110,7 +113,7 @@ class ChangePages(MailPages):
         await self._mailbox(request).change_flags(
             folder_id, [uid], lambda old: old | flags if star else old - flags
         )
-        return see_other(request, folder_path(folder_id))
+        return see_other(request, place_of(request).folder_path(folder_id))
 
 
 def selected(request: WebRequest) -> list[int]:

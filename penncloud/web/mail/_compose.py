@@ -38,9 +38,9 @@ from penncloud.web.mail import _prefill as prefill
 from penncloud.web.mail import _replies as replies
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._draft import TOKEN, Draft, DraftForm
-from penncloud.web.mail._layout import folder_path
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, ParsedMessage
 from penncloud.web.mail._outgoing import Composer
+from penncloud.web.mail._places import place_of
 from penncloud.web.mail._prefill import OriginalText, StoredAttachment, stored_attachments
 from penncloud.web.mail._recipients import draft_recipients, read_recipients
 
@@ -127,18 +127,22 @@ class ComposePages(MessagePages):
         """Return the local addresses at which several users receive mail."""
         find_users = self._cloud.mail.delivery.find_users
         users = await gather(find_users(parse_address(each)) for each in addresses)
-        return [each for each, found in zip(addresses, users, strict=True) if len(found) > 1]
+        return [
+            each
+            for each, found in zip(addresses, users, strict=True)
+            if len(found) > 1 or any(one.group for one in found)
+        ]
 
     async def _prefilled_page(
         self, request: WebRequest, how: _How, folder_id: str, uid: int
     ) -> bytes:
-        user = request.login.name
+        owner = place_of(request).owner
         if folder_id == DRAFTS:
             how = "resume"  # The form would replace the draft by an answer to it.
-        original = await self._messages.open(user, folder_id, uid)
+        original = await self._messages.open(owner, folder_id, uid)
         plain, is_cut = await self._messages.text(original)
         text = OriginalText(plain, await self._messages.editable_html(original))
-        own = await self._cloud.mail.delivery.sender_addresses(user)
+        own = await self._cloud.mail.delivery.sender_addresses(owner)
         attachments = await self._attachments(original)
         if how in ("reply", "reply-all"):
             to_all = how == "reply-all"
@@ -169,7 +173,7 @@ class ComposePages(MessagePages):
     ) -> bytes:
         if not draft.token:
             draft.token = self._context.environment.entropy(16).hex()
-        user, local_delivery = request.login.name, self._cloud.mail.delivery
+        owner, local_delivery = place_of(request).owner, self._cloud.mail.delivery
         if draft.folder != DRAFTS and not draft.is_plain:
             draft.is_plain = (await self._mailbox(request).settings.read()).writes_plain_text
         # Browsers without scripts send no HTML.
@@ -192,9 +196,9 @@ class ComposePages(MessagePages):
             problem=problem,
             problem_status=422,
             is_locked=draft.kind == "reply" and not is_unlocked,
-            senders=own or await local_delivery.sender_addresses(user),
+            senders=own or await local_delivery.sender_addresses(owner),
             max_bytes=max_attachment_bytes(self._context.cluster.max_message_bytes),
-            folders=await self._mailbox(request).folders(),
+            **await self._frame(request),
         )
 
     async def image(self, request: WebRequest) -> bytes:
@@ -215,7 +219,7 @@ class ComposePages(MessagePages):
 
     async def send(self, request: WebRequest) -> bytes:
         form, draft = await self._read(request)
-        user = request.login.name
+        user, place = request.login.name, place_of(request)
         stored: list[StoredAttachment] = []
         try:
             recipients = await read_recipients(self._context, [draft.to], [draft.cc], [draft.bcc])
@@ -224,7 +228,12 @@ class ComposePages(MessagePages):
                 stored = await self._stored_attachments(request, draft)
                 message = await self._composer.message(user, draft, form, stored)
                 await self._cloud.mail.sending.send(
-                    user, draft.send_token, draft.sender, recipients, message, delay_s=UNDO_S
+                    user,
+                    draft.send_token,
+                    self._sender(request, draft),
+                    recipients,
+                    message,
+                    delay_s=UNDO_S,
                 )
         except _REFUSALS as error:
             return await self._error_response(request, draft, stored, error)
@@ -238,7 +247,7 @@ class ComposePages(MessagePages):
             self._log.warn("could not clean up after sending: {error}", error=str(error))
         # Back to the message that was answered, or to the inbox. The page offers to undo sending.
         has_folder = draft.folder != DRAFTS and _FOLDER_ID.fullmatch(draft.folder)
-        path = folder_path(draft.folder if has_folder else INBOX)
+        path = place.folder_path(draft.folder if has_folder else INBOX)
         return self._response(request, f"{path}?sent={draft.send_token}")
 
     async def undo(self, request: WebRequest) -> bytes:
@@ -246,9 +255,9 @@ class ComposePages(MessagePages):
         user, token = request.login.name, request.form().text("token", "")
         message_id = self._draft_id(self._context.environment.entropy(16).hex())
         uid = await self._cloud.mail.drafts.undo_send(
-            self._cloud.mail.outbox, user, token, message_id
+            self._cloud.mail.outbox, user, token, message_id, place_of(request).owner
         )
-        return see_other(request, f"/mail/drafts/{uid}")
+        return see_other(request, f"{place_of(request).url}/drafts/{uid}")
 
     async def save(self, request: WebRequest) -> bytes:
         """Save the draft, or delete it if it is empty.
@@ -256,14 +265,14 @@ class ComposePages(MessagePages):
         If files were added, scripts receive the keys of all attachments.
         """
         form, draft = await self._read(request)
-        user = request.login.name
+        user, owner = request.login.name, place_of(request).owner
         stored: list[StoredAttachment] = []
         try:
             stored = await self._stored_attachments(request, draft)
             has_new_files = bool(draft.cloud) or await form.has_uploads()
             message = evolve(
                 await self._composer.message(user, draft, form, stored),
-                sender=NamedAddress("", draft.sender or f"{user}@{self._context.cluster.domain}"),
+                sender=NamedAddress("", self._sender(request, draft)),
                 to=await draft_recipients(self._context, draft.to),
                 cc=await draft_recipients(self._context, draft.cc),
                 bcc=await draft_recipients(self._context, draft.bcc),
@@ -273,21 +282,21 @@ class ComposePages(MessagePages):
                 uids = await self._saved_drafts(request, draft)
                 await self._mailbox(request).delete(DRAFTS, uids)
                 if request.wants_page:
-                    return see_other(request, "/mail/compose")
+                    return see_other(request, f"{place_of(request).url}/compose")
                 return json_response(request, {"is_empty": True})
             pieces = compose(message, self._context.environment.entropy(12).hex())
-            uid = await self._cloud.mail.drafts.save(user, pieces)
+            uid = await self._cloud.mail.drafts.save(owner, pieces)
         except _REFUSALS as error:
             return await self._error_response(request, draft, stored, error)
         if draft.folder == DRAFTS and draft.uid != str(uid):
             # The draft of a mail program, which has another Message-ID.
             await self._mailbox(request).delete(DRAFTS, [int(draft.uid)])
         if request.wants_page:
-            return see_other(request, f"/mail/drafts/{uid}")
+            return see_other(request, f"{place_of(request).url}/drafts/{uid}")
         if not has_new_files:
             return json_response(request, {})
         # New files come after the others. Images in the text have a Content-ID.
-        stored = await self._attachments(await self._messages.open(user, DRAFTS, uid))
+        stored = await self._attachments(await self._messages.open(owner, DRAFTS, uid))
         images = embedded_images(message.html)
         keys = [each.key for each in stored if each.content_id not in images]
         image_keys = {each.content_id: each.key for each in stored if each.content_id in images}
@@ -313,17 +322,21 @@ class ComposePages(MessagePages):
         if moved:
             # This page has an undo button.
             new_uids = "-".join(map(str, moved.values()))
-            return self._response(request, f"/mail/drafts?to={TRASH}&moved={new_uids}")
+            return self._response(
+                request, f"{place_of(request).url}/drafts?to={TRASH}&moved={new_uids}"
+            )
         has_original = draft.uid and _FOLDER_ID.fullmatch(draft.folder)
-        return self._response(
-            request, f"/mail/{draft.folder}/{draft.uid}" if has_original else "/mail"
-        )
+        original = f"/{draft.folder}/{draft.uid}" if has_original else ""
+        return self._response(request, place_of(request).url + original)
 
     async def _read(self, request: WebRequest) -> tuple[DraftForm, Draft]:
         form = DraftForm(request)
         draft = await form.read_fields()
         request.check_csrf(draft.csrf)
         return form, draft
+
+    def _sender(self, request: WebRequest, draft: Draft) -> str:
+        return draft.sender or f"{place_of(request).owner}@{self._context.cluster.domain}"
 
     def _response(self, request: WebRequest, path: str) -> bytes:
         if request.wants_page:
@@ -373,7 +386,7 @@ class ComposePages(MessagePages):
         self, request: WebRequest, draft: Draft
     ) -> list[StoredAttachment]:
         saved = await self._find_draft(request, draft.token) if draft.keep else None
-        return await self._composer.stored_attachments(request.login.name, draft, saved)
+        return await self._composer.stored_attachments(place_of(request).owner, draft, saved)
 
     async def _attachments(self, message: ParsedMessage) -> list[StoredAttachment]:
         return await self._context.environment.run_in_thread(stored_attachments, message)

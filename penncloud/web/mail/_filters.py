@@ -12,6 +12,7 @@ from markupsafe import Markup
 from penncloud.services.base.addresses import NamedAddress, comparable, parse_address_list
 from penncloud.services.mail.folders import Folder
 from penncloud.services.mail.mailbox_cells import Entry
+from penncloud.services.mail.teamwork import ANSWERED_BY, SENT_BY, members_in
 from penncloud.web.core.context import WebContext
 
 # Rows of mail lists that are kept, because the same page is often shown again. A row has about 1 kB.
@@ -25,10 +26,14 @@ def add_filters(context: WebContext) -> None:
         people=partial(people, domain=cluster.domain),
         claimed_local_sender=partial(claimed_local_sender, domains=cluster.domains),
         folder_name=folder_name,
+        answered_by=partial(members_in, prefix=ANSWERED_BY),
+        sent_by=partial(members_in, prefix=SENT_BY),
     )
     template: Any = templates.get_template("mail/row.html").module
     row = lru_cache(_CACHED_ROWS)(template.message_row)
-    templates.globals["message_rows"] = lambda messages: Markup("\n".join(map(row, messages)))
+    templates.globals["message_rows"] = lambda messages, mail_url: Markup(
+        "\n".join(row(each, mail_url) for each in messages)
+    )
 
 
 def person(sender: str, is_external: bool = False, *, domain: str) -> str:

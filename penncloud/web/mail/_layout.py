@@ -4,31 +4,65 @@ from __future__ import annotations
 
 from typing import Any
 
+from attrs import frozen
+
 from penncloud.services.base.natural_order import natural_key
-from penncloud.services.mail.folders import INBOX, SEPARATOR
+from penncloud.services.mail.folders import SEPARATOR
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_reader import FolderStatus, Overview
 from penncloud.web.core.context import Pages
 from penncloud.web.core.request import WebRequest
+from penncloud.web.mail._places import Place, place_of
+
+
+@frozen
+class ShownMailbox:
+    """A mailbox in the list of folders."""
+
+    place: Place
+    folders: list[FolderStatus]
 
 
 class MailPages(Pages):
-    def _mailbox(self, request: WebRequest) -> Mailbox:
-        return self._cloud.mail.mailbox(request.login.name)
+    """Routes that `Places` registers. The address of a request decides whose mailbox they use."""
 
-    def _panes(
-        self, request: WebRequest, template: str, overview: Overview, **values: Any
+    def _mailbox(self, request: WebRequest) -> Mailbox:
+        return place_of(request).access.mailbox
+
+    async def _frame(self, request: WebRequest, overview: Overview | None = None) -> dict[str, Any]:
+        """Return the values of `layout.html`. `overview` is that of the request's mailbox, if it is known."""
+        place, user, shared = place_of(request), request.login.name, self._cloud.mail.shared
+        overview = overview or await place.access.mailbox.overview()
+        own = shared.own(user)
+        own_overview = await own.mailbox.overview() if place.is_shared else overview
+        shown = {user: ShownMailbox(Place(own), sorted_folders(own_overview))}
+        for each in await shared.of(user, own_overview):
+            shown[each.access.owner] = ShownMailbox(
+                Place(each.access), sorted_folders(each.overview)
+            )
+        # It is not among them if it is switched off and empty.
+        shown.setdefault(place.owner, ShownMailbox(place, sorted_folders(overview)))
+        return {
+            "place": place,
+            "mail_url": place.url,
+            "mailboxes": list(shown.values()),
+            "folders": shown[place.owner].folders,
+            "is_pane_on": own_overview.has_reading_pane,
+        }
+
+    async def _panes(
+        self,
+        request: WebRequest,
+        template: str,
+        overview: Overview,
+        *,
+        can_have_pane: bool = True,
+        **values: Any,
     ) -> bytes:
         """Render a page with a list or a message. On wide screens, it shows both."""
-        common: dict[str, Any] = {
-            "folders": sorted_folders(overview),
-            "has_reading_pane": overview.has_reading_pane,
-        }
-        return self._context.page(request, template, **common | values)
-
-
-def folder_path(folder_id: str) -> str:
-    return "/mail" if folder_id == INBOX else f"/mail/{folder_id}"
+        frame = await self._frame(request, overview)
+        frame["has_reading_pane"] = can_have_pane and frame["is_pane_on"]
+        return self._context.page(request, template, **frame | values)
 
 
 def sorted_folders(overview: Overview) -> list[FolderStatus]:

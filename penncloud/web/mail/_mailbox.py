@@ -20,8 +20,8 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._changes import MESSAGES_PER_PAGE
 from penncloud.web.mail._filters import claimed_local_sender, person
-from penncloud.web.mail._layout import folder_path
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, with_links
+from penncloud.web.mail._places import place_of
 from penncloud.web.mail._replies import offers_reply_to_all
 
 # New messages in one response. More notifications at the same time would not be read.
@@ -87,12 +87,12 @@ class MailboxPages(MessagePages):
             messages, more = await mailbox.page(folder_id, before=before, limit=MESSAGES_PER_PAGE)
         folders = overview.folders
         folder = _find(folders, folder_id)
-        return self._panes(
+        return await self._panes(
             request,
             "mail/list.html",
             overview,
             # Drafts are opened for editing.
-            has_reading_pane=overview.has_reading_pane and folder_id != DRAFTS,
+            can_have_pane=folder_id != DRAFTS,
             folder=folder,
             selection={"folder": folder_id, "last_uid": folder.last_uid},
             messages=messages,
@@ -131,14 +131,13 @@ class MailboxPages(MessagePages):
 
     async def message(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
         """Show a message, or the list if the message is no longer in this folder."""
-        user = request.login.name
-        mailbox = self._mailbox(request)
+        place, mailbox = place_of(request), self._mailbox(request)
         try:
             overview, parsed = await both(
-                mailbox.overview(), self._messages.open(user, folder_id, uid)
+                mailbox.overview(), self._messages.open(place.owner, folder_id, uid)
             )
         except MessageNotFound:
-            return see_other(request, folder_path(folder_id))
+            return see_other(request, place.folder_path(folder_id))
         thread = await mailbox.thread(parsed.message)
         position = next((n for n, each in enumerate(thread) if _is_same(each, folder_id, uid)), 0)
         earlier, later = thread[:position][::-1], thread[position + 1 :]
@@ -146,7 +145,7 @@ class MailboxPages(MessagePages):
         view = await self._messages.view(parsed, as_text=as_text)
         image_sender = self._image_sender(parsed.message) if view.has_remote_images else ""
         always_shows_images = await mailbox.image_senders.contains(image_sender)
-        return self._panes(
+        return await self._panes(
             request,
             "mail/message.html",
             overview,
@@ -157,7 +156,7 @@ class MailboxPages(MessagePages):
             cc=parsed.addresses["cc"],
             reply_to=parsed.addresses["reply-to"],
             offers_reply_to_all=offers_reply_to_all(
-                parsed, f"{user}@{self._context.cluster.domain}"
+                parsed, f"{place.owner}@{self._context.cluster.domain}"
             ),
             subject=parsed.subject,
             view=view,
@@ -180,7 +179,7 @@ class MailboxPages(MessagePages):
         The browser loads images from other servers with `?images=1`, or if the user always allows them for
         this sender. `?part=N` selects an attachment that is shown below the text.
         """
-        parsed = await self._messages.open(request.login.name, folder_id, uid)
+        parsed = await self._messages.open(place_of(request).owner, folder_id, uid)
         allowed, sender = self._mailbox(request).image_senders, self._image_sender(parsed.message)
         shows_images = request.query.text("images", "") == "1" or await allowed.contains(sender)
         shown = _shown(parsed.contents, request.query.integer("part", -1, 0, mime.MAX_PARTS))
@@ -200,15 +199,15 @@ class MailboxPages(MessagePages):
 
     async def images(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
         """Always load the images in the messages of this sender, or ask again (`show=ask`)."""
-        user = request.login.name
-        sender = self._image_sender(await self._messages.find(user, folder_id, uid))
+        place = place_of(request)
+        sender = self._image_sender(await self._messages.find(place.owner, folder_id, uid))
         if not sender:
             raise WebError(400, "The sender of this message is not verified.")
         if request.form().text("show", "") == "ask":
             await self._mailbox(request).image_senders.remove(sender)
         else:
             await self._mailbox(request).image_senders.add(sender)
-        return see_other(request, f"/mail/{folder_id}/{uid}")
+        return see_other(request, f"{place.url}/{folder_id}/{uid}")
 
     def _image_sender(self, message: MailboxMessage) -> str:
         """Return the address whose images the user can always allow, or "" if it is probably forged."""
@@ -221,7 +220,7 @@ class MailboxPages(MessagePages):
 
     async def raw(self, request: WebRequest, folder_id: str, uid: int) -> bytes | None:
         """Send the original message as a download."""
-        message = await self._messages.find(request.login.name, folder_id, uid)
+        message = await self._messages.find(place_of(request).owner, folder_id, uid)
         entry, bodies = message.entry, self._cloud.mail.bodies
         first = added_fields(entry)
         try:

@@ -126,18 +126,18 @@ class Messages:
         self._mail = cloud.mail
         self._slots = DeferredSemaphore(_CONCURRENT_PARSERS)
 
-    async def find(self, user: str, folder_id: str, uid: int) -> MailboxMessage:
+    async def find(self, owner: str, folder_id: str, uid: int) -> MailboxMessage:
         """Return a message's entry in the mailbox. Raises MessageNotFound."""
         if uid > MAX_UID:
             raise MessageNotFound
         try:
-            return await self._mail.mailbox(user).get(folder_id, uid)
+            return await self._mail.mailbox(owner).get(folder_id, uid)
         except NoSuchEntry as error:
             raise MessageNotFound from error
 
-    async def open(self, user: str, folder_id: str, uid: int) -> ParsedMessage:
+    async def open(self, owner: str, folder_id: str, uid: int) -> ParsedMessage:
         """Read and parse a message. Raises MessageNotFound."""
-        message = await self.find(user, folder_id, uid)
+        message = await self.find(owner, folder_id, uid)
         await self._slots.acquire()
         try:
             raw = await self._mail.bodies.read_all(message.entry.id, MAX_PARSED_BYTES)

@@ -48,7 +48,7 @@ class Composer:
     _messages: Messages
 
     async def stored_attachments(
-        self, user: str, draft: Draft, saved_uid: int | None
+        self, owner: str, draft: Draft, saved_uid: int | None
     ) -> list[StoredAttachment]:
         """Find the stored attachments of the form in the saved draft and in the original message.
 
@@ -63,7 +63,7 @@ class Composer:
             if not missing:
                 break
             try:
-                message = await self._messages.open(user, folder_id, uid)
+                message = await self._messages.open(owner, folder_id, uid)
             except WebError:
                 continue  # It has been deleted.
             for each in await self._context.environment.run_in_thread(stored_attachments, message):

@@ -31,7 +31,7 @@ class SearchPages(MailPages):
         now = int(self._context.environment.now())
         addresses: Sequence[str] = ()
         if _ME.search(text):
-            addresses = await self._cloud.mail.delivery.sender_addresses(request.login.name)
+            addresses = await self._cloud.mail.delivery.sender_addresses(mailbox.name)
         circumstances = Circumstances(
             now, str(time_zone(request)), tuple(addresses[:MAX_ADDRESSES])
         )
@@ -42,7 +42,7 @@ class SearchPages(MailPages):
                 result, notes = await search.search(query, before=before), query.notes
             except BadQuery as error:
                 problem = str(error)
-        return self._panes(
+        return await self._panes(
             request,
             "mail/search.html",
             await mailbox.overview(),

@@ -22,9 +22,9 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.rendering import day_text
 from penncloud.web.core.request import WebRequest
-from penncloud.web.mail._layout import MailPages, sorted_folders
+from penncloud.web.mail._layout import MailPages
+from penncloud.web.mail._places import place_of
 
-_PATH: Final = "/mail/settings"
 _MAX_TEXT_CHARS: Final = 10_000
 _MAX_SIGNATURE_CHARS: Final = 2_000
 _DAY_S: Final = 86400
@@ -37,12 +37,10 @@ class SettingsPages(MailPages):
         vacation = settings.vacation
         today = self._context.environment.now()
         last_day = vacation.until - _DAY_S if vacation else today + 7 * _DAY_S
-        overview = await mailbox.overview()
         return self._context.page(
             request,
             "mail/settings.html",
-            folders=sorted_folders(overview),
-            is_pane_on=overview.has_reading_pane,
+            **await self._frame(request),
             settings=settings,
             is_away=vacation is not None and today < vacation.until,
             last_day=day_text(last_day),
@@ -66,7 +64,7 @@ class SettingsPages(MailPages):
         """Switch the reading pane on if the field `show` is not empty, or off."""
         mailbox = self._mailbox(request)
         await mailbox.folder_list.set_reading_pane(is_shown=bool(request.form().text("show", "")))
-        return see_other(request, _PATH)
+        return see_other(request, "/mail/settings")
 
     async def change_folder(self, request: WebRequest) -> bytes:
         """Create the folder `name`, or rename or delete the folder `id`."""
@@ -79,13 +77,18 @@ class SettingsPages(MailPages):
             elif form.text("delete", ""):
                 status = await mailbox.folder(folder_id)
                 if status.messages and not form.text("confirmed", ""):
-                    return self._context.page(request, "mail/delete_folder.html", status=status)
+                    return self._context.page(
+                        request,
+                        "mail/delete_folder.html",
+                        status=status,
+                        mail_url=place_of(request).url,
+                    )
                 await mailbox.delete_folder(folder_id)
             else:
                 await mailbox.folder_list.rename(folder_id, name)
         except (BadFolder, NoSuchFolder) as error:
             return await self.show(request, sentence(error))
-        return see_other(request, _PATH)
+        return _to_settings(request)
 
     async def change_filters(self, request: WebRequest) -> bytes:
         """Add a filter, or delete one. The field `delete` contains that filter as JSON."""
@@ -97,7 +100,7 @@ class SettingsPages(MailPages):
                 await settings.change(
                     lambda now: replace(now, filters=[each for each in now.filters if each != old])
                 )
-                return see_other(request, _PATH)
+                return _to_settings(request)
             new = msgspec.convert(fields, Filter)
         except msgspec.MsgspecError as error:
             raise WebError(400, "Invalid filter.") from error
@@ -109,7 +112,7 @@ class SettingsPages(MailPages):
         if len((await settings.read()).filters) >= MAX_FILTERS:
             return await self.show(request, f"There can be at most {MAX_FILTERS} filters.")
         await settings.change(lambda now: replace(now, filters=[*now.filters, new]))
-        return see_other(request, _PATH)
+        return _to_settings(request)
 
     async def change_signature(self, request: WebRequest) -> bytes:
         signature = request.form().text("text", "").replace("\r\n", "\n").strip()
@@ -137,4 +140,8 @@ class SettingsPages(MailPages):
     async def _set(self, request: WebRequest, **values: object) -> bytes:
         """Change fields of `MailSettings`, and return to the page."""
         await self._mailbox(request).settings.change(lambda old: replace(old, **values))
-        return see_other(request, _PATH)
+        return _to_settings(request)
+
+
+def _to_settings(request: WebRequest) -> bytes:
+    return see_other(request, f"{place_of(request).url}/settings")

@@ -1,0 +1,91 @@
+"""Who has sent and answered the messages in the mailbox of a group, and the one copy in its folder Sent.
+
+The names of members are keywords of the messages, such as `$answered-by-ada`. So they are moved, copied,
+exported and reported to mail programs like all flags. Only the server sets them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Set
+from typing import Final
+
+from attrs import evolve
+
+from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.folders import SENT
+from penncloud.services.mail.mailbox import Mailbox
+from penncloud.services.mail.mailbox_cells import ReferenceKind
+from penncloud.services.mail.summary import Summary
+
+ANSWERED: Final = "\\Answered"
+ANSWERED_BY: Final = "$answered-by-"
+SENT_BY: Final = "$sent-by-"
+# Further answers add no name, which keeps the flags of a message short.
+MAX_ANSWERERS: Final = 10
+# Mail programs write In-Reply-To in forwarded messages, too.
+_FORWARDED: Final = re.compile(r"\[?fwd?:", re.IGNORECASE)
+
+
+def members_in(flags: Set[str], prefix: str) -> list[str]:
+    """Return the names in the keywords with the prefix `ANSWERED_BY` or `SENT_BY`."""
+    return sorted(each.removeprefix(prefix) for each in flags if each.startswith(prefix))
+
+
+def changed_by_member(old: frozenset[str], new: frozenset[str], user: str) -> frozenset[str]:
+    """Return the flags of a message after a member has changed them from `old` to `new`."""
+    flags = (new - _names(new)) | _names(old)
+    if ANSWERED not in flags:
+        return frozenset(each for each in flags if not each.startswith(ANSWERED_BY))
+    return flags if ANSWERED in old else _answered(flags, user)
+
+
+def _names(flags: frozenset[str]) -> frozenset[str]:
+    return frozenset(each for each in flags if each.lower().startswith((ANSWERED_BY, SENT_BY)))
+
+
+def _answered(flags: frozenset[str], user: str) -> frozenset[str]:
+    has_room = len(members_in(flags, ANSWERED_BY)) < MAX_ANSWERERS
+    return flags | ({ANSWERED, ANSWERED_BY + user} if has_room else {ANSWERED})
+
+
+async def record_sent(mailbox: Mailbox, user: str, sent: NewEntry) -> None:
+    """Keep what a member has sent as the group, and mark the message that it answers. Can be repeated."""
+    summary = sent.summary
+    if await _copy_in_sent(mailbox, summary, "inbox") is None:
+        await mailbox.additions.add(SENT, evolve(sent, flags=sent.flags | {SENT_BY + user}))
+    else:  # The mail program has saved its copy first.
+        await mailbox.references.release_unused("sent", sent.id)
+    is_receipt = "multipart/report" in summary.fields.lower()
+    if summary.is_automatic or is_receipt or _FORWARDED.match(summary.subject):
+        return
+    for message_id in summary.in_reply_to:
+        for folder_id, uids in (await mailbox.places(message_id)).items():
+            await mailbox.change_flags(folder_id, uids, lambda flags: _answered(flags, user))
+
+
+async def add_from_program(mailbox: Mailbox, folder_id: str, new_entry: NewEntry) -> int | None:
+    """Add a message that a member's mail program has uploaded, like `Additions.add`.
+
+    Its copy of a sent message takes the place of ours, which lacks the field Bcc.
+    """
+    flags = new_entry.flags - _names(new_entry.flags)
+    if folder_id == SENT:
+        ours = await _copy_in_sent(mailbox, new_entry.summary, "sent")
+        if ours is not None:
+            return await mailbox.replace(SENT, evolve(new_entry, flags=flags | ours), "sent")
+    return await mailbox.additions.add(folder_id, evolve(new_entry, flags=flags))
+
+
+async def _copy_in_sent(
+    mailbox: Mailbox, summary: Summary, kind: ReferenceKind
+) -> frozenset[str] | None:
+    """Return the flags of a copy of the message in Sent, if there is one with this kind of reference."""
+    uids = await mailbox.find(SENT, summary.message_id, kind) if summary.message_id else []
+    found = [
+        known.flags
+        async for known, entry in mailbox.messages(SENT, uids)
+        # Some scripts give all their messages the same Message-ID.
+        if (entry.subject, entry.snippet) == (summary.subject, summary.snippet)
+    ]
+    return found[0] if found else None

@@ -1,0 +1,49 @@
+"""The topic `mailbox:GROUP`: changes in the mailbox of a group."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from attrs import field, frozen
+
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.names import GROUPS
+from penncloud.services.identity.sessions import Session
+from penncloud.services.mail.mailbox_cells import FOLDERS, mailbox_row
+from penncloud.services.mail.shared_mailboxes import NoSuchMailbox
+from penncloud.store.table import Table, scan_all
+from penncloud.web.core.topics import Batch, Event, Feed
+
+
+@frozen
+class MailboxTopic:
+    """Its events only tell the page to reload. A stream without a current cursor begins with one."""
+
+    _cloud: Cloud
+
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        try:
+            await self._cloud.mail.shared.open(parameter, session.name)
+        except NoSuchMailbox:
+            return None
+        return _MailboxFeed(parameter, self._cloud.table)
+
+
+@frozen
+class _MailboxFeed:
+    """The cursor has the versions of the folders and of the group. So other groups cause no event."""
+
+    _group: str
+    _table: Table = field(eq=False)
+
+    @property
+    def rows(self) -> Sequence[bytes]:
+        return mailbox_row(self._group), GROUPS
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        folders = scan_all(self._table, mailbox_row(self._group), FOLDERS, max_value=0)
+        changed = max([cell.version async for cell in folders], default=0)
+        group = await self._table.get(GROUPS, self._group.encode())
+        stamp = str(group.version) if group else "deleted"
+        current = f"{changed}-{stamp}"
+        return Batch([] if current == cursor else [Event(current, {})], stamp=stamp)

@@ -1,0 +1,99 @@
+"""Whose mailbox a request means: the user's below `/mail`, and that of a group below `/mail/@GROUP`."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from functools import wraps
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from attrs import frozen
+
+from penncloud.services.mail.folders import INBOX
+from penncloud.services.mail.mailbox_storage import MailboxClosed
+from penncloud.services.mail.shared_mailboxes import MailboxAccess, NoSuchMailbox, ReadOnlyMailbox
+from penncloud.web.core.application import Application, ErrorStatuses
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import WebRequest
+
+_Handler = Callable[..., Awaitable[bytes | None]]
+
+
+@frozen
+class Place:
+    """A mailbox that the user has opened, and the addresses of its pages."""
+
+    access: MailboxAccess
+
+    @property
+    def owner(self) -> str:
+        return self.access.owner
+
+    @property
+    def is_shared(self) -> bool:
+        return self.access.is_shared
+
+    @property
+    def url(self) -> str:
+        return f"/mail/@{self.owner}" if self.is_shared else "/mail"
+
+    def folder_path(self, folder_id: str) -> str:
+        return folder_path(folder_id, self.url)
+
+    def target(self, other: Place, folder_id: str) -> str:
+        """Return what a form of this mailbox sends to move messages to a folder, here or elsewhere."""
+        return folder_id if other.owner == self.owner else f"{other.owner}/{folder_id}"
+
+
+def folder_path(folder_id: str, mail_url: str = "/mail") -> str:
+    return mail_url if folder_id == INBOX else f"{mail_url}/{folder_id}"
+
+
+_places: WeakKeyDictionary[WebRequest, Place] = WeakKeyDictionary()
+
+
+def place_of(request: WebRequest) -> Place:
+    """Return the mailbox of a request whose route `Places` has registered."""
+    return _places[request]
+
+
+@frozen
+class Places:
+    """Registers routes for all mailboxes, and checks the user's right before each request."""
+
+    _app: Application
+    _context: WebContext
+
+    def route(
+        self,
+        path: str,
+        *,
+        methods: Sequence[str] = ("GET",),
+        is_for_readers: bool | None = None,
+        is_personal: bool = False,
+        errors: ErrorStatuses | None = None,
+        **options: Any,
+    ) -> Callable[[_Handler], None]:
+        """Like `Application.route`, with a path that follows `Place.url`.
+
+        is_for_readers: by default, the readers of a group may use GET, and nothing else.
+        is_personal: the mailboxes of groups do not have this route.
+        """
+        needs_editor = "GET" not in methods if is_for_readers is None else not is_for_readers
+        statuses = {NoSuchMailbox: 404, MailboxClosed: 404, ReadOnlyMailbox: 403, **(errors or {})}
+        shared = self._context.cloud.mail.shared
+
+        def register(handler: _Handler) -> None:
+            @wraps(handler)
+            async def respond(request: WebRequest, group: str = "", **values: Any) -> bytes | None:
+                user = request.login.name
+                access = await shared.open(group or user, user)
+                if needs_editor:
+                    access.check_editable()
+                _places[request] = Place(access)
+                return await handler(request, **values)
+
+            for start in ["/mail"] if is_personal else ["/mail", "/mail/@<group>"]:
+                self._app.route(start + path, methods=methods, errors=statuses, **options)(respond)
+
+        return register
