@@ -27,6 +27,7 @@ from penncloud.services.identity.groups import Groups
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.oidc_links import OidcLinks
 from penncloud.services.identity.passkeys import Passkeys
+from penncloud.services.identity.people import People
 from penncloud.services.identity.quotas import Quotas
 from penncloud.services.identity.sessions import Sessions
 from penncloud.store.client.directory import ServerDirectory
@@ -67,6 +68,7 @@ class Common:
         self.audit = AuditLog(table, environment)
         self.throttle = Throttle(table, environment.now)
         self.accounts = Accounts(table, environment, hasher)
+        self.people = People(table, self.accounts, self.jobs, self.migrations)
         self.authenticator = Authenticator(table, environment, self.accounts)
         self.passkeys = Passkeys(
             environment, self.accounts, self.authenticator.tokens, self.authenticator.two_factor
@@ -94,11 +96,18 @@ class Common:
             self.invitations,
             self.quotas,
             self.audit,
+            self.people,
         )
         self.features += [
             BaseFeature(table, self.jobs),
             IdentityFeature(
-                table, self.accounts, self.authenticator, self.groups, self.invitations, self.grants
+                table,
+                self.accounts,
+                self.authenticator,
+                self.groups,
+                self.invitations,
+                self.grants,
+                self.people,
             ),
         ]
 

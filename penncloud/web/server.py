@@ -28,7 +28,17 @@ from penncloud.services.cluster.cell_browser import CellBrowser, RawCells
 from penncloud.services.cluster.certificates import public_names
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
-from penncloud.web import account, admin, api, certificates, dav, home, nextcloud, old_routes
+from penncloud.web import (
+    account,
+    admin,
+    api,
+    certificates,
+    dav,
+    home,
+    nextcloud,
+    old_routes,
+    people,
+)
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.events import Events
@@ -43,6 +53,7 @@ _PACKAGES: Final = (
     dav,
     nextcloud,
     account,
+    people,
     admin,
     api,
     old_routes,

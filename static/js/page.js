@@ -1,8 +1,9 @@
-// Every page: times in the local time zone, notifications, and a banner while the server cannot be reached.
+// Every page: times in the local time zone, notifications, the field for people, and a banner while the server cannot be reached.
 
 import { onConnection } from "./events.js";
 import { userName } from "./http.js";
 import "./notifications.js";
+import "./people-field.js";
 import { localizeTimes, reportTimeZone } from "./times.js";
 
 localizeTimes();

@@ -18,7 +18,7 @@ from penncloud.services.identity.accounts import (
 )
 from penncloud.services.identity.passwords import BadPassword
 from penncloud.services.identity.sessions import MAX_PER_ACCOUNT, Session, Sessions
-from penncloud.store.table import Cell, Page, Unavailable
+from penncloud.store.table import Page, Unavailable
 from tests.harness.memory_table import MemoryTable
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import QUICK, environment_for
@@ -383,12 +383,10 @@ class SessionsTests(AccountsAndSessionsCase):
         real = self.table.get
 
         class Overtaken(MemoryTable):
-            async def get(
-                self, row: bytes, col: bytes, *, deadline_s: float | None = None
-            ) -> Cell | None:
-                cell = await real(row, col)
-                await self.delete(row, col)
-                return cell
+            async def get_many(self, row, columns, **options):
+                cells = await MemoryTable.get_many(self, row, columns)
+                await self.delete(row, column)
+                return cells
 
         overtaken = Overtaken(version=self.table.version, rows=self.table.rows())
         sessions = Sessions(overtaken, environment_for(Clock(), lambda: self.wall_s), 24 * HOUR_S)

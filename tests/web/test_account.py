@@ -94,8 +94,8 @@ class AccountPagesTests(FrontendTests):
         first = self.start(table=table)
         browser = first.browser()
         await browser.get("/signup")
-        # The sign-up is counted, the name entered in the index, and then the account created.
-        table.mutations_left, table.loses_responses = 2, True
+        # The sign-up is counted, the name entered in index and directory, and the account created.
+        table.mutations_left, table.loses_responses = 3, True
         self.assertEqual((await self._sign_up(browser, "correct horse")).status, 503)
         table.mutations_left = None
         # Each frontend has its own random numbers.

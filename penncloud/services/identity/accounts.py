@@ -28,6 +28,7 @@ from penncloud.services.identity.names import (
     was_administrator_deleted,
 )
 from penncloud.services.identity.passwords import Passwords, check_password
+from penncloud.services.identity.profiles import add_to_directory
 from penncloud.store.table import (
     Cell,
     Conflict,
@@ -268,6 +269,7 @@ class Accounts:
 
     async def _add(self, name: str, account: Account) -> Account:
         await self._table.put(USERS, name.encode(), b"")
+        await add_to_directory(self._table, name)
         try:
             version = await self._table.put_if_version(
                 user_row(name), ACCOUNT, 0, msgspec.json.encode(account)

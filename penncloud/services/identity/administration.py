@@ -28,6 +28,8 @@ from penncloud.services.identity.accounts import (
 from penncloud.services.identity.authentication import Authenticator
 from penncloud.services.identity.groups import BadGroup, Group, GroupChanges, Groups
 from penncloud.services.identity.invitations import Invitations
+from penncloud.services.identity.people import People
+from penncloud.services.identity.profiles import Person, check_full_name
 from penncloud.services.identity.quotas import Quotas, Usage
 
 _CONCURRENT_READS: Final = 50
@@ -53,9 +55,15 @@ class Storage(msgspec.Struct, frozen=True):
 
 
 class User(msgspec.Struct, frozen=True):
-    """An account. `quota_bytes` is null for the default of the cloud, and 0 for no limit."""
+    """An account. `quota_bytes` is null for the default of the cloud, and 0 for no limit.
+
+    `full_name` and `time_zone` are empty if they are not set.
+    """
 
     name: str
+    full_name: str
+    time_zone: str
+    has_photo: bool
     created: datetime
     last_login: datetime | None
     enabled: bool
@@ -110,6 +118,7 @@ class UserDetails:
     last_login: float
     groups: list[str]
     usage: Usage
+    person: Person
 
     @property
     def public(self) -> User:
@@ -117,6 +126,9 @@ class UserDetails:
         account, usage = self.account, self.usage
         return User(
             name=account.name,
+            full_name=self.person.full_name,
+            time_zone=self.person.time_zone,
+            has_photo=bool(self.person.photo),
             created=utc_time(account.created),
             last_login=utc_time(self.last_login) if self.last_login else None,
             enabled=not account.disabled,
@@ -138,10 +150,13 @@ class UserAdministration:
     _invitations: Invitations
     _quotas: Quotas
     _audit: AuditLog
+    _people: People
 
     async def user(self, name: str) -> UserDetails:
         """Raises NoSuchAccount."""
-        found = await self._read(name, await self._groups.of(name)) if is_valid_name(name) else None
+        found = None
+        if is_valid_name(name):
+            found = await self._read(await self._people.get(name), await self._groups.of(name))
         if found is None:
             raise NoSuchAccount(f"There is no account {name}.")
         return found
@@ -149,22 +164,38 @@ class UserAdministration:
     async def users(self, names: Sequence[str]) -> list[UserDetails]:
         """Return those of the accounts that exist."""
         groups_of = await self._groups.of_each(names)
+        people = await self._people.get_many(names)
         found: list[UserDetails] = []
         for start in range(0, len(names), _CONCURRENT_READS):
-            reads = (self._read(n, groups_of[n]) for n in names[start : start + _CONCURRENT_READS])
+            reads = (
+                self._read(people[n], groups_of[n])
+                for n in names[start : start + _CONCURRENT_READS]
+            )
             found += filter(None, await gather(reads))
         return found
 
-    async def _read(self, name: str, groups: list[str]) -> UserDetails | None:
+    async def _read(self, person: Person, groups: list[str]) -> UserDetails | None:
+        name = person.name
         account = await self._accounts.get(name)
         if account is None:
             return None
         last_login = await self._accounts.last_login(name)
-        return UserDetails(account, last_login, groups, await self._quotas.usage(name))
+        return UserDetails(account, last_login, groups, await self._quotas.usage(name), person)
 
-    async def create_user(self, actor: str, name: str, password: str) -> None:
+    async def create_user(self, actor: str, name: str, password: str, full_name: str = "") -> None:
+        """Raises BadProfile."""
+        full_name = check_full_name(full_name)
         await self._accounts.create(name, password, reserved_names=True, client=actor)
         await self._audit.record(actor, "create account", name)
+        if full_name:
+            await self._people.update(name, full_name=full_name)
+
+    async def update_profile(
+        self, actor: str, name: str, *, full_name: str | None = None, time_zone: str | None = None
+    ) -> None:
+        """See `People.update`."""
+        await self._people.update(name, full_name=full_name, time_zone=time_zone)
+        await self._audit.record(actor, "change profile", name)
 
     async def set_password(self, actor: str, name: str, password: str) -> None:
         await self._accounts.set_password(name, password)
@@ -176,6 +207,7 @@ class UserAdministration:
             raise OwnAccount
         account = await self._accounts.set_enabled(name, enabled)
         await self._audit.record(actor, f"{'enable' if enabled else 'disable'} account", name)
+        await self._people.try_to_follow(name)
         return account
 
     async def set_administrator(self, actor: str, name: str, administrator: bool) -> None:

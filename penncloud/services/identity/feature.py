@@ -29,6 +29,7 @@ from penncloud.services.identity.groups import (
 )
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.oidc_links import LINK_ROWS, forget_link, public_link
+from penncloud.services.identity.people import DIRECTORY_ROWS, FOLLOW_PROFILE, INDEX_PEOPLE, People
 from penncloud.store.table import Table
 
 
@@ -43,6 +44,7 @@ class IdentityFeature(Feature):
             "An account, with everything that it needs to log in.",
             {
                 "account": "JSON: password hash, rights, quota, recovery address, link to a provider",
+                "profile": "JSON: full name, time zone and the id of the photo",
                 "logins": "time of the latest login",
                 "reset": "JSON: a link for choosing a new password",
                 "session/HASH": "JSON: a session in a browser, by the SHA-256 of its token",
@@ -55,6 +57,7 @@ class IdentityFeature(Feature):
         ),
         RowKind("users/index", "The names of all accounts.", {"NAME": "empty"}),
         RowKind("groups", "All groups.", {"NAME": "JSON: members, description and quota"}),
+        DIRECTORY_ROWS,
         MEMBERSHIP_ROWS,
         GRANT_ROWS,
         LINK_ROWS,
@@ -76,16 +79,20 @@ class IdentityFeature(Feature):
     _groups: Groups
     _invitations: Invitations
     _grants: Grants
+    _people: People
 
     def jobs(self) -> Mapping[JobKind, Handler]:
-        return {FOLLOW_MEMBERS: self._groups.follow}
+        return {FOLLOW_MEMBERS: self._groups.follow, FOLLOW_PROFILE: self._people.follow}
 
     def migrations(self) -> Mapping[Migration, Conversion]:
-        return {INDEX_MEMBERSHIPS: self._index}
+        return {INDEX_MEMBERSHIPS: self._index, INDEX_PEOPLE: self._people.follow}
 
     async def _index(self, owner: str) -> None:
         await self._groups.follow(owner)
         await self._grants.index_given(owner)
+
+    async def group_changed(self, name: str) -> None:
+        await self._people.follow(name)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         account = await self._accounts.get(owner)
@@ -108,13 +115,17 @@ class IdentityFeature(Feature):
         await self._groups.follow(owner)
         await self._grants.delete(owner, is_group=is_group)
         await self._accounts.delete(owner)
+        await self._people.follow(owner)
 
     async def _exported_fields(self, account: Account) -> Mapping[str, object]:
         """Return chosen fields, because the row also has secrets and their hashes."""
         name = account.name
         last_login = await self._accounts.last_login(name)
+        person = await self._people.get(name)
         return {
             "name": name,
+            "full_name": person.full_name,
+            "time_zone": person.time_zone,
             "created": utc_time(account.created),
             "last_login": utc_time(last_login) if last_login else None,
             "administrator": account.is_admin,

@@ -23,7 +23,7 @@ from collections.abc import Sequence
 from typing import Final
 
 import msgspec
-from attrs import define, frozen
+from attrs import define, field, frozen
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
@@ -37,6 +37,7 @@ from penncloud.services.identity.accounts import (
     is_valid_name,
     user_row,
 )
+from penncloud.services.identity.profiles import PROFILE, Person, decode_person
 from penncloud.store.table import (
     Conflict,
     DeleteCell,
@@ -76,6 +77,7 @@ class _CachedRecord:
     """A record as it was last read. Times are seconds of the reactor's clock."""
 
     record: _Record
+    profile: Person
     read_at_s: float
     retry_store_at_s: float = 0.0
 
@@ -98,6 +100,12 @@ class Session:
     was_renewed: bool = False
     # Only if this request has read it.
     account: Account | None = None
+    profile: Person | None = field(default=None, eq=False)
+
+    @property
+    def person(self) -> Person:
+        """The user, as pages show them. The session of a program has only the username."""
+        return self.profile or Person(self.name)
 
 
 @frozen
@@ -172,26 +180,29 @@ class Sessions:
         now = self._environment.now()
         cached = self._cached(cookie, now)
         if cached is not None and cached.retry_store_at_s > self._clock.seconds():
-            return _session(name, token, cached.record)
+            return _session(name, token, cached.record, cached.profile)
         try:
-            cell = await self._table.get(
-                user_row(name), _column(token), deadline_s=_CACHED_DEADLINE_S if cached else None
+            cell, profile_cell = await self._table.get_many(
+                user_row(name),
+                [_column(token), PROFILE],
+                deadline_s=_CACHED_DEADLINE_S if cached else None,
             )
         except Unavailable:
             if cached is None:
                 raise
             cached.retry_store_at_s = self._clock.seconds() + _RETRY_STORE_S
-            return _session(name, token, cached.record)
+            return _session(name, token, cached.record, cached.profile)
         if cell is None:
             self._cache.pop(cookie, None)
             return None
         record = msgspec.json.decode(cell.value, type=_Record)
         if record.expires <= now:
             return None
-        self._add_to_cache(cookie, record)
+        profile = decode_person(name, profile_cell)
+        self._add_to_cache(cookie, record, profile)
         if record.is_fixed or record.expires - now > self.lifetime_s - self._renew_after_s:
-            return _session(name, token, record)
-        return await self._renew(name, token, record, cell.version)
+            return _session(name, token, record, profile)
+        return await self._renew(profile, token, record, cell.version)
 
     async def end(self, session: Session) -> None:
         """Log out. Ending a session twice is no error."""
@@ -233,7 +244,10 @@ class Sessions:
             if owner == name and _column(token) in columns:
                 del self._cache[cookie]
 
-    async def _renew(self, name: str, token: str, record: _Record, version: int) -> Session | None:
+    async def _renew(
+        self, profile: Person, token: str, record: _Record, version: int
+    ) -> Session | None:
+        name = profile.name
         record = msgspec.structs.replace(record, expires=self._environment.now() + self.lifetime_s)
         try:
             # The condition keeps a session that ends at the same time from being restored.
@@ -241,13 +255,13 @@ class Sessions:
                 user_row(name), _column(token), version, msgspec.json.encode(record)
             )
         except Conflict as conflict:
-            return _session(name, token, record) if conflict.version else None
+            return _session(name, token, record, profile) if conflict.version else None
         except Unavailable as error:
             self.log.warn("could not renew a session of {name}: {error}", name=name, error=error)
-        return _session(name, token, record, was_renewed=True)
+        return _session(name, token, record, profile, was_renewed=True)
 
-    def _add_to_cache(self, cookie: str, record: _Record) -> None:
-        self._cache[cookie] = _CachedRecord(record, self._clock.seconds())
+    def _add_to_cache(self, cookie: str, record: _Record, profile: Person) -> None:
+        self._cache[cookie] = _CachedRecord(record, profile, self._clock.seconds())
         self._cache.move_to_end(cookie)
         if len(self._cache) > _MAX_CACHED:
             self._cache.popitem(last=False)
@@ -273,7 +287,9 @@ def _column(token: str) -> bytes:
     return SESSION_PREFIX + hashlib.sha256(token.encode()).hexdigest().encode()
 
 
-def _session(name: str, token: str, record: _Record, was_renewed: bool = False) -> Session:
+def _session(
+    name: str, token: str, record: _Record, profile: Person | None = None, was_renewed: bool = False
+) -> Session:
     return Session(
         name=name,
         id=_column(token).removeprefix(SESSION_PREFIX).decode(),
@@ -283,4 +299,5 @@ def _session(name: str, token: str, record: _Record, was_renewed: bool = False) 
         default_password=record.default_password,
         is_admin=record.administrator or name == ADMIN,
         was_renewed=was_renewed,
+        profile=profile,
     )

@@ -1,0 +1,148 @@
+"""What others see of a user: the full name, the photo and the time zone. `people` stores and finds them."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from functools import cache
+from typing import Final
+from zoneinfo import available_timezones
+
+import msgspec
+import regex
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.folding import UNSPACED, fold
+from penncloud.store.table import Cell, Conflict, IfVersion, PutCell, Table
+
+PROFILE: Final = b"profile"  # the column in the row of the account
+PEOPLE: Final = b"people"  # the row of the directory
+PERSON_PREFIX: Final = b"person/"
+WORD_PREFIX: Final = b"word/"
+MAX_FULL_NAME_CHARS: Final = 100
+# The old and the new words of a person are changed in one mutation.
+_MAX_WORDS: Final = 60
+# Folding can make a word 18 times longer.
+_MAX_WORD_CHARS: Final = 100
+
+_WORD: Final = regex.compile(r"[\p{L}\p{M}]+|\p{N}+")
+_UNSPACED: Final = regex.compile(UNSPACED, regex.VERSION1)
+# Marks of direction and spaces without width, as in pasted text. Some scripts need the joiners.
+_INVISIBLE: Final = regex.compile(r"[\p{Cf}--[\u200c\u200d]]", regex.VERSION1)
+# How people write these letters on a keyboard without them.
+_SPELLED_OUT: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ø": "oe", "å": "aa"})
+
+
+class BadProfile(PennCloudError):
+    """A full name, time zone or photo cannot be used. The message tells why."""
+
+
+class Person(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A user as others see them. A group has only a `name`, which follows from the cell."""
+
+    name: str = ""
+    full_name: str = ""
+    photo: str = ""  # id, which changes with the photo
+    time_zone: str = ""  # as chosen, such as Europe/Berlin
+    browser_zone: str = ""  # of the browser that was used last
+    # These are set only in the directory.
+    is_disabled: bool = False
+    is_group: bool = False
+
+    @property
+    def label(self) -> str:
+        """What pages and apps call the person."""
+        return self.full_name or self.name
+
+    @property
+    def encoded(self) -> bytes:
+        return msgspec.json.encode(msgspec.structs.replace(self, name=""))
+
+
+class Persons(dict[str, Person]):
+    """People by their usernames. Any other name is that of a person without a profile."""
+
+    def __missing__(self, name: str) -> Person:
+        return Person(name)
+
+
+def decode_person(name: str, cell: Cell | None) -> Person:
+    if cell is None:
+        return Person(name)
+    return msgspec.structs.replace(msgspec.json.decode(cell.value, type=Person), name=name)
+
+
+def check_full_name(text: str) -> str:
+    """Return a name without superfluous spaces and invisible marks. It can be empty. Raises BadProfile."""
+    name = " ".join(unicodedata.normalize("NFC", _INVISIBLE.sub("", text[:10_000])).split())
+    if len(name) > MAX_FULL_NAME_CHARS:
+        raise BadProfile(f"enter a name of up to {MAX_FULL_NAME_CHARS} characters")
+    if any(unicodedata.category(each) in ("Cc", "Cs") for each in name):
+        raise BadProfile("the name cannot contain control characters")
+    # It could look like the address of somebody else.
+    if "@" in unicodedata.normalize("NFKC", name):
+        raise BadProfile("the name cannot contain “@”")
+    return name if name.strip("\u200c\u200d ") else ""
+
+
+@cache
+def time_zones() -> Mapping[str, str]:
+    """Return the names of all time zones, by their lower case."""
+    return {each.lower(): each for each in sorted(available_timezones() - {"localtime", "Factory"})}
+
+
+def check_time_zone(text: str) -> str:
+    """Return the name of a time zone for it or its city, in any case. It can be empty. Raises BadProfile."""
+    typed = re.sub(r" ?/ ?", "/", " ".join(fold(text[:100]).split())).replace(" ", "_")
+    zones = time_zones()
+    if not typed or typed in zones:
+        return zones.get(typed, "")
+    # Some cities have two names, such as America/Argentina/Buenos_Aires. In Etc, GMT+1 is west of Greenwich.
+    cities = [
+        each for key, each in zones.items() if key.endswith(f"/{typed}") and key[:4] != "etc/"
+    ]
+    if len({each.partition("/")[0] for each in cities}) != 1:
+        raise BadProfile(f"“{text.strip()[:100]}” is not a time zone; write it like Europe/Berlin")
+    return max(cities, key=len)
+
+
+def words_of(text: str) -> list[str]:
+    """Return the words and numbers in a text, in the form in which they are compared."""
+    return [word[:_MAX_WORD_CHARS] for word in _WORD.findall(fold(text))]
+
+
+def search_words(*texts: str) -> list[str]:
+    """Return the words by whose beginnings somebody with these names and addresses is found."""
+    found: list[str] = []
+    for text in texts:
+        words = words_of(text)
+        # With all words as one, a name is found among many that have one of them.
+        found += [*words, "".join(words)[:_MAX_WORD_CHARS]]
+        if not text.isascii():
+            found += words_of(text.lower().translate(_SPELLED_OUT))
+            found += [word[at.start() :] for word in words for at in _UNSPACED.finditer(word)]
+        if "'" in (folded := fold(text)):
+            found += words_of(folded.replace("'", ""))
+    return list(dict.fromkeys(filter(None, found)))[:_MAX_WORDS]
+
+
+def is_match(typed: Iterable[str], *texts: str) -> bool:
+    """Return whether each of some `words_of` a search begins one of the `search_words` of the texts."""
+    words = search_words(*texts)
+    return all(any(word.startswith(each) for word in words) for each in typed)
+
+
+def directory_columns(name: str, full_name: str = "") -> list[bytes]:
+    """Return the columns of the directory with the copies of a profile, the main one first."""
+    words = (WORD_PREFIX + f"{each}/{name}".encode() for each in search_words(name, full_name))
+    return [PERSON_PREFIX + name.encode(), *words]
+
+
+async def add_to_directory(table: Table, name: str) -> None:
+    """Enter a user without a profile, unless the directory has the name already."""
+    columns = directory_columns(name)
+    copies = (PutCell(each, Person().encoded) for each in columns)
+    with suppress(Conflict):
+        await table.mutate(PEOPLE, [IfVersion(columns[0], 0), *copies])

@@ -1,0 +1,55 @@
+"""Suggestions and chips for the fields that take users, or users and groups."""
+
+from __future__ import annotations
+
+from penncloud.services.base.concurrency import gather
+from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.profiles import Person
+from penncloud.services.identity.user_names import AmbiguousNames, user_names
+from penncloud.web.core import people_field
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import sentence
+from penncloud.web.core.people_field import MAX_ENTRIES, Choice
+from penncloud.web.core.request import WebRequest
+
+
+class FieldRoutes(Pages):
+    def __init__(self, context: WebContext, *, with_groups: bool) -> None:
+        super().__init__(context)
+        self._with_groups = with_groups
+
+    async def suggest(self, request: WebRequest) -> bytes:
+        text = request.query.text("q", "")
+        found = await self._cloud.people.suggest(
+            self._user_name(text) if "@" in text else text, with_groups=self._with_groups
+        )
+        choices = [Choice(each.name, each.name, each) for each in found]
+        return people_field.suggestions(self._context, request, choices)
+
+    async def chips(self, request: WebRequest) -> bytes:
+        context = self._context
+        text = await people_field.with_usernames(context, request.form().text("text", ""))
+        try:
+            names = await context.environment.run_in_thread(
+                user_names, text, context.cluster.domains
+            )
+        except AmbiguousNames as error:
+            return people_field.chips(context, request, (), sentence(error))
+        if len(names) > MAX_ENTRIES:
+            return people_field.chips(context, request, ())  # They are checked with the form.
+        people = await self._cloud.people.get_many(names)
+        choices = await gather(self._choice(people[name]) for name in names)
+        return people_field.chips(context, request, choices)
+
+    async def _choice(self, person: Person) -> Choice:
+        name, problem = person.name, ""
+        if "@" in name:
+            problem = f"“{name[:100]}” is not an address in a domain of this cloud."
+        elif await self._cloud.accounts.exists(name):
+            pass
+        elif await find_group(self._cloud.table, name):
+            person = Person(name, is_group=True)
+            problem = "" if self._with_groups else f"{name} is a group. Enter its members."
+        else:
+            problem = f"There is no user {'or group ' * self._with_groups}“{name[:100]}”."
+        return Choice(name, name, person, problem)

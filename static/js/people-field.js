@@ -1,0 +1,298 @@
+// The field for people, groups and addresses: <people-field> of the macro `people_field` in components.html.
+// The server reads what is typed or pasted, and returns chips. Until then the text stays in the input, and the form submits the
+// chips and that text under the name of the input. So it is complete at any moment, also if the server does not answer.
+
+import { request } from "./http.js";
+
+const DELAY_MS = 100;
+const MAX_PROBLEMS = 3;
+const SEPARATED = /[,;]\s*$/;
+
+async function load(url, options) {
+  const template = document.createElement("template");
+  template.innerHTML = await (await request(url, options)).text();
+  return template.content;
+}
+
+// New chips and messages move the page. Between pressing and releasing a button, that would lose the click.
+let released = Promise.resolve();
+addEventListener("mousedown", () => {
+  released = new Promise((resolve) => {
+    for (const type of ["mouseup", "dragend", "keydown"]) {
+      addEventListener(type, () => setTimeout(resolve), { once: true, capture: true });
+    }
+  });
+}, true);
+
+/** Return whether a text ends with a comma that ends an entry. In `Lee, Kim <kim@example.org>`, the first one does not. */
+function isComplete(text) {
+  const isInQuotes = text.replaceAll('\\"', "").split('"').length % 2 === 0;
+  return SEPARATED.test(text) && !isInQuotes && (/@|;\s*$/.test(text) || !/^\s*\p{Lu}/u.test(text));
+}
+
+class PeopleField extends HTMLElement {
+  #input;
+  #chips;
+  #options;
+  #problem;
+  #isRequired;
+  #timer = 0;
+  #latest = 0; // number of the latest request for suggestions
+  #selected = -1;
+  #unclear = ""; // why the text in the input cannot be read
+  #checking = Promise.resolve();
+  // What the form has submitted, until the user changes it. A repeated request is recognized by its fields.
+  #submitted = null;
+
+  connectedCallback() {
+    if (this.#input) {
+      return;
+    }
+    const input = this.querySelector("input");
+    this.#input = input;
+    this.#chips = this.querySelector(".chips");
+    this.#options = this.querySelector('[role="listbox"]');
+    this.#problem = this.querySelector(".field-problem");
+    this.#isRequired = input.required;
+    if (this.#chips.children.length && input.value === input.defaultValue) {
+      input.value = "";
+    } else {
+      this.#chips.replaceChildren();
+    }
+    this.#update();
+
+    input.form?.addEventListener("formdata", ({ formData }) => {
+      if (this.isConnected && !input.disabled) {
+        this.#submitted ??= this.value;
+        formData.set(input.name, this.#submitted);
+      }
+    });
+    input.addEventListener("input", () => this.#typed());
+    input.addEventListener("keydown", (event) => this.#pressed(event));
+    input.addEventListener("blur", () => {
+      this.#close();
+      // In another window, the user may be looking up the rest of an address.
+      if (document.activeElement !== input) {
+        this.check();
+      }
+    });
+    input.addEventListener("paste", (event) => this.#insert(event, event.clipboardData.getData("text/plain")));
+    input.addEventListener("drop", (event) => this.#insert(event, event.dataTransfer.getData("text/plain")));
+    this.addEventListener("mousedown", (event) => {
+      if (event.target !== input && !this.#problem.contains(event.target)) {
+        event.preventDefault(); // Keeps the focus in the input.
+      }
+    });
+    this.addEventListener("click", ({ target }) => this.#clicked(target));
+    this.check();
+  }
+
+  /** The entries as a text. */
+  get value() {
+    const values = [...this.#chips.children].map((chip) => chip.dataset.text);
+    return [...values, this.#input.value].filter((each) => each.trim()).join(", ");
+  }
+
+  /** Turn the text in the input into chips, and show what is wrong. Return a promise. */
+  check() {
+    this.#checking = this.#checking.then(() => this.#check());
+    return this.#checking;
+  }
+
+  async #check() {
+    const input = this.#input;
+    const text = input.value;
+    if (!text.trim() || input.readOnly) {
+      return;
+    }
+    let content;
+    try {
+      content = await load(`${this.dataset.url}/chips`, { method: "POST", body: new URLSearchParams({ text }) });
+    } catch {
+      return; // The text is checked when the form is submitted.
+    }
+    await released;
+    const rest = input.value.slice(text.length);
+    if (!input.value.startsWith(text) || (rest && !SEPARATED.test(text))) {
+      if (document.activeElement !== input) {
+        this.check();
+      }
+      return;
+    }
+    const chips = [...content.querySelectorAll("li")];
+    this.#unclear = content.querySelector("p")?.textContent ?? "";
+    if (chips.length) {
+      input.value = rest.trimStart();
+    }
+    this.#add(chips);
+    if (chips.length && rest.trim()) {
+      this.#suggestOrCheck();
+    }
+  }
+
+  #add(chips) {
+    const known = new Set([...this.#chips.children].map((chip) => chip.dataset.key));
+    this.#chips.append(...chips.filter((chip) => !known.has(chip.dataset.key)));
+    this.#update();
+  }
+
+  #update() {
+    const chips = [...this.#chips.children];
+    const problems = [this.#unclear, ...chips.map((chip) => chip.dataset.problem)].filter(Boolean);
+    this.#problem.textContent = [...new Set(problems)].slice(0, MAX_PROBLEMS).join(" ");
+    this.#problem.hidden = !problems.length;
+    this.#chips.hidden = !chips.length;
+    this.#input.setAttribute("aria-invalid", String(problems.length > 0));
+    this.#input.required = this.#isRequired && !chips.length;
+  }
+
+  /** Tell the page that the entries have changed. */
+  #changed() {
+    this.#input.dispatchEvent(new Event("input", { bubbles: true }));
+  }
+
+  #typed() {
+    this.#submitted = null;
+    this.#unclear = "";
+    this.#update();
+    this.#suggestOrCheck();
+  }
+
+  #suggestOrCheck() {
+    const text = this.#input.value;
+    const isFocused = document.activeElement === this.#input;
+    if (!isFocused || isComplete(text)) {
+      this.#close();
+      this.check();
+    } else if (text.trim()) {
+      clearTimeout(this.#timer);
+      this.#latest += 1;
+      this.#select(-1); // Until the new suggestions arrive, Enter takes the text.
+      this.#timer = setTimeout(() => this.#suggest(text.trim()), DELAY_MS);
+    } else {
+      this.#close();
+    }
+  }
+
+  /** Keep the lines of a pasted list apart, which an input would join. The server reads a semicolon like a line break. */
+  #insert(event, pasted) {
+    const input = this.#input;
+    const lines = pasted.split(/[\n\r\v\f\x85\u2028\u2029]+/).filter((line) => line.trim());
+    if (input.readOnly || !(lines.length > 1 || /[@,;\t]/.test(pasted.trim()))) {
+      return;
+    }
+    event.preventDefault();
+    input.focus();
+    // Addresses that are already there stay apart, too.
+    const start = /@[^\s,;]+\s*$/.test(input.value.slice(0, input.selectionStart)) ? ", " : "";
+    const end = /^[^,;]+@/.test(input.value.slice(input.selectionEnd)) ? ", " : "";
+    input.setRangeText(start + lines.join("; ") + end, input.selectionStart, input.selectionEnd, "end");
+    this.#changed();
+    this.#close();
+    this.check();
+  }
+
+  #clicked(target) {
+    const option = target.closest('[role="option"]');
+    const chip = target.closest(".chip");
+    if (option) {
+      this.#accept(option);
+    } else if (chip && target.closest("button")) {
+      chip.remove();
+      this.#changed();
+    } else if (chip && !this.#input.value.trim()) {
+      this.#edit(chip);
+    }
+    if (!this.#problem.contains(target)) {
+      this.#input.focus();
+    }
+  }
+
+  /** Turn a chip back into text. It is selected, so that typing replaces it. */
+  #edit(chip) {
+    chip.remove();
+    this.#input.value = chip.dataset.text;
+    this.#input.focus();
+    this.#input.select();
+    this.#changed();
+    this.#close();
+  }
+
+  #pressed(event) {
+    if (event.ctrlKey || event.metaKey || event.isComposing) {
+      return;
+    }
+    const { key } = event;
+    const count = this.#options.children.length;
+    if (count && (key === "ArrowDown" || key === "ArrowUp")) {
+      this.#select(key === "ArrowDown" ? (this.#selected + 1) % count : (Math.max(this.#selected, 0) + count - 1) % count);
+    } else if (count && key === "Escape") {
+      this.#close();
+    } else if ((key === "Enter" || key === "Tab") && this.#selected >= 0 && !event.shiftKey) {
+      this.#accept(this.#options.children[this.#selected]);
+    } else if (key === "Backspace" && !this.#input.value && !event.repeat && this.#chips.lastElementChild) {
+      this.#edit(this.#chips.lastElementChild);
+    } else {
+      if (key === "Enter") {
+        this.#close();
+        this.check(); // A form that Enter submits has the text.
+      }
+      return;
+    }
+    event.preventDefault();
+  }
+
+  // -- suggestions ----------------------------------------------------------------------------------
+
+  async #suggest(text) {
+    const number = this.#latest;
+    // Names can be typed without suggestions.
+    const content = await load(`${this.dataset.url}?${new URLSearchParams({ q: text.slice(0, 100) })}`).catch(() => null);
+    if (number !== this.#latest) {
+      return;
+    }
+    const known = new Set([...this.#chips.children].map((chip) => chip.dataset.key));
+    const options = [...(content?.children ?? [])].filter((option) => !known.has(chipOf(option).dataset.key));
+    options.forEach((option, index) => {
+      option.id = `${this.#options.id}-${index}`;
+    });
+    this.#show(options);
+    // An address that is typed in full is not replaced by a similar one.
+    this.#select(text.includes("@") || !options.length ? -1 : 0);
+  }
+
+  #show(options) {
+    this.#options.replaceChildren(...options);
+    this.#options.hidden = !options.length;
+    this.#input.setAttribute("aria-expanded", String(options.length > 0));
+  }
+
+  #close() {
+    clearTimeout(this.#timer);
+    this.#latest += 1;
+    this.#show([]);
+    this.#select(-1);
+  }
+
+  #select(index) {
+    this.#selected = index;
+    [...this.#options.children].forEach((option, at) => option.setAttribute("aria-selected", String(at === index)));
+    const option = this.#options.children[index];
+    if (option) {
+      this.#input.setAttribute("aria-activedescendant", option.id);
+      option.scrollIntoView({ block: "nearest" });
+    } else {
+      this.#input.removeAttribute("aria-activedescendant");
+    }
+  }
+
+  #accept(option) {
+    this.#input.value = "";
+    this.#add([chipOf(option)]);
+    this.#changed();
+  }
+}
+
+const chipOf = (option) => option.querySelector("template").content.firstElementChild;
+
+customElements.define("people-field", PeopleField);
