@@ -18,6 +18,7 @@ from penncloud.services.mail.folders import (
     rename_folder,
 )
 from penncloud.services.mail.mailbox_cells import (
+    CONVERSATIONS,
     DELETED_FOLDER,
     FOLDERS,
     LAST_CREATED,
@@ -103,9 +104,14 @@ class FolderList:
 
     async def set_reading_pane(self, *, is_shown: bool) -> None:
         """Set whether webmail shows messages next to the list. One read returns this and the folders."""
-        await self._row.write(
-            [DeleteCell(READING_PANE) if is_shown else PutCell(READING_PANE, b"off")]
-        )
+        await self._switch(READING_PANE, is_on=is_shown)
+
+    async def set_conversations(self, *, are_shown: bool) -> None:
+        """Set whether webmail lists conversations for the owner, also in the mailboxes of groups."""
+        await self._switch(CONVERSATIONS, is_on=are_shown)
+
+    async def _switch(self, column: bytes, *, is_on: bool) -> None:
+        await self._row.write([DeleteCell(column) if is_on else PutCell(column, b"off")])
 
     async def conditions(self, folder_id: str) -> list[SubOperation]:
         """Return the conditions for adding messages to a folder. Raises NoSuchFolder."""

@@ -49,6 +49,7 @@ RELEASED: Final = b"released/"
 LAST_CREATED: Final = b"last-created"
 SUBSCRIBED: Final = b"subscribed/"
 READING_PANE: Final = b"folders/reading-pane"
+CONVERSATIONS: Final = b"folders/conversations"
 SHARED: Final = b"folders/shared/"
 UNSUBSCRIBED: Final = b"unsubscribed/"
 BULK: Final = b"bulk/"
@@ -133,7 +134,12 @@ def message_column(folder_id: str, uid: int) -> bytes:
 def dated_prefix(folder_id: str, date: float | None = None) -> bytes:
     """Return the prefix of the cells `dated` of a folder, or of the messages with this date."""
     prefix = b"dated/%b/" % folder_id.encode()
-    return prefix if date is None else prefix + b"%012x/" % min(max(0, int(date * 1000)), MAX_MS)
+    return prefix if date is None else prefix + b"%012x/" % date_ms(date)
+
+
+def date_ms(date: float) -> int:
+    """Return the number by which a message with this date is sorted."""
+    return min(max(0, int(date * 1000)), MAX_MS)
 
 
 def dated_column(folder_id: str, uid: int, entry: Entry) -> bytes:

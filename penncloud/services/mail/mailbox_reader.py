@@ -15,6 +15,7 @@ from penncloud.services.mail.folders import INBOX, Folder, find_folder
 from penncloud.services.mail.mailbox_cells import (
     CHANGE,
     CHANGE_START,
+    CONVERSATIONS,
     FLAGGED,
     FOLDERS,
     MAX_UID,
@@ -77,13 +78,14 @@ class FolderStatus:
 
 @frozen
 class Overview:
-    """The folders in the order of their creation, and whether webmail shows messages next to the list.
+    """The folders in the order of their creation, and how webmail shows the messages.
 
     `groups` may have a mailbox for the owner, see `shared_mailboxes`.
     """
 
     folders: list[FolderStatus]
     has_reading_pane: bool
+    shows_conversations: bool
     groups: Sequence[str]
 
 
@@ -171,7 +173,12 @@ class MailboxReader:
                 )
             )
         groups = [col.removeprefix(SHARED).decode() for col in counters if col.startswith(SHARED)]
-        return Overview(found, has_reading_pane=READING_PANE not in counters, groups=groups)
+        return Overview(
+            found,
+            has_reading_pane=READING_PANE not in counters,
+            shows_conversations=CONVERSATIONS not in counters,
+            groups=groups,
+        )
 
     async def folder(self, folder_id: str) -> FolderStatus:
         """Raises NoSuchFolder."""
@@ -190,6 +197,14 @@ class MailboxReader:
         stop = prefix + before.encode() if before else prefix_stop(prefix)
         page = await self._table.scan(self.row.key, prefix, stop, limit=limit, reverse=True)
         return [_message(folder_id, cell) for cell in page.cells], page.more
+
+    async def listed(
+        self, places: Sequence[tuple[str, str]]
+    ) -> dict[tuple[str, str], MailboxMessage]:
+        """Return the messages that exist at these folders and positions, as `page` does."""
+        columns = [dated_prefix(folder_id) + position.encode() for folder_id, position in places]
+        cells = await self._table.get_many(self.row.key, columns)
+        return {at: _message(at[0], cell) for at, cell in zip(places, cells, strict=True) if cell}
 
     async def get(self, folder_id: str, uid: int) -> MailboxMessage:
         """Return a message. Raises NoSuchEntry."""

@@ -1,8 +1,8 @@
-"""Finds the thread of a new message, by the Message-IDs of the messages that it replies to."""
+"""Finds the thread of a new message by the Message-IDs that it replies to, and the messages of a thread."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import AsyncIterator, Iterable, Mapping
 from typing import Final
 
 import msgspec
@@ -14,13 +14,18 @@ from penncloud.services.mail.mailbox_cells import (
     at_column,
     at_prefix,
     mid_column,
+    thread_prefix,
+    uid_of,
 )
+from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.mailbox_storage import MailboxRow
 from penncloud.services.mail.summary import Summary
 from penncloud.store.table import (
     DeleteCell,
     PutCell,
     SubOperation,
+    appended_column,
+    scan_all,
 )
 
 # Message-IDs that are looked up to find the parent of a message.
@@ -76,6 +81,32 @@ async def stop_threading(
         ):
             operations.append(DeleteCell(mid_column(message_id)))
     return operations
+
+
+async def threads_of(mailbox: MailboxReader, folder_id: str, uids: Iterable[int]) -> list[str]:
+    """Return the threads of those of the messages that exist."""
+    return list({entry.thread: None async for _, entry in mailbox.messages(folder_id, uids)})
+
+
+async def thread_uids(
+    row: MailboxRow, folder_id: str, thread: str, span: range
+) -> AsyncIterator[int]:
+    """Yield the UIDs in a span that the messages of a thread have in a folder, in their order."""
+    prefix = thread_prefix(thread) + folder_id.encode() + b"/"
+    start, stop = appended_column(prefix, span.start), appended_column(prefix, span.stop)
+    if span:
+        async for cell in scan_all(row.table, row.key, start=start, stop=stop):
+            yield uid_of(cell)
+
+
+async def with_threads(
+    mailbox: MailboxReader, folder_id: str, uids: Iterable[int], span: range
+) -> list[int]:
+    """Return UIDs, and those in a span that the other messages of their threads have in the folder."""
+    found = set(uids)
+    for thread in await threads_of(mailbox, folder_id, found) if span else ():
+        found.update([uid async for uid in thread_uids(mailbox.row, folder_id, thread, span)])
+    return sorted(found)
 
 
 def _parents(summary: Summary) -> list[str]:
