@@ -32,6 +32,7 @@ _MODULES: Final = (
     "group",
     "alias",
     "token",
+    "oidc",
     "mail",
     "import_mail",
     "job",

@@ -33,10 +33,11 @@ from penncloud.cli._command import (
     run_command,
 )
 from penncloud.cli.mail import record_checker, smtp_section
+from penncloud.cli.oidc import check_provider, http_section
 from penncloud.deploy import health_checks
 from penncloud.deploy.health_checks import UNREACHABLE_ADVICE, Finding, ServerReport
 from penncloud.deploy.layout import Layout
-from penncloud.platform.config import SECTIONS, Cluster, Smtp, read_file, section
+from penncloud.platform.config import SECTIONS, Cluster, Http, Smtp, read_file, section
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.resources import version
@@ -63,7 +64,7 @@ def add_to(commands: Any) -> None:
         "find problems and suggest solutions",
         run,
         details="Checks the cluster (servers, tablets, clocks, versions, jobs), the DNS records for"
-        " mail, and this host (disks,"
+        " mail, the provider of logins, and this host (disks,"
         " certificates). The exit code is 1 if a finding is bad. With --config, the data directories and"
         " certificates in FILE are checked.",
     )
@@ -77,7 +78,7 @@ def run(arguments: argparse.Namespace) -> int:
 
     async def check(environment: Environment) -> int:
         findings, nodes = await _check_cluster(environment, cluster, arguments.timeout)
-        findings += await _check_stored_data(environment, cluster, nodes)
+        findings += await _check_stored_data(environment, cluster, nodes, http_section(arguments))
         # Only the mail server's configuration has its name. Without a store, there are no DKIM keys.
         is_mail_host = "smtp" in configuration if arguments.config else not arguments.coordinators
         if is_mail_host and health_checks.worst_level(findings) != "bad":
@@ -207,9 +208,9 @@ async def _report(environment: Environment, node: NodeInfo) -> ServerReport:
 
 
 async def _check_stored_data(
-    environment: Environment, cluster: Cluster, nodes: Sequence[NodeInfo]
+    environment: Environment, cluster: Cluster, nodes: Sequence[NodeInfo], http: Http
 ) -> list[Finding]:
-    """Check the version of the data, the jobs, the public certificate and the administrator's password."""
+    """Check the version of the data, the jobs, the public certificate and the logins."""
     table = connect_table(environment, cluster)
     table.start()
     cloud = Cloud(table, environment, cluster)
@@ -219,6 +220,7 @@ async def _check_stored_data(
         certificate = await read_certificate(table)
         renewal = await read_renewal_state(table)
         has_default_password = await cloud.accounts.has_default_password(ADMIN)
+        findings += await check_provider(cloud, http)
     except DataTooNew as error:
         text, _, advice = str(error).partition("; ")
         return [Finding("bad", "data", text, advice)]

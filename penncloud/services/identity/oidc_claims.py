@@ -22,11 +22,13 @@ _PUBLIC_ISSUERS: Final = (
 )
 _GROUP: Final = "group:"
 _RULE: Final = re.compile(r"\*|group:.+|([^\s@]*@)?[^\s@*:]+\.[^\s@*:]+")
+# Only ASCII, because letters of other scripts can have the same lower case.
+_ADDRESS: Final = re.compile(r"[!-9;-?A-~]+@[A-Za-z0-9.-]+")
 # Leaves room for a number after a name that is taken.
 _MAX_NAME_CHARS: Final = 26
 
 
-class Person(msgspec.Struct, frozen=True):
+class Identity(msgspec.Struct, frozen=True):
     """Somebody who has passed the provider and may enter."""
 
     subject: str
@@ -73,13 +75,13 @@ class Rules:
         has_address = "email" in claims and "email_verified" in claims
         return has_address and not (needs_groups and self._groups_value(claims) is None)
 
-    def admit(self, claims: Claims) -> Person | None:
+    def admit(self, claims: Claims) -> Identity | None:
         """Return the person if the rules let them enter. Without rules, a link has to decide."""
         groups = self._groups(claims)
         if self._allowed and not self._matching_rules(claims, groups or set()) & {*self._allowed}:
             return None
         filled = {} if groups is None else self.groups
-        return Person(
+        return Identity(
             subject=claims["sub"],
             label=label_of(claims),
             full_name=_text(claims, "name"),
@@ -93,8 +95,7 @@ class Rules:
         # Microsoft lets tenants enter any address, and has its own claim for those of a verified domain.
         is_verified = claims.get("email_verified", claims.get("xms_edov")) in (True, "true")
         domain = ""
-        # In other scripts, another letter can have the same lower case.
-        if is_verified and address.isascii() and "@" in address:
+        if is_verified and _ADDRESS.fullmatch(address):
             rules.add(address.lower())
             domain = address.lower().rpartition("@")[2]
         if self._issuer == GOOGLE:

@@ -31,7 +31,7 @@ from penncloud.services.identity.accounts import (
     get_account,
 )
 from penncloud.services.identity.groups import Groups, NoSuchGroup
-from penncloud.services.identity.oidc_claims import Person
+from penncloud.services.identity.oidc_claims import Identity
 from penncloud.store.table import Conflict, DeleteCell, IfVersion, PutCell, Table, scan_after
 
 LINK_ROWS: Final = RowKind(
@@ -111,7 +111,7 @@ class OidcLinks:
         links = (public_link(each) for each in accounts if each is not None)
         return [each for each in links if each], names[limit - 1] if len(names) > limit else ""
 
-    async def log_in(self, issuer: str, person: Person, days: float) -> Account | None:
+    async def log_in(self, issuer: str, person: Identity, days: float) -> Account | None:
         """Return the linked account of somebody who has passed the provider, or None.
 
         Unless it is disabled, its access is extended and its groups are updated.
@@ -139,7 +139,9 @@ class OidcLinks:
                 return proposal + suffix
         return f"{proposal}{self._environment.random.randrange(10, 1_000_000)}"
 
-    async def create_account(self, name: str, issuer: str, person: Person, days: float) -> Account:
+    async def create_account(
+        self, name: str, issuer: str, person: Identity, days: float
+    ) -> Account:
         """Create a linked account without a password. Raises NameTaken, LinkRefused, UpgradePending."""
         await self._accounts.check_name(name)
         link = self._new_link(issuer, person, days)
@@ -148,7 +150,7 @@ class OidcLinks:
         await self._fill_groups(name, person.groups)
         return account
 
-    async def link_own(self, name: str, issuer: str, person: Person, days: float) -> Account:
+    async def link_own(self, name: str, issuer: str, person: Identity, days: float) -> Account:
         """Link a user who is logged in and has just passed the provider. Raises the errors of `link`."""
         account = await self._link(name, name, self._new_link(issuer, person, days))
         await self._fill_groups(name, person.groups)
@@ -220,7 +222,7 @@ class OidcLinks:
                     await change(group.name, name)
                     await self._audit.record("(provider)", f"{action} group", group.name)
 
-    def _new_link(self, issuer: str, person: Person, days: float) -> ProviderLink:
+    def _new_link(self, issuer: str, person: Identity, days: float) -> ProviderLink:
         now = self._environment.now()
         return ProviderLink(issuer, person.subject, person.label, now, self._end(days))
 

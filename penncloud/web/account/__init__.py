@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from functools import partial
 
+from penncloud.services.base.migrations import UpgradePending
+from penncloud.services.identity.oidc_links import LinkRefused, NoSuchLink
+from penncloud.services.identity.oidc_provider import CALLBACK_PATH
+from penncloud.web.account._oidc import ProviderPages
 from penncloud.web.account._pages import AccountPages
 from penncloud.web.account._recovery import RecoveryPages
 from penncloud.web.account._tokens import TokenPage
 from penncloud.web.account._two_factor import LoginPages, SettingsPages
-from penncloud.web.core.application import Application
+from penncloud.web.core.application import Application, ErrorStatuses
 from penncloud.web.core.context import WebContext
 
 
@@ -30,6 +34,16 @@ def mount(app: Application, context: WebContext) -> None:
     post("/account/sessions/end")(pages.end_session)
     post("/account/app-passwords")(pages.create_app_password)
     post("/account/app-passwords/delete")(pages.delete_app_password)
+
+    provider = ProviderPages(context)
+    refusals: ErrorStatuses = {LinkRefused: 409, NoSuchLink: 409, UpgradePending: 409}
+    get("/login/oidc", access="public")(provider.log_in)
+    get(CALLBACK_PATH, access="public", errors=refusals)(provider.callback)
+    post("/login/oidc/account", access="public", errors=refusals)(provider.create_account)
+    get("/account/oidc")(provider.link_form)
+    post("/account/oidc")(provider.link)
+    get("/account/oidc/confirm")(provider.confirm)
+    post("/account/oidc/delete", errors=refusals)(provider.unlink)
 
     recovery = RecoveryPages(context)
     get("/forgot", access="public")(recovery.forgot_form)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import urlencode
 
-from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.accounts import Account, get_account
 from penncloud.services.identity.two_factor import PENDING_LOGIN_S
 from penncloud.web.account._devices import describe_device
 from penncloud.web.core.application import see_other
@@ -18,10 +18,20 @@ DEVICE_COOKIE: Final = "penncloud_device"
 _DEVICE_S: Final = 400 * 86400.0
 # `NAME:TOKEN` of a client that has proved the password, but not the second factor.
 PENDING_LOGIN_COOKIE: Final = "penncloud_login"
+# Signed token: the user has entered the password again in this session, or passed the provider again.
+_CONFIRMED_COOKIE: Final = "penncloud_confirmed"
+# Time to install an authenticator app.
+_CONFIRMED_S: Final = 1800.0
 
 
 class LoginSteps(Pages):
     """Base class of the pages that check a password or log a user in."""
+
+    @property
+    def _provider_name(self) -> str:
+        """The name of the OpenID Connect provider for users, or "" if there is none."""
+        config = self._context.config
+        return (config.oidc_name or "your organisation") if config.oidc_issuer.strip() else ""
 
     def _login_page(
         self, request: WebRequest, target: str, problem: str = "", status: int = 403, name: str = ""
@@ -33,6 +43,7 @@ class LoginSteps(Pages):
             problem,
             status,
             target=target,
+            provider=self._provider_name,
             name=name,
             can_sign_up=can_sign_up,
         )
@@ -45,6 +56,19 @@ class LoginSteps(Pages):
         return await self._cloud.authenticator.log_in(
             name, password, request.client_address, device
         )
+
+    async def _own_account(self, request: WebRequest) -> Account:
+        return await get_account(self._cloud.table, request.login.name)
+
+    async def _set_confirmed(self, request: WebRequest) -> None:
+        tokens = self._cloud.authenticator.tokens
+        token = await tokens.create("confirm", request.login.id, _CONFIRMED_S)
+        request.set_cookie(_CONFIRMED_COOKIE, token, _CONFIRMED_S)
+
+    async def _is_confirmed(self, request: WebRequest) -> bool:
+        """Return whether the user has recently proved again in this session who they are."""
+        tokens = self._cloud.authenticator.tokens
+        return await tokens.read("confirm", request.cookie(_CONFIRMED_COOKIE)) == request.login.id
 
     async def _continue_login(
         self, request: WebRequest, account: Account, target: str = "/"
@@ -60,6 +84,13 @@ class LoginSteps(Pages):
 
     async def _finish_login(self, request: WebRequest, account: Account, target: str) -> bytes:
         """Log in a user who has proved all factors, and open `target`."""
+        if account.has_lapsed(self._context.environment.now()):
+            step = f"log in with {self._provider_name}" if self._provider_name else ""
+            return self._login_page(
+                request,
+                target,
+                f"Your access has expired. Please {step or 'ask an administrator'}.",
+            )
         if not await self._begin_session(request, account):
             return see_other(request, f"/login?{urlencode({'next': target})}")
         return see_other(request, target)

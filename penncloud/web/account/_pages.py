@@ -21,6 +21,8 @@ from penncloud.web.core.security import local_path
 _DONE: Final = {
     "password-changed": "Password changed. All other devices have been logged out.",
     "app-password-deleted": "App password deleted.",
+    "linked": "Your account is linked.",
+    "unlinked": "Link removed.",
     "logged-out": "Logged out.",
     "recovery": "Recovery address saved.",
 }
@@ -146,6 +148,7 @@ class AccountPages(LoginSteps):
             request,
             "account/account.html",
             account=account,
+            provider=self._provider_name,
             problem=problem,
             done=_DONE.get(request.query.text("done", ""), ""),
             new_app_password=new_app_password,

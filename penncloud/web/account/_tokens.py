@@ -29,6 +29,7 @@ class TokenPage(LoginSteps):
     ) -> bytes:
         context, tokens = self._context, self._cloud.api_tokens
         scopes = [each for each in tokens.scopes if each != ADMIN_SCOPE or request.login.is_admin]
+        account = await self._own_account(request)
         return context.page(
             request,
             "account/tokens.html",
@@ -39,16 +40,22 @@ class TokenPage(LoginSteps):
             entered=request.form() if problem else Form({}),
             now=context.environment.now(),
             new_token=new_token,
+            has_password=account.has_password,
+            provider=self._provider_name if account.link else "",
+            is_confirmed=await self._has_passed_provider(request),
             done="Token revoked." if request.query.text("done", "") else "",
         )
 
     async def create(self, request: WebRequest) -> bytes:
-        """Show a new token. It outlasts the session, so it needs the password again."""
+        """Show a new token. It outlasts the session, so it needs the password or the provider again."""
         form, name = request.form(), request.login.name
         days = form.integer("days", 0, 0, MAX_DAYS) or None
         try:
-            if not await self._verify_password(request, name, form.text("password", "")):
-                return await self.show(request, "The current password is incorrect.", 403)
+            if not await self._has_passed_provider(request):
+                if not (await self._own_account(request)).has_password:
+                    return await self.show(request, "Please confirm who you are first.", 403)
+                if not await self._verify_password(request, name, form.text("password", "")):
+                    return await self.show(request, "The current password is incorrect.", 403)
             token, _ = await self._cloud.api_tokens.create(
                 name, form.text("label", ""), form.all("scope"), days, actor=name
             )
@@ -63,6 +70,9 @@ class TokenPage(LoginSteps):
         with contextlib.suppress(NoSuchToken):
             await self._cloud.api_tokens.revoke(name, request.form().text("id"), actor=name)
         return see_other(request, "/account/tokens?done=revoked")
+
+    async def _has_passed_provider(self, request: WebRequest) -> bool:
+        return await self._is_confirmed(request) and bool((await self._own_account(request)).link)
 
     def _explain(self, scope: str) -> str:
         """Return what a scope reaches. For other features, that is what their endpoints are about."""

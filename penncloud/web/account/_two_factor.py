@@ -17,10 +17,6 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.core.security import local_path
 
 _SETTINGS: Final = "/account/two-factor"
-# Signed token: the password was entered again in this session, so that the settings can be changed.
-_CONFIRMED_COOKIE: Final = "penncloud_confirmed"
-# Time to install an authenticator app.
-_CONFIRMED_S: Final = 1800.0
 # Confirmations on the page of the settings.
 _DONE: Final = {
     "app": "Authenticator app added.",
@@ -110,7 +106,7 @@ class SettingsPages(LoginSteps):
 
     async def settings(self, request: WebRequest) -> bytes:
         if not await self._is_confirmed(request):
-            return self._password_page(request)
+            return await self._password_page(request)
         return await self._settings_page(request)
 
     async def confirm_password(self, request: WebRequest) -> bytes:
@@ -120,11 +116,10 @@ class SettingsPages(LoginSteps):
                 request, login.name, request.form().text("password", "")
             )
         except TooManyAttempts as error:
-            return self._password_page(request, wait_text(error), 429)
+            return await self._password_page(request, wait_text(error), 429)
         if account is None:
-            return self._password_page(request, "The current password is incorrect.")
-        token = await self._cloud.authenticator.tokens.create("confirm", login.id, _CONFIRMED_S)
-        request.set_cookie(_CONFIRMED_COOKIE, token, _CONFIRMED_S)
+            return await self._password_page(request, "The current password is incorrect.")
+        await self._set_confirmed(request)
         return see_other(request, _SETTINGS)
 
     async def app_form(self, request: WebRequest) -> bytes:
@@ -186,11 +181,6 @@ class SettingsPages(LoginSteps):
         await self._two_factor.turn_off(request.login.name)
         return see_other(request, f"{_SETTINGS}?done=off")
 
-    async def _is_confirmed(self, request: WebRequest) -> bool:
-        """Return whether the user has entered the password again in this session."""
-        tokens = self._cloud.authenticator.tokens
-        return await tokens.read("confirm", request.cookie(_CONFIRMED_COOKIE)) == request.login.id
-
     async def _require_confirmation(self, request: WebRequest) -> None:
         """Raise WebError, which leads to the page that asks for the password, if it is necessary."""
         if await self._is_confirmed(request):
@@ -205,8 +195,17 @@ class SettingsPages(LoginSteps):
             return self._context.page(request, "account/recovery_codes.html", codes=codes)
         return see_other(request, f"{_SETTINGS}?done={done}")
 
-    def _password_page(self, request: WebRequest, problem: str = "", status: int = 403) -> bytes:
-        return self._context.page(request, "account/confirm_password.html", problem, status)
+    async def _password_page(
+        self, request: WebRequest, problem: str = "", status: int = 403
+    ) -> bytes:
+        return self._context.page(
+            request,
+            "account/confirm_password.html",
+            problem,
+            status,
+            account=await self._own_account(request),
+            provider=self._provider_name,
+        )
 
     def _app_page(self, request: WebRequest, secret: str, problem: str = "") -> bytes:
         import segno

@@ -1,0 +1,250 @@
+"""Logins with the organisation's account (OpenID Connect), and linking an account to it."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final, Literal, TypeVar
+from urllib.parse import urlencode, urlsplit
+
+import msgspec
+from twisted.logger import Logger
+
+from penncloud.platform.connection_table import client_key
+from penncloud.services.base import base64url
+from penncloud.services.identity.accounts import NameTaken
+from penncloud.services.identity.oidc_claims import Identity, label_of
+from penncloud.services.identity.oidc_provider import Attempt, Provider, ProviderError
+from penncloud.services.identity.profiles import BadProfile
+from penncloud.web.account._login import LoginSteps
+from penncloud.web.core.application import see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import host_name, is_same_token, local_path
+
+# Time to log in at the provider, and to accept a new account.
+VISIT_S: Final = 900.0
+# Signed token with the `_Visit`. A further one replaces it.
+_VISIT_COOKIE: Final = "penncloud_oidc"
+_EXPIRED: Final = "That took too long, or was started in another window. Please try again."
+
+_Purpose = Literal["login", "confirm", "link"]
+_T = TypeVar("_T")
+
+
+class _Visit(msgspec.Struct, frozen=True, array_like=True):
+    """Why a browser has gone to the provider. `session_id` is empty for a login."""
+
+    attempt: Attempt
+    purpose: _Purpose
+    target: str
+    session_id: str
+
+
+class _Offer(msgspec.Struct, frozen=True, array_like=True):
+    """A new account, which only the browser with the token `csrf` can accept."""
+
+    person: Identity
+    name: str
+    target: str
+    csrf: str
+
+
+class _Refused(WebError):
+    """A visit to the provider has failed. The page from which it began shows the message."""
+
+
+class ProviderPages(LoginSteps):
+    _log = Logger()
+
+    def __init__(self, context: WebContext) -> None:
+        super().__init__(context)
+        self._provider = Provider(context.environment, context.config)
+        self._links = self._cloud.oidc_links
+        self._days = context.config.oidc_access_days
+
+    async def log_in(self, request: WebRequest) -> bytes:
+        target = local_path(request.query.text("next", "/"))
+        cloud_url = self._context.config.lb_url.rstrip("/")
+        is_at_home = host_name(request.getHeader(b"host") or b"") == urlsplit(cloud_url).hostname
+        if self._provider.issuer and not is_at_home and not request.query.text("moved", ""):
+            # The provider sends the browser to this host, so the cookie has to be there.
+            query = urlencode({"next": target, "moved": 1})
+            return see_other(request, f"{cloud_url}/login/oidc?{query}")
+        if request.session is not None:
+            return see_other(request, target)
+        try:
+            return see_other(request, await self._begin(request, "login", target))
+        except _Refused as error:
+            return self._login_page(request, target, error.message, error.status)
+
+    async def confirm(self, request: WebRequest) -> bytes:
+        """Let a linked user log in at the provider again, instead of entering a password."""
+        target = local_path(request.query.text("next", "/account"))
+        return see_other(request, await self._begin(request, "confirm", target))
+
+    def link_form(self, request: WebRequest, problem: str = "", status: int = 403) -> bytes:
+        self._require_provider()
+        return self._link_page(request, problem, status)
+
+    async def link(self, request: WebRequest) -> bytes:
+        """Begin to link an account. A link gives access to it, so it needs the password."""
+        if not await self._has_entered_password(request):
+            return self.link_form(request, "The current password is incorrect.")
+        url = await self._begin(request, "link", "/account?done=linked")
+        # Our policy forbids redirects to other sites after a form, and a provider can redirect further.
+        request.setHeader("refresh", f"0; url={url}")
+        return self._link_page(request, url=url)
+
+    async def unlink(self, request: WebRequest) -> bytes:
+        name = request.login.name
+        if not await self._has_entered_password(request):
+            raise WebError(403, "The current password is incorrect.")
+        await self._links.unlink(name, name)
+        await self._begin_session(request, await self._own_account(request))
+        return see_other(request, "/account?done=unlinked")
+
+    async def callback(self, request: WebRequest) -> bytes:
+        """Continue when the browser returns from the provider."""
+        self._require_provider()
+        visit = await self._read("oidc-visit", request.cookie(_VISIT_COOKIE), _Visit)
+        state = request.query.text("state", "")
+        if visit is None or not is_same_token(state, visit.attempt.derive("state")):
+            if request.session is not None:
+                raise WebError(400, _EXPIRED)
+            return self._login_page(request, "/", _EXPIRED, 400)
+        request.set_cookie(_VISIT_COOKIE, "", 0)
+        if visit.purpose == "login":
+            try:
+                return await self._enter(request, await self._person(request, visit), visit.target)
+            except _Refused as error:
+                return self._login_page(request, visit.target, error.message, error.status)
+        if request.session is None or request.session.id != visit.session_id:
+            return self._login_page(request, "/account", _EXPIRED, 400)
+        person, issuer = await self._person(request, visit), self._provider.issuer
+        if visit.purpose == "link":
+            account = await self._links.link_own(request.login.name, issuer, person, self._days)
+            await self._begin_session(request, account)
+        else:
+            linked = await self._links.find(issuer, person.subject)
+            if linked is None or linked.name != request.login.name:
+                raise WebError(403, f"{person.label} is not linked to your account.")
+            await self._links.log_in(issuer, person, self._days)
+            await self._set_confirmed(request)
+        return see_other(request, visit.target)
+
+    async def create_account(self, request: WebRequest) -> bytes:
+        """Create the account that a first login has offered."""
+        offer = await self._read("oidc-offer", request.form().text("offer", ""), _Offer)
+        if offer is None or not is_same_token(offer.csrf, request.csrf):
+            return self._login_page(request, "/", _EXPIRED, 400)
+        person, issuer = offer.person, self._provider.issuer
+        # After a lost response, the account exists.
+        if await self._links.find(issuer, person.subject) is None:
+            try:
+                account = await self._links.create_account(offer.name, issuer, person, self._days)
+            except NameTaken:
+                pass  # Another name is offered.
+            else:
+                with suppress(BadProfile):
+                    await self._cloud.people.update(account.name, full_name=person.full_name)
+                return await self._finish_login(request, account, offer.target)
+        try:
+            return await self._enter(request, person, offer.target)
+        except _Refused as error:
+            return self._login_page(request, offer.target, error.message, error.status)
+
+    async def _enter(self, request: WebRequest, person: Identity, target: str) -> bytes:
+        """Log in the account of a person, or offer a new one. Raises _Refused."""
+        account = await self._links.log_in(self._provider.issuer, person, self._days)
+        if account is not None and account.disabled:
+            raise _Refused(403, "Your account is disabled. Please ask an administrator.")
+        if account is not None:
+            return await self._continue_login(request, account, target)
+        if not self._provider.rules.creates_accounts:
+            raise _Refused(
+                403,
+                f"No account is linked to {person.label}. Log in with your password and link it on the"
+                " page “Account”, or ask an administrator.",
+            )
+        name = await self._links.free_name(person.username)
+        # Otherwise the form could become too large. A new account has no groups to leave.
+        joined = {group: True for group, is_member in person.groups.items() if is_member}
+        offer = _Offer(msgspec.structs.replace(person, groups=joined), name, target, request.csrf)
+        return self._context.page(
+            request,
+            "account/oidc_welcome.html",
+            person=person,
+            name=name,
+            offer=await self._sign("oidc-offer", offer),
+        )
+
+    async def _begin(self, request: WebRequest, purpose: _Purpose, target: str) -> str:
+        """Remember a visit in the browser, and return the address at the provider. Raises WebError."""
+        self._require_provider()
+        attempt = Attempt(self._context.environment.entropy(32).hex(), purpose == "confirm")
+        try:
+            url = await self._provider.login_url(attempt, client_key(request.client_address))
+        except ProviderError as error:
+            raise self._failure(error) from error
+        visit = _Visit(attempt, purpose, target, request.session.id if request.session else "")
+        request.set_cookie(_VISIT_COOKIE, await self._sign("oidc-visit", visit), VISIT_S)
+        return url
+
+    async def _person(self, request: WebRequest, visit: _Visit) -> Identity:
+        """Return who has passed the provider. Raises _Refused."""
+        query, client = request.query, client_key(request.client_address)
+        if query.text("error", "") == "access_denied":
+            raise _Refused(403, f"The login with {self._provider_name} was cancelled or refused.")
+        try:
+            if not query.text("code", ""):
+                reason = f"{query.text('error', 'no code')} {query.text('error_description', '')}"
+                raise ProviderError(repr(reason.strip()[:300]))
+            claims = await self._provider.finish(
+                visit.attempt, query.text("code"), query.text("iss", ""), client
+            )
+        except ProviderError as error:
+            raise self._failure(error) from error
+        person = self._provider.rules.admit(claims)
+        if person is None:
+            label = label_of(claims)
+            self._log.warn(
+                "oidc_allow does not let in {label!r}, whose claims are {names}",
+                label=label,
+                names=sorted(claims),
+            )
+            raise _Refused(
+                403,
+                f"{label} may not use this cloud. Try another account, or ask an administrator.",
+            )
+        return person
+
+    def _failure(self, error: ProviderError) -> _Refused:
+        self._log.warn("a login at the provider has failed: {error}", error=str(error))
+        return _Refused(
+            502,
+            f"The login with {self._provider_name} does not work at the moment. Please try again."
+            " Administrators find the reason in the log.",
+        )
+
+    def _require_provider(self) -> None:
+        if not self._provider.issuer:
+            raise WebError(404, "This cloud has no login with the account of an organisation.")
+
+    def _link_page(
+        self, request: WebRequest, problem: str = "", status: int = 403, url: str = ""
+    ) -> bytes:
+        values = {"provider": self._provider_name, "days": self._days, "url": url}
+        return self._context.page(request, "account/oidc_link.html", problem, status, **values)
+
+    async def _has_entered_password(self, request: WebRequest) -> bool:
+        password = request.form().text("password", "")
+        return await self._verify_password(request, request.login.name, password) is not None
+
+    async def _sign(self, purpose: str, value: _Visit | _Offer) -> str:
+        text = base64url.encode(msgspec.json.encode(value))
+        return await self._cloud.authenticator.tokens.create(purpose, text, VISIT_S)
+
+    async def _read(self, purpose: str, token: str, kind: type[_T]) -> _T | None:
+        text = await self._cloud.authenticator.tokens.read(purpose, token)
+        return None if text is None else msgspec.json.decode(base64url.decode(text), type=kind)
