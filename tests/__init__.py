@@ -9,4 +9,4 @@ settings.register_profile("penncloud", deadline=None, suppress_health_check=[Hea
 settings.load_profile("penncloud")
 
 # With all tests loaded, collecting garbage at the default rate takes a fifth of the time.
-gc.set_threshold(20_000, 10, 10)
+gc.set_threshold(1_000_000, 20, 20)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 import re
 from collections.abc import Callable
-from functools import partial
+from functools import cache, partial
 from typing import Any, cast
 
 import treq
@@ -17,11 +17,11 @@ from treq.client import HTTPClient
 from twisted.internet.defer import Deferred, maybeDeferred, succeed
 from twisted.internet.interfaces import IListeningPort
 from twisted.web.client import Agent, HTTPConnectionPool
-from werkzeug.routing import Rule
 
 from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import Environment
 from penncloud.store.placement.tablets import Tablet, TabletMap, even_ranges
+from penncloud.web import server as web_server
 from penncloud.web.core import rendering
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.site import WebSite
@@ -44,10 +44,8 @@ class _CompiledTemplates(dict[str, bytes]):
 
 _TEMPLATE_CACHE = MemcachedBytecodeCache(cast(Any, _CompiledTemplates()))
 rendering.Templates = partial(rendering.Templates, bytecode_cache=_TEMPLATE_CACHE)
-
-# Werkzeug compiles functions that build the URL of each route. We use none, and that takes most of the time
-# of a short test.
-Rule._compile_builder = lambda rule, append_unknown: lambda: None
+# The static files have some megabytes, which each frontend would read and hash again.
+web_server.Statics = cache(web_server.Statics)
 
 
 def run_here(f: Callable[..., Any], *args: Any, **kwargs: Any) -> Deferred[Any]:
