@@ -160,7 +160,9 @@ def run(arguments: argparse.Namespace) -> int:
         arguments.single = is_single(layout)
     password = admin_password(arguments, layout)
     if password is not None:
-        check_password(current_value(layout, settings, "http", "admin_name") or ADMIN, password)
+        name = current_value(layout, settings, "http", "admin_name") or ADMIN
+        is_local = arguments.host is None or is_loopback(arguments.host)
+        check_password(name, password, may_be_common=is_local)
         settings.append(Setting("http", "admin_password", password))
     if arguments.detach:
         pid, output = _fork_into_background()

@@ -21,6 +21,7 @@ from penncloud.services.base.throttle import Throttle
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.administration import UserAdministration
 from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.grants import Grants
 from penncloud.services.identity.groups import Groups
@@ -87,7 +88,9 @@ class Common:
         self.oidc_links = OidcLinks(
             table, environment, self.accounts, self.groups, self.migrations, self.audit
         )
-        self.quotas = Quotas(table, self.features, cluster.quota_bytes)
+        configured = self.http.sign_up, cluster.quota_bytes
+        self.settings = CloudSettings(table, environment, self.migrations, self.audit, configured)
+        self.quotas = Quotas(table, self.features, self.settings)
         self.job_admin = JobAdministration(self.jobs, self.migrations, self.audit)
         self.user_admin = UserAdministration(
             self.accounts,

@@ -224,6 +224,7 @@ async def _create_admin(accounts: Accounts, cluster: Cluster, role: Http) -> Non
             role.admin_password or DEFAULT_PASSWORD,
             reserved_names=True,
             default_password=not role.admin_password,
+            may_be_common=is_loopback_only(cluster, role),
             administrator=role.admin_name != ADMIN,  # `admin` always is one
         )
     except NameTaken:

@@ -72,6 +72,12 @@ class FirstAdminTests(TestCase):
         with self.assertRaisesRegex(ConfigurationError, "admin_password"):
             await self.ensure(LOCAL, Http(id="http-1", admin_password="short"))
 
+    async def test_common_password_only_where_other_machines_cannot_connect(self) -> None:
+        with self.assertRaisesRegex(ConfigurationError, "most common"):
+            await self.ensure(LOCAL, Http(id="http-1", host="0.0.0.0", admin_password="admin123"))
+        await self.ensure(LOCAL, Http(id="http-1", admin_password="admin123"))
+        self.assertIsNotNone(await self.accounts.verify("admin", "admin123"))
+
     async def test_existing_admin_is_left_alone(self) -> None:
         await self.ensure(LOCAL, Http(id="http-1", admin_password="correct horse"))
         await self.ensure(LOCAL, Http(id="http-1", host="0.0.0.0"))

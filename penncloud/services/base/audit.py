@@ -6,26 +6,41 @@ of the entry, so a reverse scan reads the newest entries first, and writing an e
 An unavailable store must not prevent an action: it may be the start of the storage server that holds this
 row. Entries that cannot be written are kept in memory and written with the next entry. The process log has
 all of them.
+
+Sign-ups and logins have the same form in a second row, see `identity.login_log`.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from typing import Final
+from collections.abc import AsyncGenerator, Mapping
+from datetime import UTC, datetime
+from typing import Final, Literal
 
 import msgspec
 from attrs import define, field, frozen
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.csv_tables import write_rows
 from penncloud.store.table import Table, Unavailable, prefix_stop
 
 ROW: Final = b"audit"
-_PREFIX: Final = b"e/"
+LOGINS_ROW: Final = b"audit-logins"
+ENTRY_PREFIX: Final = b"e/"
 # Entries kept in memory. A further one replaces the oldest.
 _MAX_PENDING: Final = 256
 # An action waits at most this long for its entry to be written.
 _DEADLINE_S: Final = 2.0
+_EXPORTED_AT_ONCE: Final = 200
+
+AuditKind = Literal["all", "actions", "logins"]
+_ROWS: Final[Mapping[AuditKind, tuple[bytes, ...]]] = {
+    "all": (ROW, LOGINS_ROW),
+    "actions": (ROW,),
+    "logins": (LOGINS_ROW,),
+}
 
 
 class AuditEntry(msgspec.Struct, frozen=True):
@@ -40,7 +55,13 @@ class AuditEntry(msgspec.Struct, frozen=True):
 
     @property
     def column(self) -> bytes:
-        return _PREFIX + f"{int(self.at * 1000):013}-{self.id}".encode()
+        return ENTRY_PREFIX + f"{int(self.at * 1000):013}-{self.id}".encode()
+
+    @property
+    def row(self) -> tuple[str, ...]:
+        """The cells for a table: the time in UTC, and the other fields."""
+        time = f"{datetime.fromtimestamp(self.at, UTC):%Y-%m-%d %H:%M:%S}"
+        return time, self.actor, self.action, self.target, self.outcome
 
 
 @frozen
@@ -73,13 +94,32 @@ class AuditLog:
         """Record an action that is already done."""
         await self.finish(await self.start(actor, action, target), "done")
 
-    async def page(self, older: str = "", limit: int = 50) -> AuditPage:
+    async def page(
+        self, older: str = "", limit: int = 50, kind: AuditKind = "actions"
+    ) -> AuditPage:
         """Return the newest entries, or those before the cursor `older`. Raises Unavailable."""
         await self._write_pending()
-        stop = older.encode("ascii", "replace") if older else prefix_stop(_PREFIX)
-        page = await self.table.scan(ROW, _PREFIX, stop, limit=limit, reverse=True)
-        entries = [msgspec.json.decode(cell.value, type=AuditEntry) for cell in page.cells]
-        return AuditPage(entries, page.cells[-1].col.decode() if page.more else "")
+        stop = older.encode("ascii", "replace") if older else prefix_stop(ENTRY_PREFIX)
+        pages = await gather(
+            self.table.scan(row, ENTRY_PREFIX, stop, limit=limit, reverse=True)
+            for row in _ROWS[kind]
+        )
+        # Below the end of a page that is cut off, entries of its row could be missing.
+        end = max((page.cells[-1].col for page in pages if page.more), default=b"")
+        cells = [cell for page in pages for cell in page.cells if cell.col >= end]
+        shown = sorted(cells, key=lambda cell: cell.col, reverse=True)[:limit]
+        entries = [msgspec.json.decode(cell.value, type=AuditEntry) for cell in shown]
+        return AuditPage(entries, shown[-1].col.decode() if end or len(cells) > limit else "")
+
+    async def as_csv(self, kind: AuditKind) -> AsyncGenerator[bytes, None]:
+        """Yield a table of all entries, the newest first. Raises Unavailable."""
+        page = await self.page("", _EXPORTED_AT_ONCE, kind)
+        yield write_rows([("time (UTC)", "user", "action", "target", "outcome")])
+        while True:
+            yield write_rows((each.row for each in page.entries), is_start=False)
+            if not page.older:
+                return
+            page = await self.page(page.older, _EXPORTED_AT_ONCE, kind)
 
     @property
     def pending(self) -> int:

@@ -34,6 +34,11 @@ class BaseFeature(Feature):
         RowKind("sweep", "The position of the sweep.", {"last": "the owner that it visited last"}),
         RowKind("audit", "The audit log.", {"e/TIME/ID": "JSON: an action of an administrator"}),
         RowKind(
+            "audit-logins",
+            "The latest sign-ups and logins.",
+            {"e/TIME/ID": "JSON: an entry of the audit log", "count": "counter: the entries"},
+        ),
+        RowKind(
             "devices",
             "The key that signs tokens, such as those of known devices.",
             {"key": "random bytes"},

@@ -59,6 +59,7 @@ _RESET: Final = b"reset"
 ACCOUNT: Final = b"account"
 # Instead of a hash. Not empty, for which version 0.3 would compare with the hash of a known text.
 _NO_PASSWORD: Final = "!"
+_INVITED: Final = "!invited"
 # Every name is also the local part of a mail address, a dot-atom (RFC 5322, section 3.2.3).
 _NAME: Final = re.compile(r"(?!.*\.\.)[a-z](?:[a-z0-9._-]{0,30}[a-z0-9_-])?")
 # Sessions, app passwords and API tokens each, deleted in one mutation, which may have 256 sub-operations.
@@ -143,7 +144,12 @@ class Account(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def has_password(self) -> bool:
-        return self.password_hash != _NO_PASSWORD
+        return self.password_hash not in (_NO_PASSWORD, _INVITED)
+
+    @property
+    def is_invited(self) -> bool:
+        """Whether the user still has to choose a password."""
+        return self.password_hash == _INVITED and self.link is None
 
     @property
     def access_ends(self) -> float:
@@ -240,6 +246,7 @@ class Accounts:
         *,
         reserved_names: bool = False,
         default_password: bool = False,
+        may_be_common: bool = False,
         administrator: bool = False,
         creator_token: str = "",
         client: str = "",
@@ -247,12 +254,13 @@ class Accounts:
         """Create and return an account. Raises BadName, NameTaken, BadPassword.
 
         `reserved_names` allows reserved names. `default_password` marks a password that the user has to
-        change, and skips the check of its strength. A client that gives a secret `creator_token` can ask
-        `was_created_with` after a lost response whether the account is its own.
+        change, and skips the check of its strength; for `may_be_common`, see `check_password`. A client that
+        gives a secret `creator_token` can ask `was_created_with` after a lost response whether the account is
+        its own.
         """
-        await self.check_new(
-            name, password, reserved_names=reserved_names, default_password=default_password
-        )
+        await self.check_name(name, reserved_names=reserved_names)
+        if not default_password:
+            check_password(name, password, may_be_common=may_be_common)
         account = Account(
             password_hash=await self.passwords.hash(password, client=client, account=name),
             created=self._environment.now(),
@@ -267,6 +275,12 @@ class Accounts:
         await self.check_name(name)
         return await self._add(name, Account(_NO_PASSWORD, self._environment.now(), link=link))
 
+    async def create_invited(self, name: str, recovery_address: str) -> Account:
+        """Create an account whose user chooses the password with a reset link. Raises BadName, NameTaken."""
+        await self.check_name(name)
+        account = Account(_INVITED, self._environment.now(), recovery_address=recovery_address)
+        return await self._add(name, account)
+
     async def _add(self, name: str, account: Account) -> Account:
         await self._table.put(USERS, name.encode(), b"")
         await add_to_directory(self._table, name)
@@ -278,18 +292,10 @@ class Accounts:
             raise NameTaken(f"The username {name} is taken.") from conflict
         return msgspec.structs.replace(account, name=name, version=version)
 
-    async def check_new(
-        self,
-        name: str,
-        password: str,
-        *,
-        reserved_names: bool = False,
-        default_password: bool = False,
-    ) -> None:
-        """Raise the errors of `create` before anything is stored."""
-        await self.check_name(name, reserved_names=reserved_names)
-        if not default_password:
-            check_password(name, password)
+    async def check_new(self, name: str, password: str) -> None:
+        """Raise the errors of a sign-up before anything is stored."""
+        await self.check_name(name)
+        check_password(name, password)
 
     async def check_name(self, name: str, *, reserved_names: bool = False) -> None:
         """Raise BadName or NameTaken unless a new account can have this name."""
@@ -352,11 +358,19 @@ class Accounts:
 
         It replaces an earlier one. Raises NoSuchAccount, AccountLeaving.
         """
-        await self._changeable(name)
         token = self._environment.entropy(24).hex()
-        reset = _Reset(_hash_token(token), self._environment.now() + RESET_LINK_S)
-        await self._table.put(user_row(name), _RESET, msgspec.json.encode(reset))
+        await self.put_reset_token(name, token, RESET_LINK_S)
         return token
+
+    async def put_reset_token(self, name: str, token: str, valid_s: float) -> None:
+        """Like `create_reset_token`, with a token of the caller."""
+        await self._changeable(name)
+        reset = _Reset(_hash_token(token), self._environment.now() + valid_s)
+        await self._table.put(user_row(name), _RESET, msgspec.json.encode(reset))
+
+    async def has_reset_token(self, name: str) -> bool:
+        """Return whether a token has not been used. It may have expired."""
+        return await self._table.get(user_row(name), _RESET) is not None
 
     async def reset_password(self, name: str, token: str, new: str, *, client: str = "") -> Account:
         """Set a new password with a token of `create_reset_token`, and end all sessions.

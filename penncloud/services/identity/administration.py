@@ -57,7 +57,7 @@ class Storage(msgspec.Struct, frozen=True):
 class User(msgspec.Struct, frozen=True):
     """An account. `quota_bytes` is null for the default of the cloud, and 0 for no limit.
 
-    `full_name` and `time_zone` are empty if they are not set.
+    `full_name` and `time_zone` are empty if they are not set. An `invited` user has no password yet.
     """
 
     name: str
@@ -67,6 +67,7 @@ class User(msgspec.Struct, frozen=True):
     created: datetime
     last_login: datetime | None
     enabled: bool
+    invited: bool
     administrator: bool
     two_factor: bool
     groups: list[str]
@@ -132,6 +133,7 @@ class UserDetails:
             created=utc_time(account.created),
             last_login=utc_time(self.last_login) if self.last_login else None,
             enabled=not account.disabled,
+            invited=account.is_invited,
             administrator=account.is_admin,
             two_factor=account.two_factor,
             groups=self.groups,
@@ -243,7 +245,7 @@ class UserAdministration:
         """Return a link with which a user can choose a new password."""
         token = await self._accounts.create_reset_token(name)
         await self._audit.record(actor, "reset password", name)
-        return _link(cloud_url, "reset", name=name, token=token)
+        return reset_link(cloud_url, name, token)
 
     async def invite(self, actor: str, note: str, cloud_url: str) -> str:
         """Return a link with which one person can create an account."""
@@ -291,6 +293,10 @@ class UserAdministration:
         group = await self._groups.remove(name, *users)
         await self._audit.record(actor, f"remove {', '.join(users)} from group", name)
         return group
+
+
+def reset_link(cloud_url: str, name: str, token: str) -> str:
+    return _link(cloud_url, "reset", name=name, token=token)
 
 
 def _link(cloud_url: str, page: str, **fields: str) -> str:

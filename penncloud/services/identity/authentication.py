@@ -8,8 +8,8 @@ Failed attempts are counted for the whole cluster:
   of their accounts (OWASP, "Slow Down Online Guessing Attacks with Device Cookies").
 
 A device stores a token: the device id and, for each account that has logged in there, a MAC of id and
-account. Clients of some protocols cannot store a token and send none. Successful logins write nothing to the
-store.
+account. Clients of some protocols cannot store a token and send none. Successful logins change no
+counter.
 
 A known device still needs the second factor; a trusted device (see `two_factor`) does not.
 
@@ -40,6 +40,7 @@ from penncloud.services.base.signed_tokens import SignedTokens
 from penncloud.services.base.throttle import Limit, Throttle, TooManyAttempts
 from penncloud.services.identity.accounts import Account, Accounts
 from penncloud.services.identity.app_passwords import AppPasswords
+from penncloud.services.identity.login_log import LoginLog
 from penncloud.services.identity.two_factor import TwoFactor
 from penncloud.store.table import Table, Unavailable
 
@@ -82,6 +83,7 @@ class Authenticator:
         self._throttle = Throttle(table, environment.now)
         self._locks: WeakValueDictionary[tuple[Limit, str], DeferredLock] = WeakValueDictionary()
         self.tokens = SignedTokens(table, environment)
+        self.logins = LoginLog(table, environment)
         self.app_passwords = AppPasswords(table, environment)
         self.two_factor = TwoFactor(table, environment, accounts)
         # Passwords that programs have sent: (name, MAC of the password) -> version of the account, and
@@ -184,23 +186,30 @@ class Authenticator:
             return await self.log_in(name, password, address)
         if account.has_lapsed(self._now()):
             return None
-        if is_app_password:
-            return account
-        if account.two_factor:
+        if not is_app_password and not await self._is_password_of(account, password, address):
             return None
+        secret = "app password" if is_app_password else "password"
+        await self.logins.program_logged_in(name, address, secret)
+        return account
+
+    async def _is_password_of(self, account: Account, password: str, address: str) -> bool:
+        """Return whether a program may log in with this as the account's password."""
+        name = account.name
+        if account.two_factor:
+            return False
         # Hashing the password for each request would take too long. A wrong password counts only once, so
         # that a program with an old password does not keep others from logging in.
         key = name, hashlib.blake2s(password.encode(), key=self._checked_key).digest()
         version, is_right = self._checked.get(key, (0, False))
         if version == account.version:
-            return account if is_right else None
+            return is_right
         found = await self.log_in(name, password, address)
         # The default password is accepted only from this machine, so the address has to be checked each time.
         if not account.default_password:
             self._checked[key] = account.version, found is not None
             if len(self._checked) > _MAX_CHECKED:
                 self._checked.popitem(last=False)
-        return found
+        return found is not None
 
     async def sign_up(
         self, name: str, password: str, address: str, *, creator_token: str = ""
@@ -212,9 +221,11 @@ class Authenticator:
         client = client_key(address)
         await self._throttle.check(_SIGN_UPS, client)
         await self._throttle.add(_SIGN_UPS, client)
-        return await self._accounts.create(
+        account = await self._accounts.create(
             name, password, creator_token=creator_token, client=client
         )
+        await self.logins.signed_up(name, address)
+        return account
 
     async def device_token(
         self, name: str, device: str = "", *, has_second_factor: bool = False

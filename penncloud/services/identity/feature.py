@@ -19,6 +19,7 @@ from penncloud.services.base.times import utc_time
 from penncloud.services.identity.accounts import Account, Accounts
 from penncloud.services.identity.app_logins import delete_app_logins
 from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.identity.cloud_settings import SETTINGS_ROW
 from penncloud.services.identity.grants import GRANT_ROWS, Grants
 from penncloud.services.identity.groups import (
     FOLLOW_MEMBERS,
@@ -60,6 +61,7 @@ class IdentityFeature(Feature):
         DIRECTORY_ROWS,
         MEMBERSHIP_ROWS,
         GRANT_ROWS,
+        SETTINGS_ROW,
         LINK_ROWS,
         RowKind(
             "invitations",

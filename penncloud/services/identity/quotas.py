@@ -19,6 +19,7 @@ from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.declarations import USED, Feature, RowKind
 from penncloud.services.base.read_ahead import view_of
 from penncloud.services.identity.accounts import find_account
+from penncloud.services.identity.cloud_settings import CloudSettings
 from penncloud.services.identity.groups import find_group
 from penncloud.store.table import (
     AddToCell,
@@ -96,12 +97,12 @@ class Usage:
 
 
 class Quotas:
-    """The quotas of all owners. `default_bytes` is for those without one of their own (0: no limit)."""
+    """The quotas of all owners. `settings` has the default for those without one of their own."""
 
-    def __init__(self, table: Table, features: Sequence[Feature], default_bytes: int) -> None:
+    def __init__(self, table: Table, features: Sequence[Feature], settings: CloudSettings) -> None:
         self._table = table
         self._features = features
-        self._default_bytes = default_bytes
+        self._settings = settings
 
     def through(self, table: Table) -> Quotas:
         """Return the same quotas, which are read through a view of the table."""
@@ -112,7 +113,9 @@ class Quotas:
     async def quota(self, owner: str) -> int:
         """Return the bytes that an owner may store; 0 is no limit."""
         found = await find_account(self._table, owner) or await find_group(self._table, owner)
-        return self._default_bytes if found is None or found.quota is None else found.quota
+        if found is None or found.quota is None:
+            return await self._settings.default_quota_bytes()
+        return found.quota
 
     def counted_rows(self, owner: str) -> list[bytes]:
         """Return the rows whose counters `usage` reads."""
@@ -134,7 +137,7 @@ class Quotas:
 
     async def can_store(self, owner: str, quota: int | None, size_bytes: int) -> bool:
         """Return whether so much can be added, see `Usage.can_store`. `quota` is that of the account."""
-        quota = self._default_bytes if quota is None else quota
+        quota = await self._settings.default_quota_bytes() if quota is None else quota
         return not quota or self._usage(await self._parts(owner), quota).can_store(size_bytes)
 
     @retry_on_conflict

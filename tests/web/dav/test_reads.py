@@ -26,6 +26,7 @@ class CountingCase(DavCase):
     async def setUp(self):
         await super().setUp()
         self.cloud = self.frontend.context.cloud
+        await self.cloud.settings.stored()  # A process keeps them for all requests.
         self.reads, self.writes = [], []
         for name in ("get", "_read_cells", "scan", "mutate"):
             calls = self.writes if name == "mutate" else self.reads

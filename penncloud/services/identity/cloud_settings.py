@@ -1,0 +1,108 @@
+"""Settings that administrators change while the cloud runs. They replace keys of the configuration."""
+
+from __future__ import annotations
+
+import math
+from contextlib import suppress
+from typing import Final, Literal, TypedDict, Unpack
+
+import msgspec
+
+from penncloud.platform.environment import Environment
+from penncloud.services.base.audit import AuditLog
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.declarations import RowKind
+from penncloud.services.base.migrations import Migrations
+from penncloud.store.table import Table, Unavailable
+
+SETTINGS_ROW: Final = RowKind(
+    "cloud-settings",
+    "The settings that replace keys of the configuration.",
+    {"settings": "JSON: who can sign up, and the default quota"},
+)
+# Every upload and delivery needs the default quota, so each process keeps the settings for so long.
+KEPT_S: Final = 10
+_DEADLINE_S: Final = 1.0
+_ROW: Final = SETTINGS_ROW.pattern.encode()
+_COLUMN: Final = b"settings"
+
+SignUp = Literal["open", "invitation", "closed"]
+
+
+class Settings(msgspec.Struct, frozen=True):
+    """Where a setting is null, the configuration applies. A quota of 0 is no limit."""
+
+    sign_up: SignUp | None = None
+    default_quota_bytes: int | None = None
+
+
+class SettingChanges(TypedDict, total=False):
+    sign_up: SignUp | None
+    default_quota_bytes: int | None
+
+
+class CloudSettings:
+    """`configured` has the values of this server's configuration. Methods raise Unavailable."""
+
+    def __init__(
+        self,
+        table: Table,
+        environment: Environment,
+        migrations: Migrations,
+        audit: AuditLog,
+        configured: tuple[SignUp, int],
+    ) -> None:
+        self._table = table
+        self._now = environment.now
+        self._migrations = migrations
+        self._audit = audit
+        self.configured_sign_up, self.configured_quota_bytes = configured
+        self._kept: Settings | None = None
+        self._read_at = -math.inf
+
+    async def stored(self, deadline_s: float | None = None) -> Settings:
+        return (await self._read(deadline_s))[0]
+
+    async def sign_up(self) -> SignUp:
+        """Return who can create an account at this moment."""
+        return (await self.stored()).sign_up or self.configured_sign_up
+
+    async def seems_open(self) -> bool:
+        """Return whether to offer signing up. This also works while the store is unavailable."""
+        try:
+            return ((await self._recent(_DEADLINE_S)).sign_up or self.configured_sign_up) == "open"
+        except Unavailable:
+            return False
+
+    async def default_quota_bytes(self) -> int:
+        quota = (await self._recent(None)).default_quota_bytes
+        return self.configured_quota_bytes if quota is None else quota
+
+    @retry_on_conflict
+    async def change(self, actor: str, **changes: Unpack[SettingChanges]) -> Settings:
+        """Change some settings. Raises UpgradePending."""
+        old, version = await self._read()
+        new = msgspec.structs.replace(old, **changes)
+        if new != old:
+            await self._migrations.require_upgrade("these settings")
+            value = msgspec.json.encode(new)
+            await self._table.put_if_version(_ROW, _COLUMN, version, value)
+            self._kept = new
+            await self._audit.record(actor, "change settings", value.decode())
+        return new
+
+    async def _recent(self, first_deadline_s: float | None) -> Settings:
+        if self._kept is None:
+            return await self.stored(first_deadline_s)
+        if abs(self._now() - self._read_at) >= KEPT_S:
+            # Other requests use the kept settings meanwhile, and also if their row is unavailable.
+            self._read_at = self._now()
+            with suppress(Unavailable):
+                await self.stored(_DEADLINE_S)
+        return self._kept
+
+    async def _read(self, deadline_s: float | None = None) -> tuple[Settings, int]:
+        cell = await self._table.get(_ROW, _COLUMN, deadline_s=deadline_s)
+        self._kept = Settings() if cell is None else msgspec.json.decode(cell.value, type=Settings)
+        self._read_at = self._now()
+        return self._kept, 0 if cell is None else cell.version
