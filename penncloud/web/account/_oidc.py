@@ -148,6 +148,10 @@ class ProviderPages(LoginSteps):
             else:
                 with suppress(BadProfile):
                     await self._cloud.people.update(account.name, full_name=person.full_name)
+                logins = self._cloud.authenticator.logins
+                await logins.signed_up(
+                    account.name, request.client_address, "sign up with provider"
+                )
                 return await self._finish_login(request, account, offer.target)
         try:
             return await self._enter(request, person, offer.target)
