@@ -9,6 +9,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files import describe
+from penncloud.web.mail import Correspondents
 
 # Mails and files on the page.
 _SHOWN: Final = 5
@@ -20,10 +21,12 @@ def mount(app: Application, context: WebContext) -> None:
         name = request.login.name
         mailbox = context.cloud.mail.delivery.mailbox(name)
         inbox = await mailbox.folder(INBOX)
+        mails = await mailbox.unread(min(inbox.unread, _SHOWN)) if inbox.unread else []
         return context.page(
             request,
             "home.html",
-            mails=await mailbox.unread(min(inbox.unread, _SHOWN)) if inbox.unread else [],
+            mails=mails,
+            correspondents=await Correspondents.of(context.cloud, mails),
             unread=inbox.unread,
             files=[
                 describe(entry, folder.names)

@@ -6,7 +6,7 @@ import { forgetUnsaved, keepUnsaved, restored } from "./unsaved-message.js";
 import { pickFiles } from "./file-picker.js";
 import { RequestFailed, csrf } from "./http.js";
 import { connectText, insertImages, newImages, setStoredImages, textLength } from "./message-text.js";
-import { acceptPastedLists, checkRecipients, suggestRecipients } from "./recipients.js";
+import "./people-field.js";
 import { sizeText } from "./sizes.js";
 
 // A draft is saved this time after the last change, but at the latest `MAX_DELAY_MS` after the first one. Attachments are
@@ -36,10 +36,10 @@ let saving = null; // promise of the running request
 let hasFailed = false; // the last attempt to save
 let isStored = false; // Empty messages are not.
 let isFinished = false; // the message is being sent or discarded
-let wasSubmitted = false;
 
 const fields = ["to", "cc", "bcc", "subject"].map((name) => form.elements[name]);
-const isLong = () => fields.reduce((sum, field) => sum + field.value.length, textLength()) > MAX_FINAL_CHARS;
+const recipients = [...form.querySelectorAll("people-field")];
+const isLong = () => [...recipients, form.elements.subject].reduce((sum, field) => sum + field.value.length, textLength()) > MAX_FINAL_CHARS;
 const hasNewFiles = () => files.size > 0 || newImages().length > 0;
 
 function show(text) {
@@ -307,13 +307,7 @@ form.addEventListener("formdata", ({ formData }) => formData.delete("files")); /
 
 // -- recipients -----------------------------------------------------------------------------------
 
-const checks = ["to", "cc", "bcc"].map((name) => {
-  const input = form.elements[name];
-  // A message that is sent again after an error is recognized by its fields.
-  acceptPastedLists(input, () => !wasSubmitted);
-  suggestRecipients(input, document.getElementById(`${name}-suggestions`));
-  return checkRecipients(input, document.getElementById(`${name}-problem`));
-});
+const checkRecipients = () => Promise.all(recipients.map((field) => field.check()));
 
 const copiesButton = document.getElementById("add-copies");
 copiesButton.addEventListener("click", () => {
@@ -331,6 +325,7 @@ unlockButton?.addEventListener("click", (event) => {
   copiesButton.hidden = document.getElementById("copies").className === "shown";
   unlockButton.hidden = true;
   form.elements.to.focus();
+  checkRecipients();
 });
 
 // -- sending --------------------------------------------------------------------------------------
@@ -356,7 +351,6 @@ form.addEventListener("submit", async (event) => {
   send.disabled = true;
   send.setAttribute("aria-busy", "true");
   isFinished = true;
-  wasSubmitted = true;
   clearTimeout(timer);
   try {
     // A draft that is saved later would stay. Files are stored with the draft, so that repeating this is cheap.
@@ -376,7 +370,7 @@ form.addEventListener("submit", async (event) => {
     send.removeAttribute("aria-busy");
     // The form keeps its token, so the message cannot be sent twice.
     if (error.status === 422) {
-      await Promise.all(checks.map((check) => check())); // Show which address is wrong.
+      await checkRecipients(); // Show which address is wrong.
     }
     const rows = [...form.querySelectorAll(".field")];
     const wrong = rows.find((field) => field.querySelector(".field-problem")?.textContent.includes(error.message));

@@ -1,34 +1,48 @@
-// Times in the local time zone and language.
+// Times in the user's time zone and the browser's language.
 
 const YEAR_S = 365 * 24 * 3600;
 
-const short = new Intl.DateTimeFormat(undefined, { hour: "numeric", minute: "2-digit" });
-const day = new Intl.DateTimeFormat(undefined, {
-  day: "numeric", month: "short", hour: "numeric", minute: "2-digit",
-});
-const dayOnly = new Intl.DateTimeFormat(undefined, { day: "numeric", month: "short" });
-const dateOnly = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });
-const full = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
-const withYear = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+const browserZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+
+/** Return the zone in the user's profile, if there is one and the browser knows it. */
+function chosenZone() {
+  try {
+    const timeZone = document.querySelector('meta[name="time-zone"]')?.content || undefined;
+    return timeZone && new Intl.DateTimeFormat(undefined, { timeZone }).resolvedOptions().timeZone;
+  } catch {
+    return undefined;
+  }
+}
+
+const timeZone = chosenZone();
+const format = (options) => new Intl.DateTimeFormat(undefined, { timeZone, ...options });
+
+const short = format({ hour: "numeric", minute: "2-digit" });
+const day = format({ day: "numeric", month: "short", hour: "numeric", minute: "2-digit" });
+const dayOnly = format({ day: "numeric", month: "short" });
+const dateOnly = format({ dateStyle: "medium" });
+const yearOnly = format({ year: "numeric" });
+const full = format({ dateStyle: "medium", timeStyle: timeZone ? "long" : "medium" });
+const withYear = format({ dateStyle: "medium", timeStyle: "short" });
 
 // By `data-style`
 const styles = {
   clock: short,
-  event: new Intl.DateTimeFormat(undefined, {
-    weekday: "short", day: "numeric", month: "short", year: "numeric", hour: "numeric", minute: "2-digit",
-  }),
+  event: format({ weekday: "short", day: "numeric", month: "short", year: "numeric", hour: "numeric", minute: "2-digit" }),
+  exact: full,
 };
 
 /** Return the time of today, or the date, with its time unless `isShort`. */
 function timeText(date, isShort) {
   const now = new Date();
-  if (date.toDateString() === now.toDateString()) {
+  if (dateOnly.format(date) === dateOnly.format(now)) {
     return short.format(date);
   }
+  const isThisYear = yearOnly.format(date) === yearOnly.format(now);
   if (isShort) {
-    return (date.getFullYear() === now.getFullYear() ? dayOnly : dateOnly).format(date);
+    return (isThisYear ? dayOnly : dateOnly).format(date);
   }
-  return date.getFullYear() === now.getFullYear() ? day.format(date) : withYear.format(date);
+  return isThisYear ? day.format(date) : withYear.format(date);
 }
 
 /** Show a Date in a <time> element. `data-short`: without the time, unless it is today. `data-style`: see `styles`. */
@@ -49,8 +63,7 @@ export function localizeTimes(root = document) {
   }
 }
 
-/** Tell the server the time zone, for times in text that it writes for the user. */
+/** Tell the server the browser's time zone, for times in text that it writes for the user. */
 export function reportTimeZone() {
-  const { timeZone } = short.resolvedOptions();
-  document.cookie = `penncloud_zone=${timeZone}; path=/; max-age=${YEAR_S}; samesite=lax`;
+  document.cookie = `penncloud_zone=${browserZone}; path=/; max-age=${YEAR_S}; samesite=lax`;
 }

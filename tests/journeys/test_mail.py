@@ -184,7 +184,7 @@ class MailJourney(MailCase):
         expect(page.get_by_role("option", name="wanda")).to_be_visible()
         self.check_page(wanda)
         page.keyboard.press("Enter")
-        expect(page.get_by_label("To", exact=True)).to_have_value("wanda@penncloud, ")
+        expect(page.locator(".chip")).to_have_text(re.compile("wanda"))
         page.get_by_role("button", name="Send").click()
         expect(page.get_by_role("status").filter(has_text="Message sent")).to_be_visible()
         self.open(wanda, "Half a letter")

@@ -32,10 +32,14 @@ class TypingJourney(MailCase):
         to = page.get_by_label("To", exact=True)
         to.evaluate(_PASTE, "a@example.org\r\n")
         to.evaluate(_PASTE, "b@example.org\r\n")
-        expect(to).to_have_value("a@example.org, b@example.org")
-        to.fill("")
+        chips = page.locator(".chip bdi")
+        expect(chips).to_have_text(["a@example.org", "b@example.org"])
         to.evaluate(_PASTE, "Rosalind\tKim\tkim@example.org\r\nLee, Ann\tann@example.org\r\n")
-        expect(to).to_have_value('Rosalind Kim <kim@example.org>, "Lee, Ann" <ann@example.org>, ')
+        expect(chips).to_have_count(4)
+        self.assertEqual(
+            to.evaluate("(input) => new FormData(input.form).get('to')"),
+            'a@example.org, b@example.org, Rosalind Kim <kim@example.org>, "Lee, Ann" <ann@example.org>',
+        )
         to.fill("Rosalind, Kim <kim@example.org>")
         to.blur()
         expect(page.get_by_text("one recipient or two?")).to_be_visible()

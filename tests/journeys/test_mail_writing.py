@@ -135,7 +135,7 @@ class WritingJourney(Journey):
             page.get_by_role("button", name="Send").click()
             expect(to).to_be_focused()
         expect(page.locator("#problem")).not_to_be_visible()
-        to.fill("ilse")
+        page.get_by_role("button", name="Remove nobody-of-this-name").click()
         expect(problem).not_to_be_visible()
 
     def test_emptied_message_leaves_no_draft(self) -> None:
@@ -143,7 +143,7 @@ class WritingJourney(Journey):
         page = kilian.page
         self.compose(kilian, "kilian", "s")
         expect(page.get_by_text("Draft saved")).to_be_visible()
-        page.get_by_label("To", exact=True).fill("")
+        page.get_by_role("button", name="Remove kilian").click()
         page.get_by_label("Subject").fill("")
         expect(page).to_have_url(re.compile("/mail/compose$"))
         page.goto(self.origin(kilian) + "/mail/drafts")

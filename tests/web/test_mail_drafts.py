@@ -9,6 +9,7 @@ from typing import Any
 
 from twisted.internet import reactor
 
+from penncloud.services.base.migrations import DataVersion
 from penncloud.services.mail.aliases import Aliases
 from tests.web.frontend import Answer, Browser, start_frontend
 from tests.web.test_mail import Files, MailCase, multipart
@@ -246,8 +247,11 @@ class SuggestionTests(MailCase):
 
     async def test_suggestions_read_the_store_twice(self) -> None:
         """Suggestions need two reads, in addition to that of the session."""
+        migrations = self.frontend.context.cloud.migrations
+        await migrations.advance(DataVersion(*[migrations.latest] * 3))
+        await self.suggestions("b")
         reads: list[bytes] = []
-        for name in ("get", "scan"):
+        for name in ("get", "scan", "get_many", "get_with_ranges"):
             method = getattr(type(self.frontend.table), name)
 
             def counted(
@@ -259,4 +263,4 @@ class SuggestionTests(MailCase):
             self.patch(type(self.frontend.table), name, counted)
         await self.suggestions("b")
         rows = [row for row in reads if not row.startswith(b"user/")]
-        self.assertEqual(sorted(rows), [b"mail/alice", b"users/index"])
+        self.assertEqual(sorted(rows), [b"mail/alice", b"people"])

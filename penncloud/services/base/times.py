@@ -1,10 +1,33 @@
-"""Times in the JSON of the API and of commands."""
+"""Times for scripts and for people."""
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime, time, tzinfo
 
 
 def utc_time(unix_s: float) -> datetime:
     """Return a time in whole seconds, which msgspec encodes as in 2026-01-31T12:00:00Z."""
     return datetime.fromtimestamp(int(unix_s), UTC)
+
+
+def local_text(unix_s: float, zone: tzinfo) -> str:
+    """Return a time with its zone, such as "2026-07-01 14:30 CEST"."""
+    try:
+        local = datetime.fromtimestamp(unix_s, zone)
+    except (OverflowError, ValueError):  # It is on the first or last day of the calendar.
+        local = datetime.fromtimestamp(unix_s, UTC)
+    name = local.strftime("%Z")
+    return f"{local:%Y-%m-%d %H:%M} {name if name.isalpha() else local.strftime('%z')}"
+
+
+def end_of_day(day: date, zone: tzinfo) -> float:
+    """Return the Unix time at which a day ends in a zone."""
+    return datetime.combine(day, time(23, 59, 59, fold=1), zone).timestamp() + 1
+
+
+def day_ending_at(unix_s: float, zone: tzinfo) -> date:
+    """Return the day for a result of `end_of_day`, also if that was for a zone some hours away."""
+    try:
+        return datetime.fromtimestamp(unix_s - 12 * 3600, zone).date()
+    except (OverflowError, ValueError):
+        return date.max if unix_s > 0 else date.min

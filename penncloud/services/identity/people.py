@@ -155,7 +155,7 @@ class People:
         account_cell, profile = await self._table.get_many(user_row(name), [ACCOUNT, PROFILE])
         if account := decode_account(name, account_cell):
             person = decode_person(name, profile)
-            return msgspec.structs.replace(person, browser_zone="", is_disabled=account.disabled)
+            return msgspec.structs.replace(person, is_disabled=account.disabled)
         is_group = await self._table.get(GROUPS, name.encode()) is not None
         return Person(name, is_group=True) if is_group else None
 

@@ -6,9 +6,10 @@ import re
 import unicodedata
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from datetime import UTC, tzinfo
 from functools import cache
 from typing import Final
-from zoneinfo import available_timezones
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 import msgspec
 import regex
@@ -28,6 +29,7 @@ _MAX_WORDS: Final = 60
 _MAX_WORD_CHARS: Final = 100
 
 _WORD: Final = regex.compile(r"[\p{L}\p{M}]+|\p{N}+")
+_ZONE: Final = re.compile(r"[A-Za-z0-9_+-]{1,32}(/[A-Za-z0-9_+-]{1,32}){0,2}")
 _UNSPACED: Final = regex.compile(UNSPACED, regex.VERSION1)
 # Marks of direction and spaces without width, as in pasted text. Some scripts need the joiners.
 _INVISIBLE: Final = regex.compile(r"[\p{Cf}--[\u200c\u200d]]", regex.VERSION1)
@@ -45,8 +47,7 @@ class Person(msgspec.Struct, frozen=True, omit_defaults=True):
     name: str = ""
     full_name: str = ""
     photo: str = ""  # id, which changes with the photo
-    time_zone: str = ""  # as chosen, such as Europe/Berlin
-    browser_zone: str = ""  # of the browser that was used last
+    time_zone: str = ""  # such as Europe/Berlin; without one, pages use that of the browser
     # These are set only in the directory.
     is_disabled: bool = False
     is_group: bool = False
@@ -55,6 +56,11 @@ class Person(msgspec.Struct, frozen=True, omit_defaults=True):
     def label(self) -> str:
         """What pages and apps call the person."""
         return self.full_name or self.name
+
+    @property
+    def zone(self) -> tzinfo:
+        """The zone for times in text for the person: the chosen one, or UTC."""
+        return find_zone(self.time_zone) or UTC
 
     @property
     def encoded(self) -> bytes:
@@ -85,6 +91,14 @@ def check_full_name(text: str) -> str:
     if "@" in unicodedata.normalize("NFKC", name):
         raise BadProfile("the name cannot contain “@”")
     return name if name.strip("\u200c\u200d ") else ""
+
+
+def find_zone(name: str) -> tzinfo | None:
+    """Return the time zone with exactly this name, if this machine knows it."""
+    try:
+        return ZoneInfo(name) if _ZONE.fullmatch(name) else None
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        return None
 
 
 @cache

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
+from contextlib import suppress
 from typing import Final
+
+from msgspec.structs import replace
 
 from penncloud.platform.config import Http, Smtp
 from penncloud.platform.dns import DnsClient
@@ -14,6 +17,7 @@ from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.common import Common
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.names import is_reserved
+from penncloud.services.identity.profiles import BadProfile, check_full_name
 from penncloud.services.mail.administration import MailAdministration
 from penncloud.services.mail.aliases import Aliases
 from penncloud.services.mail.bodies import Bodies
@@ -158,6 +162,7 @@ _ROWS: Final = (
 _OLD_FORMATS: Final = Migration(
     1, "Converts the mailboxes of 0.2, and deletes the search indexes of 0.3."
 )
+SENDER_NAMES: Final = Migration(8, "Makes the name in the mail settings of a user the full name.")
 _DAY_S: Final = 86_400.0
 
 
@@ -189,11 +194,11 @@ class MailFeature(Feature):
             cluster.max_message_bytes,
             role.max_recipients_per_day if isinstance(role, Http | Smtp) else 0,
         )
-        self.sending = Sending(environment, self.delivery, self.outbox)
+        self.sending = Sending(environment, self.delivery, self.outbox, common.people)
         self.admin = MailAdministration(self.aliases, self.queue, common.audit)
         self.notices = Notices(environment, self.outbox, cluster.domain)
         self.drafts = Drafts(self.delivery, cluster.max_message_bytes)
-        self.suggestions = RecipientSuggestions(self.delivery, common.accounts)
+        self.suggestions = RecipientSuggestions(self.delivery, common.people)
         self.garbage_collector = GarbageCollector(
             table, environment, self.bodies, self.delivery, self.queue
         )
@@ -225,12 +230,36 @@ class MailFeature(Feature):
         }
 
     def migrations(self) -> Mapping[Migration, Conversion]:
-        return {_OLD_FORMATS: self._convert, INDEX_QUEUE: self.queue_list.build_index}
+        return {
+            _OLD_FORMATS: self._convert,
+            INDEX_QUEUE: self.queue_list.build_index,
+            SENDER_NAMES: self._move_sender_name,
+        }
 
     async def _convert(self, owner: str) -> None:
         mailbox = self.mailbox(owner)
         if await mailbox.row.open_existing():
             await self.index(mailbox).delete_old_version()
+
+    async def set_sender_name(self, owner: str, name: str) -> None:
+        """Set the name in the field From, which for a user is the full name. Raises BadProfile."""
+        kept = name = check_full_name(name)
+        if await self._common.accounts.exists(owner):
+            await self._common.people.update(owner, full_name=name)
+            # Servers of version 0.3 know only the settings.
+            kept = "" if await self._common.migrations.is_done(SENDER_NAMES) else name
+        await self.mailbox(owner).settings.change(lambda old: replace(old, sender_name=kept))
+
+    async def _move_sender_name(self, owner: str) -> None:
+        mailbox, people = self.mailbox(owner), self._common.people
+        if not await self._common.accounts.exists(owner) or not await self._can_change(mailbox):
+            return
+        if name := (await mailbox.settings.read()).sender_name:
+            # A name that the profile refuses stays in use for mail.
+            with suppress(BadProfile):
+                if not (await people.get(owner)).full_name:
+                    await people.update(owner, full_name=name)
+                await mailbox.settings.change(lambda old: replace(old, sender_name=""))
 
     async def _can_change(self, mailbox: Mailbox) -> bool:
         """Nothing may expire, or be written, while the owner leaves."""

@@ -1,20 +1,20 @@
-"""Suggestions for recipients: people to whom a user has written, and the users of the cloud."""
+"""Suggestions for recipients: people to whom a user has written, and the users and groups of the cloud."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
+from itertools import islice
 from typing import Final
 
 from attrs import frozen
 
 from penncloud.services.base.addresses import NamedAddress
-from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.people import MAX_SUGGESTIONS, People
+from penncloud.services.identity.profiles import Person, is_match, words_of
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox_storage import JsonCell
 
 MAX_RECENT: Final = 200
-_MAX_SUGGESTIONS: Final = 8
 # Longer names and addresses are not remembered, so that the cell stays small.
 _MAX_CHARS: Final = 100
 
@@ -24,23 +24,28 @@ class RecipientSuggestions:
     """Finds recipients by the beginning of a name or address."""
 
     _local_delivery: LocalDelivery
-    _accounts: Accounts
+    _people: People
 
-    async def find(self, user: str, text: str) -> list[NamedAddress]:
-        """Return the best suggestions for a text. Reads one cell and one page of the list of users."""
-        text = text.lower()
-        recent = await self.recent(user)
-        names = await self._find_users(text)
-        matching = [each for each in recent if _matches(each, text)]
-        exact = [each for each in names if each.address == f"{text}@{self._local_delivery.domain}"]
-        found: dict[str, NamedAddress] = {}
-        for each in (*exact, *matching, *names):
-            found.setdefault(each.address.lower(), each)
-        return list(found.values())[:_MAX_SUGGESTIONS]
-
-    async def _find_users(self, text: str) -> list[NamedAddress]:
-        names = await self._accounts.find_names(text, _MAX_SUGGESTIONS)
-        return [NamedAddress("", f"{name}@{self._local_delivery.domain}") for name in names]
+    async def find(self, user: str, text: str) -> dict[str, Person]:
+        """Return the best suggestions for a text, by their addresses. It takes two reads."""
+        words, domain = words_of(text), self._local_delivery.domain
+        if not words:
+            return {}
+        local, _, typed_domain = text.lower().partition("@")
+        colleagues = {
+            f"{each.name}@{domain}": each
+            for each in await self._people.suggest(local, with_groups=True)
+            if domain.startswith(typed_domain)
+        }
+        found = {address: each for address, each in colleagues.items() if each.name == local}
+        for each in await self.recent(user):
+            if len(found) < MAX_SUGGESTIONS and is_match(words, each.address, each.name):
+                address = each.address.lower()
+                if address in colleagues:
+                    found[address] = colleagues[address]
+                else:
+                    found[each.address] = Person(each.address, each.name)
+        return dict(islice((found | colleagues).items(), MAX_SUGGESTIONS))
 
     async def recent(self, user: str) -> list[NamedAddress]:
         """Return the people to whom the user has written, the latest first."""
@@ -63,10 +68,3 @@ class RecipientSuggestions:
     def _cell(self, user: str) -> JsonCell[list[tuple[str, str]]]:
         row = self._local_delivery.mailbox(user).row
         return JsonCell(row, b"recent-recipients", list[tuple[str, str]])
-
-
-def _matches(recipient: NamedAddress, text: str) -> bool:
-    """Return whether the text is the beginning of the name, the address, or a word in them."""
-    name, address = recipient.name.lower(), recipient.address.lower()
-    words = re.split(r"[\s.@_-]+", f"{name} {address}")
-    return any(each.startswith(text) for each in (name, address, *words))

@@ -45,6 +45,7 @@ from penncloud.web.core.errors import (
 )
 from penncloud.web.core.request import SESSION_COOKIE, SMALL_BODY_BYTES, VISITOR_COOKIE, WebRequest
 from penncloud.web.core.security import SAFE_METHODS
+from penncloud.web.core.time_zones import reader_zone, time_zone
 from penncloud.web.core.url_map import MatchingMap
 
 # Maximum body of an ordinary route for users: forms, and JSON from scripts.
@@ -170,6 +171,7 @@ class Application(Klein):
         async def respond() -> bytes | None:
             try:
                 await self._check_access(route, request)
+                reader_zone.set(time_zone(request))
                 result: Any = execute(endpoint, request, *args, **kwargs)()
                 if isinstance(result, Awaitable):
                     result = await result

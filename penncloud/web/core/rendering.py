@@ -14,6 +14,8 @@ from jinja2 import Environment as Templates
 from jinja2 import FunctionLoader, StrictUndefined
 
 from penncloud.platform.sizes import size_text
+from penncloud.services.base.times import local_text
+from penncloud.web.core.time_zones import reader_zone
 
 
 def create_templates(static_url: Callable[[str], str]) -> Templates:
@@ -64,8 +66,8 @@ def day_text(unix_s: float) -> str:
 
 
 def time_text(unix_s: float) -> str:
-    """Return a time for browsers without scripts."""
-    return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%d %H:%M UTC")
+    """Return a time in the reader's zone, for attributes and for browsers without scripts."""
+    return local_text(unix_s, reader_zone.get())
 
 
 def _read_template(name: str) -> str | None:

@@ -1,22 +1,20 @@
-"""The user's time zone, which `static/js/times.js` reports in a cookie."""
+"""The user's time zone: the one in the profile, or the one that `static/js/times.js` reports in a cookie."""
 
 from __future__ import annotations
 
-import re
+from contextvars import ContextVar
 from datetime import UTC, tzinfo
 from typing import Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from penncloud.services.identity.profiles import find_zone
 from penncloud.web.core.request import WebRequest
 
 _COOKIE: Final = "penncloud_zone"
-_NAME: Final = re.compile(r"[A-Za-z0-9_+-]{1,32}(/[A-Za-z0-9_+-]{1,32}){0,2}")
+# That of the request that is being answered. Macros write times, and do not see the values of their page.
+reader_zone: Final[ContextVar[tzinfo]] = ContextVar("reader_zone", default=UTC)
 
 
 def time_zone(request: WebRequest) -> tzinfo:
-    """Return the time zone of the browser, or UTC if it is not known."""
-    name = request.cookie(_COOKIE)
-    try:
-        return ZoneInfo(name) if _NAME.fullmatch(name) else UTC
-    except (ZoneInfoNotFoundError, ValueError, OSError):
-        return UTC
+    """Return the time zone of the user or the browser, or UTC if it is not known."""
+    chosen = request.session.person.time_zone if request.session else ""
+    return find_zone(chosen) or find_zone(request.cookie(_COOKIE)) or UTC

@@ -20,6 +20,7 @@ from penncloud.web.mail._api import api
 from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages
+from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._file_picker import FilePicker
 from penncloud.web.mail._filters import add_filters
 from penncloud.web.mail._live import MailboxTopic
@@ -30,7 +31,7 @@ from penncloud.web.mail._recipients import RecipientPages
 from penncloud.web.mail._search import SearchPages
 from penncloud.web.mail._settings import SettingsPages
 
-__all__ = ["folder_path", "mount"]
+__all__ = ["Correspondents", "folder_path", "mount"]
 
 
 def mount(app: Application, context: WebContext) -> None:
@@ -69,15 +70,14 @@ def mount(app: Application, context: WebContext) -> None:
 
     _mount_settings(places, context)
 
-    compose, recipients = ComposePages(context, messages), RecipientPages(context)
+    compose = ComposePages(context, messages)
     get_form = partial(get, is_for_readers=False)
     get_form("/compose")(compose.compose)
     get_form("/compose/image")(compose.image)
     get("/drafts/<int:uid>")(_draft_page(compose, mailbox))
     for how in ("reply", "reply-all", "forward", "edit"):
         get_form(f"{message}/{how}", defaults={"how": how})(compose.page_from)
-    app.route("/mail/recipients")(recipients.suggest)
-    app.route("/mail/recipients/check", methods=["POST"])(recipients.check)
+    RecipientPages(context).mount(app)
     app.route("/mail/files", errors={FilesError: 404})(FilePicker(context).show)
     max_bytes = context.cluster.max_message_bytes
     post_draft = partial(post, streamed=True, csrf_in_body=True, max_body_bytes=max_bytes)

@@ -19,7 +19,8 @@ from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._changes import MESSAGES_PER_PAGE
-from penncloud.web.mail._filters import claimed_local_sender, person
+from penncloud.web.mail._correspondents import Correspondents
+from penncloud.web.mail._filters import claimed_local_sender
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, with_links
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._replies import offers_reply_to_all
@@ -96,6 +97,7 @@ class MailboxPages(MessagePages):
             folder=folder,
             selection={"folder": folder_id, "last_uid": folder.last_uid},
             messages=messages,
+            correspondents=await Correspondents.of(self._cloud, messages),
             more=more,
             before=before,
             sent=sent,
@@ -114,18 +116,21 @@ class MailboxPages(MessagePages):
         if after is None:
             raise WebError(400, "Invalid message position.")
         first = max(after, last_uid - _MAX_ANNOUNCED) + 1
-        messages = [
-            {
-                "url": f"/mail/{INBOX}/{known.uid}",
-                "sender": person(
-                    entry.sender, entry.is_external, domain=self._context.cluster.domain
-                ),
-                "subject": entry.subject or "(no subject)",
-                "snippet": entry.snippet,
-            }
+        new = [
+            MailboxMessage(INBOX, known.uid, entry, known.flags)
             async for known, entry in mailbox.messages(INBOX, range(first, last_uid + 1))
             # Messages that were moved or imported are not new.
             if SEEN not in known.flags and entry.added is None
+        ]
+        correspondents = await Correspondents.of(self._cloud, new)
+        messages = [
+            {
+                "url": f"/mail/{INBOX}/{each.uid}",
+                "sender": correspondents.sender(each.entry).label,
+                "subject": each.entry.subject or "(no subject)",
+                "snippet": each.entry.snippet,
+            }
+            for each in new
         ]
         return json_response(request, {"last_uid": last_uid, "messages": messages})
 
@@ -151,6 +156,7 @@ class MailboxPages(MessagePages):
             overview,
             folder=_find(overview.folders, folder_id),
             message=parsed.message,
+            correspondents=await Correspondents.of(self._cloud, (parsed.message, *thread)),
             sender=parsed.addresses["from"],
             to=parsed.addresses["to"],
             cc=parsed.addresses["cc"],

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
+
+from msgspec.structs import replace
 
 from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.services.base.addresses import (
@@ -16,12 +18,15 @@ from penncloud.services.base.addresses import (
 )
 from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.names import find_name
+from penncloud.services.identity.profiles import Person
 from penncloud.services.mail.outbox import MAX_RECIPIENTS, UnknownRecipients
 from penncloud.services.mail.sending import InvalidMessage, Recipients
 from penncloud.services.mail.typed_addresses import MAX_TYPED_BYTES, as_typed, read_typed
-from penncloud.web.core.application import json_response
+from penncloud.web.core import people_field
+from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import sentence
+from penncloud.web.core.people_field import Choice
 from penncloud.web.core.request import WebRequest
 
 # Domains of one field that are looked up.
@@ -35,48 +40,84 @@ _MAX_PROBLEMS: Final = 3
 class RecipientPages(Pages):
     """Routes for the fields with recipients."""
 
+    def mount(self, app: Application) -> None:
+        app.route("/mail/recipients")(self.suggest)
+        app.route("/mail/recipients/chips", methods=["POST"])(self.chips)
+        app.route("/mail/recipients/check", methods=["POST"])(self.check)
+
     async def suggest(self, request: WebRequest) -> bytes:
         """Return suggestions for the beginning of a name or address, as options of a list."""
         text = request.query.text("q", "")[:100].strip()
-        found = await self._cloud.mail.suggestions.find(request.login.name, text) if text else []
-        options = [(each, as_typed([each])) for each in found]
-        return self._context.page(request, "mail/recipients.html", options=options)
+        found = await self._cloud.mail.suggestions.find(request.login.name, text)
+        choices = [_choice(address, person) for address, person in found.items()]
+        return people_field.suggestions(self._context, request, choices)
+
+    async def chips(self, request: WebRequest) -> bytes:
+        """Return the recipients in a text as chips, each with what is wrong with it."""
+        text = await people_field.with_usernames(self._context, request.form().text("text", ""))
+        entries, questions = await _read_field(self._context, text)
+        if questions:
+            return people_field.chips(self._context, request, (), " ".join(_sentences(questions)))
+        choices = await self._choices(entries, await self._problems(entries))
+        return people_field.chips(self._context, request, choices)
 
     async def check(self, request: WebRequest) -> bytes:
-        """Return what is wrong with the recipients in a field.
+        """Return what is wrong with the recipients in a text, as JSON.
 
         `text` is their tidy form, if they are clear.
         """
-        entries, problems = await _read_field(self._context, request.form().text("addresses", ""))
-        if problems:
-            problems = [sentence(InvalidMessage(each)) for each in problems[:_MAX_PROBLEMS]]
-            return json_response(request, {"problems": problems})
-        found: list[Address] = []
+        entries, questions = await _read_field(self._context, request.form().text("addresses", ""))
+        if questions:
+            return json_response(request, {"problems": _sentences(questions)})
+        problems = list(dict.fromkeys((await self._problems(entries)).values()))
+        return json_response(request, {"problems": problems, "text": as_typed(entries)})
+
+    async def _choices(
+        self, entries: Sequence[NamedAddress], problems: Mapping[NamedAddress, str]
+    ) -> list[Choice]:
+        """Return recipients as the field shows them: users with their present names."""
+        names = [self._user_name(each.address) for each in entries]
+        people = await self._cloud.people.get_many(names)
+        choices = []
+        for each, name in zip(entries, names, strict=True):
+            person, address = people[name], each.address
+            if each not in problems and "@" not in address:
+                address += f"@{self._context.cluster.domain}"
+            if not person.full_name:
+                person = replace(person, full_name=each.name)
+            choices.append(_choice(address, person, problems.get(each, "")))
+        return choices
+
+    async def _problems(self, entries: Sequence[NamedAddress]) -> dict[NamedAddress, str]:
+        """Return the recipients that cannot receive mail, with the reasons."""
+        problems: dict[NamedAddress, str] = {}
+        found: dict[NamedAddress, Address] = {}
         for each in entries:
             try:
-                found.append(_complete(each, self._context.cluster.domain)[1])
+                found[each] = _complete(each, self._context.cluster.domain)[1]
             except InvalidMessage as error:
-                problems.append(sentence(error))
+                problems[each] = sentence(error)
         local_delivery = self._cloud.mail.delivery
-        local = [each for each in found if local_delivery.is_local(each)]
-        users = await gather(local_delivery.find_users(each) for each in local)
-        unknown = [
-            str(address)
-            for address, accounts in zip(local, users, strict=True)
-            if all(each.is_disabled for each in accounts)
-        ]
-        if unknown:
-            problems.append(sentence(UnknownRecipients(unknown)))
-        domains = sorted({each.domain for each in found if each not in local})[:_MAX_LOOKUPS]
-        dns = self._context.dns
-        if dns is not None:
+        local = [each for each in found if local_delivery.is_local(found[each])]
+        users = await gather(local_delivery.find_users(found[each]) for each in local)
+        for each, accounts in zip(local, users, strict=True):
+            if all(account.is_disabled for account in accounts):
+                problems[each] = sentence(UnknownRecipients([str(found[each])]))
+        domains = sorted({found[each].domain for each in found if each not in local})[:_MAX_LOOKUPS]
+        if (dns := self._context.dns) is not None:
             accepting = await gather(_accepts_mail(dns, each) for each in domains)
-            problems += [
-                f"{domain} does not receive mail. Check the address."
-                for domain, accepts in zip(domains, accepting, strict=True)
-                if not accepts
-            ]
-        return json_response(request, {"problems": problems, "text": as_typed(entries)})
+            for domain, accepts in zip(domains, accepting, strict=True):
+                for each in (x for x in found if not accepts and found[x].domain == domain):
+                    problems[each] = f"{domain} does not receive mail. Check the address."
+        return problems
+
+
+def _choice(address: str, person: Person, problem: str = "") -> Choice:
+    return Choice(as_typed([NamedAddress(person.full_name, address)]), address, person, problem)
+
+
+def _sentences(questions: Sequence[str]) -> list[str]:
+    return [sentence(InvalidMessage(each)) for each in questions[:_MAX_PROBLEMS]]
 
 
 async def _accepts_mail(dns: DnsClient, domain: str) -> bool:

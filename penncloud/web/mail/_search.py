@@ -12,6 +12,7 @@ from penncloud.services.mail.search.segments import Document
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
+from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._layout import MailPages
 
 _POSITION = re.compile(r"(\d{1,12})-([0-9a-f]{1,40})")
@@ -51,6 +52,7 @@ class SearchPages(MailPages):
             problem_status=200,
             notes=notes,
             result=result,
+            correspondents=await Correspondents.of(self._cloud, result.messages if result else ()),
             is_first_page=before is None,
             # Without messages that arrive later. "~" comes after all ids.
             selection=select_found(PageSearch(text, circumstances), (now, "~")),

@@ -2,26 +2,25 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
+from penncloud.services.base.times import day_ending_at, end_of_day
+from penncloud.services.identity.profiles import MAX_FULL_NAME_CHARS, BadProfile
 from penncloud.services.mail.folders import MAX_NAME_CHARS, BadFolder, NoSuchFolder
 from penncloud.services.mail.settings import (
     MAX_FILTER_CHARS,
     MAX_FILTERS,
-    MAX_SENDER_NAME_CHARS,
-    BadSenderName,
     Filter,
     Vacation,
-    check_sender_name,
 )
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
-from penncloud.web.core.rendering import day_text
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
 from penncloud.web.mail._layout import MailPages
 from penncloud.web.mail._places import place_of
 
@@ -36,29 +35,31 @@ class SettingsPages(MailPages):
         settings = await mailbox.settings.read()
         vacation = settings.vacation
         today = self._context.environment.now()
-        last_day = vacation.until - _DAY_S if vacation else today + 7 * _DAY_S
+        until = vacation.until if vacation else today + 7.5 * _DAY_S
         return self._context.page(
             request,
             "mail/settings.html",
             **await self._frame(request),
             settings=settings,
             is_away=vacation is not None and today < vacation.until,
-            last_day=day_text(last_day),
+            last_day=day_ending_at(until, time_zone(request)).isoformat(),
             problem=problem,
             problem_status=409,
             max_chars=MAX_NAME_CHARS,
             max_text_chars=_MAX_TEXT_CHARS,
-            max_sender_name_chars=MAX_SENDER_NAME_CHARS,
+            max_sender_name_chars=MAX_FULL_NAME_CHARS,
+            sender_name=await self._cloud.mail.sending.sender_name(mailbox.name),
             max_signature_chars=_MAX_SIGNATURE_CHARS,
         )
 
     async def change_name(self, request: WebRequest) -> bytes:
         """Set the name that recipients see, or remove it."""
         try:
-            name = check_sender_name(request.form().text("name", ""))
-        except BadSenderName as error:
+            owner = place_of(request).owner
+            await self._cloud.mail.set_sender_name(owner, request.form().text("name", ""))
+        except BadProfile as error:
             return await self.show(request, sentence(error))
-        return await self._set(request, sender_name=name)
+        return _to_settings(request)
 
     async def change_reading_pane(self, request: WebRequest) -> bytes:
         """Switch the reading pane on if the field `show` is not empty, or off."""
@@ -123,18 +124,18 @@ class SettingsPages(MailPages):
         return await self._set(request, signature=signature)
 
     async def change_vacation(self, request: WebRequest) -> bytes:
-        """Set the reply `text` until the end of the day `last_day` (UTC), or switch it off."""
+        """Set the reply `text` until the end of the day `last_day` in the user's zone, or switch it off."""
         form = request.form()
         vacation = None
         if not form.text("off", ""):
             text = form.text("text", "").strip()
             try:
-                last_day = datetime.fromisoformat(form.text("last_day", "")).replace(tzinfo=UTC)
+                last_day = datetime.fromisoformat(form.text("last_day", "")).date()
             except ValueError:
                 return await self.show(request, "Enter the last day of your vacation.")
             if not text or len(text) > _MAX_TEXT_CHARS:
                 return await self.show(request, "Enter a text for the reply.")
-            vacation = Vacation(text, last_day.timestamp() + _DAY_S)
+            vacation = Vacation(text, end_of_day(last_day, time_zone(request)))
         return await self._set(request, vacation=vacation)
 
     async def _set(self, request: WebRequest, **values: object) -> bytes:

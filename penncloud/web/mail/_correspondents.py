@@ -1,0 +1,81 @@
+"""The people in mail lists. Colleagues have their present names and photos, others those of the message."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from functools import lru_cache
+from typing import Final
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.services.base.addresses import NamedAddress, parse_address_list
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.profiles import Person, Persons
+from penncloud.services.mail.folders import DRAFTS, SENT
+from penncloud.services.mail.mailbox_cells import Entry
+from penncloud.services.mail.mailbox_reader import MailboxMessage
+from penncloud.services.mail.teamwork import ANSWERED_BY, SENT_BY, members_in
+
+# Fields whose entries are kept, because the same page is often shown again.
+_CACHED_FIELDS: Final = 4000
+# A row has no space for more.
+_MAX_RECIPIENTS: Final = 10
+
+
+@frozen
+class Correspondents:
+    """Tells templates how to show the people in some messages. Somebody outside has only a `full_name`."""
+
+    _people: Persons
+    _domain: str
+
+    @staticmethod
+    async def of(cloud: Cloud, messages: Iterable[MailboxMessage]) -> Correspondents:
+        """Read the colleagues in messages, with at most one request."""
+        nobody = Correspondents(Persons(), cloud.cluster.domain)
+        names: list[str] = []
+        for each in messages:
+            is_own = each.folder in (SENT, DRAFTS) or each.entry.reference == "sent"
+            shown = (nobody.sender(each.entry), *(nobody.recipients(each.entry) if is_own else ()))
+            names += (person.name for person in shown)
+            names += members_in(each.flags, SENT_BY) + members_in(each.flags, ANSWERED_BY)
+        return Correspondents(await cloud.people.get_many(names), cloud.cluster.domain)
+
+    def sender(self, entry: Entry) -> Person:
+        return self._person(_sender(entry.sender), is_external=entry.is_external)
+
+    def recipients(self, entry: Entry) -> tuple[Person, ...]:
+        return tuple(map(self._person, _recipients(entry.to)))
+
+    def done_by(self, message: MailboxMessage) -> tuple[tuple[str, tuple[Person, ...]], ...]:
+        """Return which members have sent or answered a message in the mailbox of a group."""
+        deeds = (("Sent", SENT_BY), ("Answered", ANSWERED_BY))
+        found = ((label, members_in(message.flags, prefix)) for label, prefix in deeds)
+        return tuple(
+            (label, tuple(self._people[x] for x in names)) for label, names in found if names
+        )
+
+    def _person(self, named: NamedAddress, *, is_external: bool = False) -> Person:
+        """Return whom an address shows. If another server claims it, it may not be that of a colleague."""
+        user, _, domain = named.address.rpartition("@")
+        if is_external or domain != self._domain:
+            return Person("", named.name or named.address)
+        person = self._people[user]
+        return (
+            person if person.full_name or not named.name else replace(person, full_name=named.name)
+        )
+
+
+def _sender(text: str) -> NamedAddress:
+    """Return the parts of "Name <address>"."""
+    name, _, address = text.rpartition(" <")
+    if name.startswith('"'):
+        name = re.sub(r"\\(.)", r"\1", name[1:].removesuffix('"'))
+    return NamedAddress(name, address.strip("<>"))
+
+
+@lru_cache(_CACHED_FIELDS)
+def _recipients(text: str) -> Sequence[NamedAddress]:
+    return parse_address_list(text, _MAX_RECIPIENTS)
