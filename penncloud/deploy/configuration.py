@@ -250,6 +250,13 @@ def write_configuration(layout: Layout, topology: Topology, settings: Sequence[S
     # Mail servers come first, because frontends on standby have a copy of their settings.
     for server in sorted(topology.servers, key=lambda server: server.role != "smtp"):
         derived[server.id] = (server.role, _server_keys(layout, topology, settings, server))
+    cluster_keys = _cluster_keys(layout, topology)
+    for name, keys in [("cluster", cluster_keys), *derived.values()]:
+        for setting in settings:
+            if setting.section == name and setting.key in keys:
+                raise ConfigurationError(
+                    f"--set {name}.{setting.key}: set by other options of `penncloud up`"
+                )
     smtp_standby = current_value(layout, settings, "http", "smtp_standby") and topology.of("smtp")
     for node_id, (role, keys) in derived.items():
         defaults = {"workers": _worker_count(topology)} if role == "http" else {}
@@ -260,7 +267,7 @@ def write_configuration(layout: Layout, topology: Topology, settings: Sequence[S
             others["smtp"] = read_file(str(layout.configuration("smtp-1")))["smtp"]
         elif role == "http" and (resolver := current_value(layout, settings, "smtp", "resolver")):
             others["smtp"] = {"resolver": resolver}  # for the check of recipients' domains
-        sections = {"cluster": _cluster_keys(layout, topology), "store": {}, role: keys}
+        sections = {"cluster": cluster_keys, "store": {}, role: keys}
         _write(
             layout.configuration(node_id),
             role,
@@ -272,6 +279,19 @@ def write_configuration(layout: Layout, topology: Topology, settings: Sequence[S
     for path in layout.etc.glob("*-*.toml"):
         if path.stem not in derived:
             path.unlink()
+
+
+def copy_configuration(layout: Layout) -> dict[Path, Document]:
+    """Return the contents of all files, for `restore_configuration`. Raises ConfigurationError."""
+    return {path: read_sections(path) for path in layout.etc.glob("*-*.toml")}
+
+
+def restore_configuration(layout: Layout, files: Mapping[Path, Document]) -> None:
+    """Write these files again, and delete all others. Raises ConfigurationError."""
+    for path, document in files.items():
+        replace_file(path, to_toml(document).encode(), 0o600)
+    for path in set(layout.etc.glob("*-*.toml")) - files.keys():
+        path.unlink()
 
 
 def _write(
@@ -294,13 +314,8 @@ def _write(
     kept = {**kept, role: {**defaults, **kept.get(role, {})}}
     after = {name: {**kept.get(name, {}), **keys} for name, keys in derived.items()}
     for setting in settings:
-        if setting.section not in after:
-            continue
-        if setting.key in derived[setting.section]:
-            raise ConfigurationError(
-                f"--set {setting.section}.{setting.key}: set by other options of `penncloud up`"
-            )
-        after[setting.section][setting.key] = setting.value
+        if setting.section in after:
+            after[setting.section][setting.key] = setting.value
     cluster_section(after, f"{path}: ")
     section(SECTIONS[role], after[role], f"{path}: [{role}]")
     after = {name: values for name, values in after.items() if values} | others

@@ -28,13 +28,16 @@ from zope.interface import implementer
 from penncloud.deploy.agent import SupervisingAgent
 from penncloud.deploy.certificates import CHECK_INTERVAL_S, agent_credentials, issue_certificates
 from penncloud.deploy.configuration import (
+    Document,
     Setting,
+    copy_configuration,
     current_value,
     public_url,
     read_cluster,
     read_topology,
     remove_admin_password,
     remove_obsolete_keys,
+    restore_configuration,
     write_configuration,
 )
 from penncloud.deploy.layout import Layout
@@ -62,6 +65,7 @@ from penncloud.store.table import Table, Unavailable
 
 # A server that exits this often before it listens once will not start.
 MAX_FAILED_STARTS: Final = 3
+_FIRST_ADMIN_KEYS: Final = ("admin_name", "admin_password")
 _POLL_S: Final = 0.2
 _CONNECT_TIMEOUT_S: Final = 2.0
 _RESPONSE_TIMEOUT_S: Final = 5.0
@@ -121,6 +125,8 @@ class LocalCluster:
         self._have_listened: set[str] = set()
         self._failed = ""
         self._is_new = False
+        self._settings: Sequence[Setting] = ()
+        self._previous_files: dict[Path, Document] = {}
         self._renewal = LoopingCall(self._renew_certificates)
         self._renewal.clock = environment.reactor
 
@@ -149,6 +155,7 @@ class LocalCluster:
         await check_store(environment, Cluster(store=store))
         options = evolve(options, external_store=bool(store.url))
         topology = plan_topology(options, present, is_port_free)
+        self._settings, self._previous_files = settings, copy_configuration(layout)
         write_configuration(layout, topology, settings)
         issue_certificates(layout, topology, environment.now)
         path = str(layout.configuration("agent-1"))
@@ -195,7 +202,7 @@ class LocalCluster:
         """Wait until every server listens and the login page loads. Return the URL for browsers.
 
         In a new cloud, also wait for the first administrator, whose password is then removed from the
-        configuration. Returns "" if `stop` fires first. Raises NotReady.
+        configuration. Returns "" if `stop` fires first. Raises NotReady, after discarding the settings.
         """
         clock = self._environment.reactor
         deadline = clock.seconds() + timeout_s
@@ -214,7 +221,24 @@ class LocalCluster:
             await deferLater(clock, _POLL_S)
         if stop.called:
             return ""
+        self._discard_settings()
         raise NotReady(self._explain(timeout_s))
+
+    def _discard_settings(self) -> None:
+        """Undo the settings of this start, because a value that a server refuses would fail each later one.
+
+        The servers, the store and the first administrator stay, since they may have data by now.
+        """
+        kept = [
+            each
+            for each in self._settings
+            if each.section == "store" or (self._is_new and each.key in _FIRST_ADMIN_KEYS)
+        ]
+        names = [f"{each.section}.{each.key}" for each in self._settings if each not in kept]
+        if names:
+            restore_configuration(self._layout, self._previous_files)
+            write_configuration(self._layout, self.agent.topology, kept)
+            self._report(f"The start has failed, so these are not saved: {', '.join(names)}")
 
     async def _is_admin_set_up(self) -> bool:
         """Return whether the first administrator exists and needs no password from the configuration."""

@@ -25,6 +25,14 @@ _MAIL_URL: Final = explained(
     r"^({0}s?://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+)(:[0-9]{{1,5}})?/?)?$",
     "an address such as {0}s://HOST or {0}://HOST:PORT",
 )
+_MAX_PORT: Final = 65535
+_TYPES_IN_WORDS: Final[Mapping[Any, str]] = {
+    int: "a whole number, without quotes",
+    float: "a number, without quotes",
+    bool: "true or false, without quotes",
+    str: "a text in quotes",
+    list[str]: 'a list such as ["a", "b"]',
+}
 
 
 class Section(msgspec.Struct, forbid_unknown_fields=True, frozen=True, kw_only=True):
@@ -283,8 +291,12 @@ def section(kind: type[_S], values: Any, where: str) -> _S:
     except msgspec.ValidationError as error:
         text = in_words(error).replace("Object contains unknown field", "unknown key")
         for field in msgspec.structs.fields(kind):
-            if get_origin(field.type) is Literal and text.endswith(f"`$.{field.name}`"):
+            if not text.endswith(f"`$.{field.name}`"):
+                continue
+            if get_origin(field.type) is Literal:
                 text = f"{field.name} must be one of: {', '.join(get_args(field.type))}"
+            elif field.type in _TYPES_IN_WORDS:
+                text = f"{field.name} must be {_TYPES_IN_WORDS[field.type]}"
         raise ConfigurationError(f"{where}: {text}") from error
 
 
@@ -312,10 +324,18 @@ def check_value(key: str, value: Any) -> str:
 def _check_meaning(key: str, value: Any) -> str:
     if key == "quota_gb" and isinstance(value, int | float) and value < 0:
         return "quota_gb must be a number of GB, or 0 for no limit"
-    if key in ("domain", "other_domains"):
-        for text in value if isinstance(value, list) else [value]:
-            if re.search(r"[\s,;@/]", text):
-                return f"{key}: “{text}” is not one domain such as example.org"
+    for each in value if isinstance(value, list) else [value]:
+        if key in ("domain", "other_domains") and re.search(r"[\s,;@/]", each):
+            return f"{key}: “{each}” is not one domain such as example.org"
+        if isinstance(each, int | float) and each < 0 and key != "log_slower_ms":
+            return f"{key} must not be negative"
+        if isinstance(each, int) and each > _MAX_PORT and key.endswith("port"):
+            return f"{key} must be at most {_MAX_PORT}"
+    if key in ("smart_host", "resolver") and value:
+        try:
+            parse_address(value)
+        except ConfigurationError as error:
+            return f"{key}: {error}"
     return ""
 
 
@@ -333,6 +353,7 @@ def cluster_section(document: Mapping[str, Any], where: str) -> Cluster:
 def parse_address(text: str) -> tuple[str, int]:
     """Parse `host:port`, with IPv6 addresses in brackets. Raises ConfigurationError."""
     host, colon, port = text.rpartition(":")
-    if not colon or not port.isdecimal() or not 0 < int(port) < 65536 or not host:
+    is_port = port.isdecimal() and 0 < int(port) <= _MAX_PORT
+    if not colon or not is_port or not host or "/" in host:
         raise ConfigurationError(f"{text!r} is not an address: expected host:port")
     return host.strip("[]"), int(port)

@@ -19,6 +19,7 @@ _FREE_TEXT: Final = re.compile(r".*(password|_dir|_file|_cert|_key)|id|url")
 # What a line looks like, and what to do. The messages do not repeat the line, which can contain a password.
 _MISTAKES: Final = {
     r"^\{\\rtf": "the file is in Rich Text Format; save it as plain text",
+    r"^\s*```": "delete this line, which only marks the code on a web page",
     r"=\s*\d+,\d+\s*(#|$)": "write numbers with a point before decimals, and without commas",
     r"=\s*[\d.,]+\s*(?i:[kmgt]i?b)\b": 'put a size with a unit in straight quotes, as in "2 GB"',
     r"=\s*(True|False|TRUE|FALSE|(?i:yes|no))\s*(#|$)": "write true or false",

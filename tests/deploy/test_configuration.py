@@ -200,6 +200,12 @@ class ConfigurationTests(SynchronousTestCase):
         with self.assertRaises(ConfigurationError):
             write_configuration(self.layout, self.topology, [parse_setting("http.port=99")])
 
+    def test_a_refused_setting_saves_none_of_the_others(self) -> None:
+        settings = [parse_setting("smtp.max_recipients=7"), parse_setting("http.port=99")]
+        with self.assertRaises(ConfigurationError):
+            write_configuration(self.layout, self.topology, settings)
+        self.assertEqual(list(self.layout.etc.iterdir()), [])
+
     def test_secrets_are_not_allowed(self) -> None:
         """The error suggests the alternative and does not repeat the secret."""
         for text, alternative in (

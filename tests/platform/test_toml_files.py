@@ -65,6 +65,7 @@ class FileTests(SynchronousTestCase):
             'coordinators = ["a:1", "\u200bb:1"]': "zero width space",
             'other_domains = ["a.test, b.test"]': "not one domain",
             "quota_gb = -1": "0 for no limit",
+            "max_message_bytes = -1": "must not be negative",
         }.items():
             with contextlib.redirect_stderr(io.StringIO()) as output:
                 self.assertEqual(self.read(f"[cluster]\n{line}"), {"cluster": tomllib.loads(line)})
@@ -78,6 +79,10 @@ class FileTests(SynchronousTestCase):
             "domain = a.test": "straight quotes",
             'tls_dir = "C:\\Users"': "single quotes",
             "domain: 1": "write =",
+            "```toml": "delete this line",
+            'min_members = "2"': "min_members must be a whole number, without quotes",
+            'other_domains = "a.test"': "other_domains must be a list",
+            "domain = 1": "domain must be a text in quotes",
         }.items():
             self.assertIn(expected, self.problem(f"[cluster]\n{line}\n"))
 
@@ -111,6 +116,18 @@ class OptionTests(SynchronousTestCase):
             "cluster.other_domains=a.test; b.test c.test": ["a.test", "b.test", "c.test"],
         }.items():
             self.assertEqual(parse_setting(text).value, expected)
+
+    def test_settings_that_would_fail_later_are_refused(self):
+        for text, expected in {
+            "smtp.smart_host=mail.test": "expected host:port",
+            "smtp.smart_host=smtp://mail.test:587": "expected host:port",
+            "smtp.resolver=127.0.0.1": "expected host:port",
+            "lb.imaps_port=99999": "at most 65535",
+            "smtp.retry_seconds=[60, -1]": "must not be negative",
+        }.items():
+            self.assertIn(expected, str(self.assertRaises(ConfigurationError, parse_setting, text)))
+        for text in ("http.log_slower_ms=-1", "smtp.smart_host=", "smtp.resolver=[::1]:53"):
+            parse_setting(text)
 
     def test_curly_quotes_in_a_setting_are_named(self):
         error = self.assertRaises(ConfigurationError, parse_setting, "smtp.hostname=“a.test”")

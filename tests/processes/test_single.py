@@ -119,6 +119,17 @@ class SingleTests(SynchronousTestCase):
         status = ["status", "--timeout=1", f"--data={cluster.layout.root}"]
         self.assertIn(b"is not running", cluster.command(status, expect=3).stderr)
 
+    def test_settings_of_a_failed_start_are_not_kept(self) -> None:
+        """After a server has refused a value, the cloud starts with its previous settings."""
+        cluster = self.create_cluster("--set=smtp.max_recipients=200")
+        cluster.stop()
+        files = {path: path.read_text() for path in cluster.layout.etc.iterdir()}
+        up = ["up", "--detach", f"--data={cluster.layout.root}"]
+        settings = ["--set=smtp.max_recipients=300", "--set=lb.trusted_proxies=nonsense"]
+        result = cluster.command([*up, *settings], expect=1)
+        self.assertIn(b"not saved: smtp.max_recipients, lb.trusted_proxies", result.stdout)
+        self.assertEqual({path: path.read_text() for path in cluster.layout.etc.iterdir()}, files)
+
     def test_weak_admin_password(self) -> None:
         """The password is refused before a file is written."""
         cluster = RunningCluster(self.mktemp(), ["--single", "--admin-password-stdin"])
