@@ -45,6 +45,14 @@ class TypedTests(SynchronousTestCase):
         others = ("\uff0c", "\uff1b", "\u3001", "\u060c", "\u2028", "\u3000", "\v")
         self.check(f"{KIM}, {ANN}", *(f"{KIM}{each}{ANN}{each}" for each in separators + others))
 
+    def test_a_word_in_brackets_next_to_an_address_is_no_username(self):
+        self.check(f"Grace <{KIM}>", f"[Grace](mailto:{KIM})", f"(Grace){KIM}", f"[Grace]<{KIM}>")
+        self.check(f'"Lee (Grace)" <{KIM}>', f"Lee(Grace)<{KIM}>")
+        for text in (f"<Grace> {KIM}", f"<Grace> <{KIM}>", f"<{KIM}> <Grace>"):
+            [question] = questions(text)
+            self.assertIn("put a comma between them", question)
+        self.check(f"grace, {KIM}", f"<grace>, <{KIM}>")
+
     def test_decorated_addresses(self):
         self.check(
             KIM,

@@ -57,7 +57,7 @@ _CHAR: Final = r'[^\s<>()\[\],;:"]'
 _TOKEN: Final = re.compile(
     rf"""(?P<separator>[,;\t])
     |<(?P<angle>(?:{_QUOTED})?[^<>;"]*+)>
-    |[(\[]\ *+(?P<bracketed>(?=[^\s@]{{1,200}}+@){_CHAR}++)\ *+[)\]]
+    |[(\[]\ *+(?P<bracketed>(?={_CHAR}{{1,200}}?@){_CHAR}++)\ *+[)\]]
     |(?P<bare>(?:{_QUOTED}|[^\s<>()\[\],;:"@]*+)@(?:\[[^\s\[\]]*+\]|{_CHAR}*+)):?
     |(?P<quoted>{_QUOTED}|'[^<>@;\t"]{{1,200}}?'(?=\ *+(?:[<(\[]|[^\s@,;]++@)))
     |(?P<comment>\([^()@;\t]*+\)|\[[^\[\]@;\t]*+\])
@@ -236,6 +236,12 @@ def _resembles(tokens: _Tokens, address: str) -> bool:
     local = fold(address.rpartition("@")[0])
     name = fold(_name(tokens))
     return any(word in local for word in re.findall(r"\w{3,}", name))
+
+
+def _may_be_one(first: _Token, second: _Token) -> bool:
+    """Return whether one of two neighbours can be the name for the other, as in `<Kim> kim@x`."""
+    has_one_domain = ("@" in first.value) != ("@" in second.value)
+    return has_one_domain or second.kind not in ("bare", first.kind)
 
 
 def _is_table(rows: Sequence[_Tokens]) -> bool:
@@ -455,7 +461,7 @@ class _Reader:
             if not token.is_address:
                 name.append(token)
                 continue
-            if previous and not name and token.kind not in ("bare", previous.kind):
+            if previous and not name and _may_be_one(previous, token):
                 # `kim@x <kim@x>`: the first one is a name.
                 if comparable(previous.value) != comparable(token.value):
                     self._ask(
