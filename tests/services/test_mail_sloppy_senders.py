@@ -43,6 +43,12 @@ class FileNameTests(SynchronousTestCase):
 
 
 class HtmlTests(SynchronousTestCase):
+    def test_a_missing_end_tag_in_the_head_does_not_hide_the_text(self):
+        for head in ("<title>Shop</head>", "<title>Shop", "<style>/* <body> */ p {}</HEAD>"):
+            source = f"<html><head>{head}<body><p>your order</p></body></html>"
+            self.assertEqual(html.as_text(source), "your order", head)
+            self.assertIn("<p>your order</p>", html.sanitise([source], {}).body, head)
+
     def test_empty_elements_of_xhtml_do_not_hide_the_text(self):
         for tag in ("<title/>", '<style type="text/css" />', '<script src="a.js"/>', "<iframe/>"):
             source = f"<html><head>{tag}</head><body><p>your order</p></body></html>"

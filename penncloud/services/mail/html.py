@@ -66,6 +66,8 @@ _WRITTEN_STYLES = _names(
 _VOID = {"area", "br", "col", "hr", "img", "wbr"}
 # Elements whose content is not HTML and is not shown.
 _RAW = {"script", "style", "title", "iframe", "noembed", "noframes"}
+# What also ends them. Otherwise, a missing end tag would hide the whole message.
+_OTHER_ENDS = {"title": r"|</head\b|<body\b", "style": r"|</head\b"}
 # Elements that begin on a new line. All but <br> end a paragraph.
 _LINES = _names(
     "address article blockquote br center dd div dl dt h1 h2 h3 h4 h5 h6 hr li ol p pre section"
@@ -263,7 +265,7 @@ def tokens(source: str) -> Iterator[Token]:
         elif name in _RAW:
             if match[3].endswith("/"):
                 continue  # An empty element of XHTML, such as <title/>, has no end tag.
-            end = re.compile(rf"</{name}|\Z", re.I).search(source, at)
+            end = re.compile(rf"</{name}{_OTHER_ENDS.get(name, '')}|\Z", re.I).search(source, at)
             assert end is not None, "the end of the text always matches"
             yield "raw", name, source[at : end.start()]
             at = end.start()
