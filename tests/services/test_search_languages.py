@@ -165,3 +165,15 @@ class WordTests(SynchronousTestCase):
     def test_each_text_contains_itself(self, text) -> None:
         phrase = parse_phrase(text)
         self.assertTrue(phrase is None or phrase.is_in(fold(text)))
+
+
+class PunctuationTests(SearchCase):
+    async def test_punctuation_between_spaces_only_separates_words(self):
+        await self.deliver(message("Invoice: March"))
+        await self.deliver(message("Lunch?"))
+        for query in ("invoice - march", "invoice / march ...", "subject:(invoice \u2014 march)"):
+            self.assertEqual(await self.find(query), ["Invoice: March"], query)
+        for query in ("?", "is:unread ?", "lunch -"):
+            self.assertEqual(await self.find(query), ["Lunch?"], query)
+        for query in ('invoice "?"', "invoice subject:?", "invoice €"):
+            self.assertEqual(await self.find(query), [], query)

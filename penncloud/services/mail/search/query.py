@@ -32,7 +32,7 @@ from penncloud.services.mail.search.conditions import (
 )
 from penncloud.services.mail.search.dates import BadDate, parse_period, time_ago
 from penncloud.services.mail.search.texts import BODY, FILENAME
-from penncloud.services.mail.search.words import parse_phrase
+from penncloud.services.mail.search.words import is_punctuation, parse_phrase
 
 MAX_CHARS: Final = 500
 MAX_ADDRESSES: Final = 20
@@ -154,14 +154,22 @@ class _Parser:
     def sequence(self, scope: _Scope) -> list[Condition]:
         """Read conditions up to the closing bracket. OR binds more tightly than a space."""
         groups: list[list[Condition]] = []
+        punctuation: list[Condition] = []
         is_alternative = False
         while not self._is_at_end(scope):
+            start = self._at
             if self._skip(_OR):
                 is_alternative = bool(groups)
             elif not self._skip(_AND) and (condition := self._condition(scope)) is not None:
+                typed = self._text[start : self._at]
+                if typed[0] not in _QUOTES and is_punctuation(typed):
+                    punctuation.append(condition)
                 groups.append([*(groups.pop() if is_alternative else ()), condition])
                 is_alternative = False
-        return [each[0] if len(each) == 1 else AnyOf(tuple(each)) for each in groups]
+        found = [each[0] if len(each) == 1 else AnyOf(tuple(each)) for each in groups]
+        # As in "Invoice - March", punctuation next to words only separates them.
+        others = [each for each in found if each not in punctuation]
+        return others if any(isinstance(each, Contains) for each in others) else found
 
     def _skip(self, pattern: re.Pattern[str]) -> bool:
         match = pattern.match(self._text, self._at)

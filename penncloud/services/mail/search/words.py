@@ -142,6 +142,13 @@ def parse_phrase(text: str, *, is_prefix: bool = False) -> Phrase | None:
     )
 
 
+def is_punctuation(text: str) -> bool:
+    """Return whether a text has nothing but signs that separate words."""
+    return not any(
+        each.lastindex or _SIGNIFICANT.match(each[0]) for each in _TOKEN.finditer(fold(text))
+    )
+
+
 def _address(address: str, *, is_prefix: bool) -> Phrase:
     """`kim@example` also matches `kim@example.org`, but `kim@example.org` not `kim@example.org.uk`."""
     has_dot = "." in address.rpartition("@")[2]
