@@ -39,7 +39,7 @@ def add_user_commands(actions: Any) -> None:
     export = add_command(
         actions,
         "export",
-        "write all data of a user to a zip file",
+        "write all data of a user or group to a zip file",
         _export,
         details="It has the files, the mail as mbox, and everything else as JSON. Only you can read it.",
         example="penncloud user export ada ada.zip",
@@ -74,7 +74,7 @@ def add_delete_options(parser: argparse.ArgumentParser) -> None:
     choice.add_argument(
         "--transfer-to",
         metavar="OWNER",
-        help="first give the files, the mail and the address to this user",
+        help="first give the files, the mail and the address to this user, or to a group with a team folder",
     )
     choice.add_argument(
         "--cancel", action="store_true", help="give up a deletion whose transfer has not begun"
@@ -152,7 +152,7 @@ def _delete(arguments: argparse.Namespace, name: str, *, is_group: bool) -> int:
         heir = get_user_name(arguments, arguments.transfer_to)
         if not heir:
             # As from a script whose variable is not set. The data must not be deleted instead.
-            raise ConfigurationError("--transfer-to needs the name of a user")
+            raise ConfigurationError("--transfer-to needs the name of a user or group")
 
     async def run(cloud: Cloud) -> int:
         deletions, inheritance = cloud.deletions, cloud.deletions.inheritance()
@@ -167,7 +167,7 @@ def _delete(arguments: argparse.Namespace, name: str, *, is_group: bool) -> int:
                 print(error, file=sys.stderr)
             else:
                 return DONE
-        if warning := await deletions.warning(name):
+        if warning := await deletions.warning(name, heir):
             print(warning, file=sys.stderr)
         if not arguments.yes:
             _confirm(name, heir, inheritance)

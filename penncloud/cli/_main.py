@@ -32,6 +32,7 @@ _MODULES: Final = (
     "group",
     "alias",
     "token",
+    "link",
     "oidc",
     "mail",
     "import_mail",

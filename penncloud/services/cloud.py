@@ -17,6 +17,7 @@ from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.common import Common
 from penncloud.services.files.feature import FilesFeature
+from penncloud.services.files.link_administration import LinkAdministration
 from penncloud.services.files.sharing import Sharing
 from penncloud.services.identity.api_tokens import ApiTokens
 from penncloud.services.identity.feature import IdentityFeature
@@ -74,4 +75,5 @@ class Cloud(Common):
         self.deletions = self.feature(LeavingFeature).deletions
         self.exports = self.feature(LeavingFeature).exports
         self.sharing = Sharing(self, self.files, self.mail.notices.send_to_user)
+        self.link_admin = LinkAdministration(self, self.files)
         self.api_tokens = ApiTokens(table, environment, self.audit, FEATURE_SCOPES)

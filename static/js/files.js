@@ -166,8 +166,9 @@ const actions = {
     const { done, trashIds } = await changeInBatches("/file/delete", entries, { folder });
     listing.focus(after?.isConnected ? after : listing.rows[0]);
     if (done) {
-      // Folders that others share have ids with a colon.
-      const trash = folder.includes(":") ? "the owner's trash" : "trash";
+      // Folders that others share have ids with a colon. Before it, that of a team folder ends with "team".
+      const others = folder.includes("team:") ? "the team's trash" : "the owner's trash";
+      const trash = folder.includes(":") ? others : "trash";
       showNotice(`${changed(done, entries)} moved to ${trash}`, () => attempt(() => restore(trashIds)));
     }
   },
@@ -315,6 +316,12 @@ async function ensureFolder(parent, name) {
 
 // Navigation
 
+const activity = document.querySelector("[data-activity]");
+activity.addEventListener("click", (event) => {
+  event.preventDefault();
+  attempt(() => showDetails(activity.href));
+});
+
 async function show(folder, url, { push = true } = {}) {
   await attempt(async () => {
     const page = await listing.open(folder);
@@ -325,6 +332,7 @@ async function show(folder, url, { push = true } = {}) {
       history.pushState({ folder }, "", url);
     }
     followShare();
+    activity.search = new URLSearchParams({ folder });
     showCrumbs(page.crumbs);
     document.title = `${page.crumbs.at(-1).name} · PennCloud`;
     scrollTo(0, 0);

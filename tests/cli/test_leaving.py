@@ -49,6 +49,29 @@ class LeavingCommandTests(SynchronousTestCase):
         self.assertEqual(actual, code, output.getvalue())
         return output.getvalue()
 
+    def test_files_go_to_a_team_folder_and_its_links_are_revoked(self):
+        self.command(0, "group", "create", "lab")
+        refused = self.command(1, "user", "delete", "leavy", "--yes", "--transfer-to", "lab")
+        self.assertIn("penncloud group set lab --folder", refused)
+        self.command(0, "group", "set", "lab", "--folder")
+        told = self.command(0, "user", "delete", "leavy", "--yes", "--transfer-to", "Lab")
+        self.assertIn("All members of lab can then read the files of leavy", told)
+        self.assertIn(
+            "Exported lab", self.command(0, "user", "export", "lab", self.directory / "a.zip")
+        )
+
+        address, owner, *_, path = (
+            self.command(0, "link", "list", "--owner", "lab").split("\n")[1].split()
+        )
+        self.assertEqual((owner, path[:11]), ("lab", "/lab/leavy/"))
+        self.assertIn(
+            path, self.command(0, "link", "revoke", f"https://cloud.example{address}?x=1")
+        )
+        self.assertNotIn(address[3:], self.command(0, "link", "list", "--json"))
+        self.assertIn("does not exist", self.command(1, "link", "revoke", address))
+        self.assertIn("no user or group", self.command(1, "link", "list", "--owner", "nobody"))
+        self.assertIn("lose all that it stores", self.command(2, "group", "delete", "lab"))
+
     def exists(self, name):
         return self.world.run(self.world.cloud.accounts.exists(name))
 

@@ -88,9 +88,11 @@ class FilesCase(SynchronousTestCase):
         return self.successResultOf(Deferred.fromCoroutine(coroutine))
 
     def columns(self) -> list[bytes]:
-        """Return the columns of the user's files, without the index and the list of recent uploads."""
+        """Return the columns of the user's files, without the index and the records of recent changes."""
         columns = self.world.table.columns(ROW)
-        return [col for col in columns if not col.startswith((b"recent/", *INDEX_PREFIXES))]
+        return [
+            col for col in columns if not col.startswith((b"recent/", b"changes/", *INDEX_PREFIXES))
+        ]
 
     def fails(self, coroutine: Coroutine[Any, Any, Any], kind: type[BaseException]) -> Any:
         """Return the exception of a coroutine."""

@@ -31,6 +31,7 @@ class CleanupJobTests(FilesCase):
     def kinds(self, row=ROW):
         """Return the kinds of cells in a row that an empty tree does not keep."""
         kinds = {column.partition(b"/")[0].decode() for column in self.world.table.columns(row)}
+        kinds -= {"changes"}  # These are bounded, like "recent".
         kinds -= {"order", "latest"}  # These go with "e".
         return kinds - {"size", "size\0", "tree", "used", "recent", "counted", "sizes-counted"}
 

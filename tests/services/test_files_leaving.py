@@ -15,7 +15,7 @@ from penncloud.services.files.favourites import Favourites
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.file_tree import Item
 from penncloud.services.files.inheritance import CannotTransfer
-from penncloud.services.files.shares import NoSuchLink
+from penncloud.services.files.links import NoSuchLink
 from penncloud.services.files.tree import MAX_DEPTH
 from penncloud.services.identity.accounts import Accounts
 from penncloud.store.table import Unavailable
@@ -214,12 +214,14 @@ class HandOverTests(LeavingCase):
 
     def test_group_as_heir_that_had_a_share(self):
         self.run_now(self.cloud.groups.create("team"))
-        self.run_now(self.cloud.groups.add("team", "cy"))
+        self.run_now(self.cloud.groups.update("team", members=["cy"], has_folder=True))
         zero = self.run_now(self.files.home("ann").lookup(["zero"]))
         self.run_now(self.files.shares("ann").share(zero, "team", can_edit=False, is_group=True))
         self.run_now(self.leave("team"))
-        self.assertEqual(self.run_now(self.snapshot("team")), {"ann": ANNS_FILES})
-        self.assertEqual(self.run_now(self.files.home("cy").lookup(["zero"])).owner, "team")
+        self.run_now(self.feature.delete("ann"))
+        seen = self.run_now(self.snapshot("cy"))
+        self.assertEqual(seen["team"], {"ann": ANNS_FILES})
+        self.assertNotIn("zero", seen)
 
     def test_share_in_the_trash_of_the_heir(self):
         bob = self.files.home("bob")

@@ -220,7 +220,16 @@ class OneClientMachine(RuleBasedStateMachine):
         size = sum(len(entry.data or b"") for entry in entries)
         assert usage.total == size + sum(versions)
         assert run_now(world.home.root()).size == size
-        others = (b"tree", b"used", b"recent", b"version", b"content", b"order", b"latest")
+        others = (
+            b"tree",
+            b"used",
+            b"recent",
+            b"changes",
+            b"version",
+            b"content",
+            b"order",
+            b"latest",
+        )
         columns = [col for col in columns if col.partition(b"/")[0] not in others]
         counters = {col for col in columns if col.startswith(b"size")}
         columns = [col for col in columns if not (col.endswith(b"\0") and col[:-1] in counters)]

@@ -14,8 +14,8 @@ from penncloud.services.files.aside import SAVING_S
 from penncloud.services.files.entries import ROOT, Entry, NoSuchEntry, ReadOnly, SharedEntry
 from penncloud.services.files.file_tree import Item
 from penncloud.services.files.home import Home, list_all
+from penncloud.services.files.links import NoSuchLink
 from penncloud.services.files.migrations import sum_used
-from penncloud.services.files.shares import NoSuchLink
 from penncloud.services.files.temporary_names import is_backup_name, is_temporary
 from penncloud.services.files.tree import CLEANUP
 from penncloud.services.identity.accounts import Account, user_row

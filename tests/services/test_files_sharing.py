@@ -13,7 +13,8 @@ from penncloud.services.files.entries import (
 )
 from penncloud.services.files.file_tree import Item
 from penncloud.services.files.home import Home
-from penncloud.services.files.shares import CannotShare, NoSuchLink
+from penncloud.services.files.links import NoSuchLink
+from penncloud.services.files.shares import CannotShare
 from penncloud.services.identity import grants as grants_module
 from penncloud.services.identity.accounts import Accounts
 from tests.services.files_case import FilesCase

@@ -6,7 +6,8 @@ from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.files.entries import ROOT, NoSuchEntry, ReadOnly
 from penncloud.services.files.file_tree import Item
-from penncloud.services.files.shares import CannotShare, NoSuchLink
+from penncloud.services.files.links import NoSuchLink
+from penncloud.services.files.shares import CannotShare
 from penncloud.services.identity import grants as grants_module
 from penncloud.services.identity.grants import CannotGrant, Right
 from penncloud.services.identity.groups import FOLLOW_MEMBERS, INDEX_MEMBERSHIPS
@@ -266,7 +267,7 @@ class GroupShareTests(OwnersCase):
         bob = self.cloud.files.home("bob")
         self.run_now(bob.rename(Item(ROOT, "data"), "from ann"))
         for _ in range(2):
-            self.run_now(self.shares.hand_over("dora"))
+            self.run_now(self.shares.hand_over("dora", {}))
         self.run_now(self.shares.delete_all())
         self.run_now(bob.create_file(self.seen_id, "b", b"b"))
         self.assertEqual(self.names("bob"), ["from ann"])
@@ -285,6 +286,7 @@ class GroupShareTests(OwnersCase):
 
 class GroupAsOwnerTests(OwnersCase):
     def test_group_owns_a_tree(self):
+        self.run_now(self.groups.update("lab", has_folder=True))
         tree = self.cloud.files.tree("lab", actor="bob")
         folder = self.run_now(tree.create_folder(ROOT, "papers"))
         self.run_now(tree.create_file(folder.id, "draft", b"12345"))

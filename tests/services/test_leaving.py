@@ -412,7 +412,7 @@ class RefusalTests(LeavingCase):
         for heir, reason in (
             ("nobody", "no account nobody"),
             ("leavy", "its own data"),
-            ("team", "is a group"),
+            ("team", "has no team folder"),
             ("heir@example.com", "not an address in a domain"),
             ("heir", "Raise the quota of heir"),
         ):

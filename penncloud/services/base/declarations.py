@@ -124,6 +124,8 @@ class Feature:
     references: ClassVar[type[ReferenceFinder] | None] = None  # if its cells refer to blobs
     # The rows whose cells `grant/ITEM/GRANTEE` are its grants, if they are not where `Grants` puts them.
     grant_rows: ClassVar[RowKind | None] = None
+    # The field of `Group` without which nobody has a right to what a group owns in this feature.
+    group_switch: ClassVar[str] = ""
     has_pages: ClassVar[bool] = False  # its package in `web` has a function `mount(app, context)`
 
     def __init__(self, table: Table) -> None:
@@ -149,6 +151,10 @@ class Feature:
         cells = await gather(self._table.get(row, USED) for row in rows)
         # A counter is negative if data was deleted that version 0.2 has not counted.
         return sum(max(0, int(cell.value)) for cell in cells if cell is not None)
+
+    async def has_data(self, owner: str) -> bool:
+        """Return True if deleting an owner would lose something even if its `usage` is 0."""
+        return False
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
         """Update what a user sees who has joined or left a group. Access itself needs nothing of this."""

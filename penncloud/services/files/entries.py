@@ -5,6 +5,7 @@ The messages of the errors are shown to users.
 
 from __future__ import annotations
 
+import hashlib
 import re
 import unicodedata
 from collections.abc import Awaitable
@@ -22,6 +23,8 @@ MAX_PROPERTIES_BYTES: Final = 16 * 1024
 MAX_NAME_BYTES: Final = 255
 # The property of WebDAV that marks a favourite.
 FAVOURITE: Final = "{http://owncloud.org/ns}favorite"
+# The end of the id of a team folder. Other ids are hexadecimal.
+_TEAM: Final = "team"
 # The categories Cc and Cs of Unicode.
 _CONTROLS: Final = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 # Direction overrides could display "gpj.exe" as "exe.jpg".
@@ -72,10 +75,20 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     backup: Backup | None = None
     renamed: Renaming | None = None  # it may have been a step of saving, see `saving`
     awaits_folder: bool = False  # restored while its folder was deleted, or created for that
+    author: str = ""  # who stored the content of a file; "" if version 0.3 or earlier did
 
     @property
     def is_folder(self) -> bool:
         return self.kind == "folder"
+
+    @property
+    def is_team_folder(self) -> bool:
+        return is_team_folder_id(self.id)
+
+    @property
+    def is_in_team_folder(self) -> bool:
+        """Whether the user sees it as a team folder, or through one."""
+        return self.is_team_folder or is_team_folder_id(self.folder.partition(":")[0])
 
     @property
     def is_own_file(self) -> bool:
@@ -85,7 +98,10 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def etag(self) -> str:
         """Identifies the content of a file, or the state of a folder and everything below it."""
-        return f"{self.id}-{self.tree_version}" if self.is_folder else self.blob.id
+        if not self.is_folder:
+            return self.blob.id
+        # Sync clients read the rights to the files of a folder only when its ETag has changed.
+        return f"{self.id}-{self.tree_version}" + ("-r" if self.is_read_only else "")
 
 
 class Destination(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -161,6 +177,15 @@ class SharedEntry(FilesError):
         super().__init__(f"“{entry.name}” is shared with you and cannot be {change}")
 
 
+class TeamFolderStays(SharedEntry):
+    """A team folder cannot be removed from the root of one user."""
+
+    def __init__(self, entry: Entry) -> None:
+        FilesError.__init__(
+            self, f"“{entry.name}” is the team folder of {entry.owner} and cannot be deleted"
+        )
+
+
 class ReadOnly(FilesError):
     """The user may read the shared file or folder, but not change it."""
 
@@ -169,10 +194,10 @@ class ReadOnly(FilesError):
 
 
 class NotOwner(ReadOnly):
-    """Only the owner of a shared file may delete its versions."""
+    """The user may change something of another owner, but not delete it forever."""
 
-    def __init__(self) -> None:
-        FilesError.__init__(self, "only the owner of this file can delete its versions")
+    def __init__(self, text: str = "only the owner of this file can delete its versions") -> None:
+        FilesError.__init__(self, text)
 
 
 class NameTaken(FilesError):
@@ -207,6 +232,15 @@ async def if_exists(lookup: Awaitable[_T]) -> _T | None:
         return None
 
 
+def team_folder_id(group: str) -> str:
+    """Return the id of the folder of a group. It is known, and recognized, without a read."""
+    return hashlib.sha256(f"team folder {group}".encode()).hexdigest()[:20] + _TEAM
+
+
+def is_team_folder_id(entry_id: str) -> bool:
+    return entry_id.endswith(_TEAM)
+
+
 def clean_name(text: str) -> str:
     """Return the name in Unicode normalization form C, or raise BadName.
 
@@ -228,10 +262,10 @@ def clean_name(text: str) -> str:
     return name
 
 
-def numbered_name(name: str, number: int) -> str:
+def numbered_name(name: str, number: int, kind: Kind = "file") -> str:
     """Return `report (2).pdf` for `report.pdf` and 2. Shorten the stem if the result is too long."""
     stem, dot, extension = name.rpartition(".")
-    if not stem or len(extension) > 16:
+    if kind == "folder" or not stem or len(extension) > 16:
         stem, dot, extension = name, "", ""
     suffix = f" ({number}){dot}{extension}"
     max_stem_bytes = MAX_NAME_BYTES - len(suffix.encode())

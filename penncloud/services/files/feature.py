@@ -9,10 +9,11 @@ from penncloud.services.base.declarations import ExportedFile, Feature, Inherita
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.common import Common
-from penncloud.services.files import inheritance
+from penncloud.services.files import inheritance, team_folders
 from penncloud.services.files.deletion import delete_owner
 from penncloud.services.files.export import export_files
 from penncloud.services.files.index import INDEX
+from penncloud.services.files.links import INDEX_LINKS, LINK_INDEX
 from penncloud.services.files.migrations import build_index, count_folder_sizes, count_used
 from penncloud.services.files.references import FileReferences
 from penncloud.services.files.service import Files
@@ -47,12 +48,14 @@ _TREE: Final = RowKind(
         "garbage/BLOB": "JSON: a blob that is being deleted",
         "uploaded/DAY/ID": "idempotency mark of an upload: the file that it created, as JSON",
         "recent/VERSION": "the same for the latest uploads",
+        "changes/VERSION": "the latest other changes, a JSON list of `Change`",
         "upload/ID": "an upload in several requests, `PartialUpload` as JSON",
         "part/KEY/NUMBER": "a part of the upload with this key, `Part` as JSON",
         "waiting/OWNER": "counter: size of the parts for OWNER that count in no quota yet",
         "received/BLOB": "name of the user whose upload in parts has become a file here",
         "grant/ID/GRANTEE": "JSON: the right to an entry of a user, or of a group as `@NAME`",
         "mount/ID": "name of the owner who shares this file or folder with this user",
+        "mounted": "empty; the team folder has been mounted for all members of this group",
         "link/TOKEN": "a public link, `Link` as JSON",
         "favourite/ID": "empty; this file or folder is a favourite of the user",
         "locks": "locks of WebDAV clients, a JSON list of `Lock`",
@@ -79,6 +82,7 @@ _ROWS: Final = (
         "Where to find a public link.",
         {"owner": "name of the owner whose row has the link"},
     ),
+    RowKind(LINK_INDEX.decode(), "The public links of all owners.", {"OWNER TOKEN": "empty"}),
     RowKind(
         "preview/{blob}",
         "Pictures of the content of a file. They are deleted with it.",
@@ -100,6 +104,7 @@ class FilesFeature(Feature):
     rows = _ROWS
     usage_label = "files with versions and trash"
     grant_rows = _TREE
+    group_switch = "has_folder"
     has_pages = True
     references = FileReferences
 
@@ -112,14 +117,25 @@ class FilesFeature(Feature):
         return {CLEANUP: self._clean_up}
 
     def migrations(self) -> Mapping[Migration, Conversion]:
-        return {**self._counters(), INDEX: lambda owner: build_index(self.files.tree(owner))}
+        return {
+            **self._counters(),
+            INDEX: lambda owner: build_index(self.files.tree(owner)),
+            INDEX_LINKS: lambda owner: self.files.shares(owner).index_links(),
+        }
+
+    async def group_changed(self, group: str) -> None:
+        await team_folders.follow_group(self.files, group)
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
+        await team_folders.follow_member(self.files, group, user, is_member=is_member)
         for grant in await self._common.grants.received(self.name, group, is_group=True):
             shares = self.files.shares(grant.owner)
             await (shares.mount_for_member if is_member else shares.unmount_if_ended)(
                 grant.item, user
             )
+
+    async def has_data(self, owner: str) -> bool:
+        return await inheritance.has_own_entries(self.files.tree(owner))
 
     def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         return export_files(self.files, owner)

@@ -18,6 +18,7 @@ from penncloud.services.base.blobs import BlobRef, BlobWriter
 from penncloud.services.base.charsets import browser_charset
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.files.aside import mark_aside
+from penncloud.services.files.changes import Change, record
 from penncloud.services.files.entries import (
     MAX_PROPERTIES_BYTES,
     ROOT,
@@ -30,6 +31,7 @@ from penncloud.services.files.entries import (
     NoSuchEntry,
     Renaming,
     SharedEntry,
+    TeamFolderStays,
     TooDeep,
     TooManyProperties,
     clean_name,
@@ -70,7 +72,7 @@ from penncloud.store.wire.limits import MAX_MUTATIONS
 
 # Operations of a mutation that moves or deletes: at most so many for each item, and for all together.
 _OPERATIONS_PER_ITEM: Final = 19
-_OTHER_OPERATIONS: Final = 8
+_OTHER_OPERATIONS: Final = 9
 # The encoding of a text is guessed from its beginning.
 _SAMPLE_BYTES: Final = 64 * 1024
 
@@ -143,7 +145,11 @@ class FileTree(SavingTree):
             folder=folder_id,
             created=now if created is None else created,
         )
-        operations = [IfVersion(TREE, tree_version), *put_new_folder(entry, folder, now)]
+        operations = [
+            IfVersion(TREE, tree_version),
+            *put_new_folder(entry, folder, now),
+            record([Change.of("added", entry, self.actor, now)]),
+        ]
         version = (await self.mutate(operations)).version
         self._remember(entry)
         return msgspec.structs.replace(entry, version=version, tree_version=version)
@@ -266,11 +272,14 @@ class FileTree(SavingTree):
         else:
             raise NoSuchEntry("this version has been deleted")
         now = self.now()
-        new = msgspec.structs.replace(version.of(entry), modified=now, uploaded=now, backup=None)
+        new = msgspec.structs.replace(
+            version.of(entry), modified=now, uploaded=now, backup=None, author=self.actor
+        )
         operations = [
             IfVersion(TREE, tree_version),
             *take_version(entry.id, version),
             append_version(entry, now),
+            record([Change.of("changed", new, self.actor, now)]),
             if_unchanged(entry),
             *put_entry(new, entry),
             *add_to_sizes((folder, new.size - entry.size), now=now),
@@ -327,6 +336,7 @@ class FileTree(SavingTree):
         operations: list[SubOperation] = [IfVersion(TREE, tree_version)]
         moved: list[Entry] = []
         overwritten: list[Entry] = []
+        changes: list[Change] = []
         for item, entry in found:
             new = msgspec.structs.replace(entry, folder=target_id, name=new_name or entry.name)
             if new == entry:
@@ -350,6 +360,7 @@ class FileTree(SavingTree):
                 trashed, steps = move_to_trash(existing, target, self.now(), self.actor)
                 operations += steps
                 overwritten.append(existing)
+                changes.append(Change.of("deleted", existing, self.actor, self.now()))
                 result.trash_ids.append(trashed.id)
             if not entry.is_folder and _is_set_aside(source, entry, target, new.name):
                 operations += mark_aside(entry, new, self.actor, self.now())
@@ -357,6 +368,7 @@ class FileTree(SavingTree):
             renamed = Renaming(entry.name, self.actor, self.now()) if is_renamed else None
             new = msgspec.structs.replace(new, backup=None, renamed=renamed)
             moved.append(new)
+            changes.append(Change.of_move(entry, new, self.actor, self.now()))
             operations += [
                 if_unchanged(entry),
                 *if_name_unchanged(target_id, new.name, existing),
@@ -374,7 +386,7 @@ class FileTree(SavingTree):
             (target, moved_bytes - overwritten_bytes),
             now=self.now(),
         )
-        operations += add_to_used(0)
+        operations += [*add_to_used(0), record(changes)]
         if any(entry.is_folder for entry in [*moved, *overwritten]):
             operations.append(put_tree(self.now()))
         version = (await self.mutate(operations)).version
@@ -405,6 +417,8 @@ class FileTree(SavingTree):
     async def _delete_batch(self, items: Sequence[Item]) -> BatchResult:
         tree_version = await self.version()
         folder, found, result = await self._find_items(items)
+        result.failed.extend((i, TeamFolderStays(each)) for i, each in found if each.is_team_folder)
+        found = [(item, entry) for item, entry in found if not entry.is_team_folder]
         if not found:
             return result
         if len(items) == 1 and await self._absorb_backups(folder, found[0][1], tree_version):
@@ -418,7 +432,8 @@ class FileTree(SavingTree):
             result.trash_ids.append(trashed.id)
         deleted_bytes = sum(entry.size for _, entry in found)
         operations += add_to_sizes((folder, -deleted_bytes), now=self.now())
-        operations += add_to_used(0)
+        changes = [Change.of("deleted", entry, self.actor, self.now()) for _, entry in found]
+        operations += [*add_to_used(0), record(changes)]
         if any(entry.is_folder for _, entry in found):
             operations.append(put_tree(self.now()))
         await self.mutate(operations)

@@ -27,11 +27,13 @@ from penncloud.services.files.entries import (
     NotOwner,
     clean_name,
     if_exists,
+    is_team_folder_id,
 )
 from penncloud.services.files.file_tree import BatchResult, Item
 from penncloud.services.files.paths import UPLOAD, Needs
 from penncloud.services.files.places import SEPARATOR, Place, Places
-from penncloud.services.files.restored_folders import reunite
+from penncloud.services.files.restored_folders import restore_and_reunite
+from penncloud.services.files.teams import Team, Teams
 from penncloud.services.files.transfers import Transfers
 from penncloud.services.files.trash import Trash, TrashPage
 from penncloud.services.files.tree import Listing, Tree
@@ -101,6 +103,16 @@ class Home(Transfers):
     def places(self) -> Places:
         return self._places
 
+    @property
+    def teams(self) -> Teams:
+        return Teams(self._own, self._trees)
+
+    async def team_of(self, folder_id: str) -> Team | None:
+        """Return the team folder in which a folder, or a deleted entry, is if the user is a member."""
+        shared, _, _ = folder_id.rpartition(SEPARATOR)
+        place = await self._places.find_shared(shared) if is_team_folder_id(shared) else None
+        return None if place is None else await self.teams.at(place)
+
     # -- reading ---------------------------------------------------------------------------------------
 
     async def read_ahead(self, names: Sequence[str], needs: Needs, folder_id: str = ROOT) -> None:
@@ -140,6 +152,11 @@ class Home(Transfers):
         """Return who shares a file or folder with the user, or None if the user has no access."""
         place = await self._places.find_shared(entry_id)
         return None if place is None else place.tree.user
+
+    async def shared_ids(self, folder_id: str) -> frozenset[str]:
+        """Return `Shares.shared_ids` of the team folder in which a folder is, or else of the user."""
+        team = await self.team_of(folder_id)
+        return await self._trees.shares(team.group.name if team else self._user).shared_ids()
 
     async def usage(self, folder_id: str) -> Usage:
         """Return the quota of the user who owns a folder, and what is used of it."""
@@ -234,10 +251,12 @@ class Home(Transfers):
             aside = await find_aside(self._own, ROOT, names[0], self._user, self._own.now())
             if aside is not None and await self._places.find_shared(aside.entry.id):
                 entry = aside.entry
-        if entry is None or not entry.owner:
+        place = await self._places.find_shared(entry.id) if entry and entry.owner else None
+        found = await if_exists(place.tree.find_id(place.shared)) if place else None
+        # The name of a shared entry that the user cannot see at present is free.
+        if place is None or found is None:
             return self._trees.locks(self._user)
-        place = await self._places.shared(entry.id)
-        folder, original = await place.tree.find_id(entry.id)
+        folder, original = found
         root = (*folder.names, original.name)
         return self._trees.locks(place.tree.user, root, (names[0],), can_edit=place.can_edit)
 
@@ -409,12 +428,12 @@ class Home(Transfers):
             (await self.delete([item])).single()
 
     async def restore(self, trash_id: str) -> Entry:
-        """Restore a deleted entry, also one that the user has deleted in a shared folder."""
+        """Restore a deleted entry, also one of a team folder or that was deleted in a shared folder."""
         shared, _, own_id = trash_id.rpartition(SEPARATOR)
         if not shared:
-            old_name = (await self._own.trash.find(trash_id)).entry.name
-            restored = await self._own.trash.restore(trash_id)
-            return await reunite(self._own, self._trees.shares(self._user), restored, old_name)
+            return await restore_and_reunite(self._own, self._trees.shares(self._user), trash_id)
+        if team := await self.team_of(trash_id):
+            return await team.restore(own_id)
         place = await self._places.shared(shared)
         place.check_edit()
         trashed = await place.tree.trash.find(own_id)
@@ -444,7 +463,9 @@ class Home(Transfers):
     async def delete_versions(self, item: Item, number: int | None = None) -> None:
         """Raises also NotOwner: nothing that others delete is lost for the owner."""
         place, original = await self._places.locate(item)
-        if place.shared:
+        if team := await self.teams.at(place):
+            team.check_purge()
+        elif place.shared:
             raise NotOwner
         await place.tree.delete_versions(original, number)
 

@@ -8,6 +8,8 @@ The copy grows below a folder that has no entry yet, so nobody sees or changes i
 completely copied has a mark in the heir's row. A mutation copies some entries and advances their mark, on the
 condition that it is unchanged. So each step takes effect once, whichever servers repeat it. At the end, one
 mutation puts the folder into the heir's root.
+
+For a group, its team folder takes the place of the root, as the source and as the target.
 """
 
 from __future__ import annotations
@@ -27,9 +29,11 @@ from penncloud.services.files.folder_sizes import put_counter
 from penncloud.services.files.index import MAX_INDEX_CELLS
 from penncloud.services.files.migrations import count_folder_sizes
 from penncloud.services.files.shares import unmount
+from penncloud.services.files.team_folders import ensure_team_folder, top_folder_id
 from penncloud.services.files.tree import MAX_DEPTH, Tree, new_id, put_entry, put_new_folder
 from penncloud.services.files.trees import Trees
 from penncloud.services.files.versions import FileVersion, append_version
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import (
     Cell,
@@ -79,10 +83,11 @@ async def check_transfer(trees: Trees, owner: str, heir: str) -> int:
     if await _chosen_heir(tree, heir) is not None:
         return 0
     size_bytes = 0
-    async for names, entry in tree.descendants(ROOT):
+    max_depth = MAX_DEPTH - 1 if await find_group(trees.table, heir) else MAX_DEPTH
+    async for names, entry in tree.descendants(await top_folder_id(tree)):
         if not entry.is_folder:
             size_bytes += entry.size + sum(each.size for each in await tree.versions(entry))
-        elif len(names) >= MAX_DEPTH:
+        elif len(names) >= max_depth:
             raise CannotTransfer(
                 f"in a folder of {heir}, “{'/'.join(names)}” would be nested more than "
                 f"{MAX_DEPTH} deep"
@@ -99,14 +104,15 @@ async def hand_over(trees: Trees, owner: str, heir_name: str) -> None:
     heir = await _chosen_heir(source, heir_name)
     if heir is None:
         await source.close()
-        if not await _has_own_entries(source):
+        if not await has_own_entries(source):
             return
         await count_folder_sizes(source)
         heir = Heir(heir_name, new_id(trees.environment))
         await source.table.put_if_version(source.row, HEIR, 0, msgspec.json.encode(heir))
     if not heir.is_complete:
-        await _Copy(source, target, heir.folder_id).complete()
-        await trees.shares(owner).hand_over(heir_name)
+        top_id = await top_folder_id(source)
+        await _Copy(source, top_id, target, heir.folder_id).complete()
+        await trees.shares(owner).hand_over(heir_name, {top_id: heir.folder_id})
         stored = msgspec.json.encode(heir)
         complete = msgspec.json.encode(msgspec.structs.replace(heir, is_complete=True))
         await source.table.compare_and_put(source.row, HEIR, stored, complete)
@@ -120,8 +126,8 @@ async def _chosen_heir(tree: Tree, name: str) -> Heir | None:
     return heir
 
 
-async def _has_own_entries(tree: Tree) -> bool:
-    async for entry in tree.children(ROOT):
+async def has_own_entries(tree: Tree) -> bool:
+    async for entry in tree.children(await top_folder_id(tree)):
         if not entry.owner:
             return True
     return False
@@ -129,9 +135,10 @@ async def _has_own_entries(tree: Tree) -> bool:
 
 @frozen
 class _Copy:
-    """Copies the closed tree `_source` into the new folder `_folder_id` of `_target`."""
+    """Copies the contents of `_top_id` in the closed `_source` to the new `_folder_id` of `_target`."""
 
     _source: FileTree
+    _top_id: str
     _target: FileTree
     _folder_id: str
 
@@ -169,7 +176,7 @@ class _Copy:
                 await unmount(self._target, entry_id)
         if owner in (await self._target.mounts()).values():
             raise Conflict(0, None)  # The heir has changed one at the same time.
-        start = [PutCell(self._column, _COPYING), self._put_mark(ROOT, _Progress())]
+        start = [PutCell(self._column, _COPYING), self._put_mark(self._top_id, _Progress())]
         await self._target.mutate([IfVersion(self._column, 0), *start])
 
     async def _advance(self, mark: Cell) -> None:
@@ -206,7 +213,7 @@ class _Copy:
         return [*operations, append_version(old, version.replaced), *add_to_used(version.size)]
 
     async def _copy_entry(self, entry: Entry) -> list[SubOperation]:
-        parent = self._folder_id if entry.folder == ROOT else entry.folder
+        parent = self._folder_id if entry.folder == self._top_id else entry.folder
         copy = msgspec.structs.replace(entry, folder=parent, backup=None, renamed=None)
         if entry.is_folder:
             return [*put_entry(copy), put_counter(copy), self._put_mark(entry.id, _Progress())]
@@ -215,16 +222,19 @@ class _Copy:
         return [*operations, *put_entry(copy), *add_to_used(entry.size)]
 
     async def _show(self) -> None:
+        parent = Folder(ROOT, ())
+        if await find_group(self._target.table, self._target.user):
+            parent = await ensure_team_folder(self._target)
         name = owner = self._source.user
         numbers = itertools.count(2)
-        while await self._target.find(ROOT, name) is not None:
+        while await self._target.find(parent.id, name) is not None:
             name = f"{owner} ({next(numbers)})"
         now, size = self._target.now(), (await self._source.root()).size
-        folder = Entry(self._folder_id, name, "folder", now, size, folder=ROOT, created=now)
+        folder = Entry(self._folder_id, name, "folder", now, size, folder=parent.id, created=now)
         operations = [
             IfValue(self._column, _COPYING),
             PutCell(self._column, _VISIBLE),
-            *put_new_folder(folder, Folder(ROOT, ()), now),
+            *put_new_folder(folder, parent, now),
         ]
         await self._target.mutate(operations)
 

@@ -19,8 +19,10 @@ from penncloud.services.files.shares import Shares
 _MAX_MOVED: Final = 1000
 
 
-async def reunite(tree: FileTree, shares: Shares, restored: Entry, old_name: str) -> Entry:
-    """Join a restored folder with its substitute if that is possible. Return the restored folder."""
+async def restore_and_reunite(tree: FileTree, shares: Shares, trash_id: str) -> Entry:
+    """Restore an entry, and join a folder with its substitute if that is possible. Raises NoSuchEntry."""
+    old_name = (await tree.trash.find(trash_id)).entry.name
+    restored = await tree.trash.restore(trash_id)
     if not restored.is_folder or restored.owner or restored.name == old_name:
         return restored
     substitute = await tree.find(restored.folder, old_name)
@@ -35,9 +37,9 @@ async def reunite(tree: FileTree, shares: Shares, restored: Entry, old_name: str
             (await tree.move([item], target_id)).single()
         item = Item(restored.folder, restored.name)
         result = await tree.move([item], restored.folder, old_name, overwrite=True)
-        for trash_id in result.trash_ids:
-            if not (await tree.trash.find(trash_id)).entry.size:
-                await tree.trash.delete_forever([trash_id])
+        for replaced in result.trash_ids:
+            if not (await tree.trash.find(replaced)).entry.size:
+                await tree.trash.delete_forever([replaced])
         return result.single()
     return restored
 

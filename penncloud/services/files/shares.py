@@ -7,15 +7,14 @@ A share with a user or group is a grant, see `identity.grants`. It is *mounted* 
 whom it applies: an entry there has the name of the owner, and so has the cell `mount/ID`. The user can rename
 the entry.
 
-Everyone who knows the address of a link has access, unless it has a password. The row `link/TOKEN` names its
-owner.
-
 Rights are stored with the owner only, so one mutation revokes them. The other cells only help to find them.
+See also `links`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterable, Sequence
+import math
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -25,8 +24,28 @@ from attrs import frozen
 from penncloud.services.base import base64url
 from penncloud.services.base.concurrency import TaskPool, both, retry_on_conflict
 from penncloud.services.common import Common
-from penncloud.services.files.entries import ROOT, Entry, FilesError, NameTaken, NoSuchEntry
+from penncloud.services.files.entries import (
+    ROOT,
+    Entry,
+    FilesError,
+    NameTaken,
+    NoSuchEntry,
+    is_team_folder_id,
+)
 from penncloud.services.files.folder_sizes import add_to_sizes
+from penncloud.services.files.links import (
+    LINK_INDEX,
+    LINKS,
+    OWNER,
+    Link,
+    NoSuchLink,
+    decode_link,
+    encode_link,
+    index_column,
+    is_orphaned,
+    link_column,
+    link_row,
+)
 from penncloud.services.files.space import FILES
 from penncloud.services.files.trash import take_from_trash
 from penncloud.services.files.tree import (
@@ -42,21 +61,19 @@ from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.grants import CannotGrant, Right
 from penncloud.services.identity.groups import find_group, group_members
 from penncloud.store.table import (
-    Cell,
     Conflict,
     DeleteCell,
     IfValue,
     IfVersion,
     PutCell,
     SubOperation,
-    Table,
+    delete_all,
+    prefix_stop,
     scan_all,
 )
 
 MAX_LINKS: Final = 1000
 GRANTS: Final = b"grant/"
-LINKS: Final = b"link/"
-_OWNER: Final = b"owner"
 _USERS_AT_ONCE: Final = 8
 
 
@@ -66,13 +83,6 @@ class CannotShare(FilesError):
 
 class NoSuchShare(FilesError):
     """The owner does not share this file or folder with this recipient."""
-
-
-class NoSuchLink(FilesError):
-    """The link does not exist, has expired, leads to something deleted, or its owner is disabled."""
-
-    def __init__(self) -> None:
-        super().__init__("this link does not exist or has expired")
 
 
 @frozen
@@ -86,33 +96,11 @@ class Share:
     created: float  # Unix seconds
 
 
-class Link(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A public link to a file or folder.
-
-    `can_upload`: visitors can add files to the folder, but neither see nor change its contents.
-    """
-
-    entry_id: str
-    created: float  # Unix seconds
-    expires: float | None = None
-    password_hash: str = ""
-    can_upload: bool = False
-    token: str = ""  # not stored
-
-
-@frozen
-class OpenLink:
-    """A valid link and the file or folder to which it leads, in the tree of its owner."""
-
-    link: Link
-    owner: str
-    entry: Entry
-
-
 class Shares:
     """The files and folders that one owner shares. The item of a grant is the id of an entry."""
 
     def __init__(self, common: Common, owner: str) -> None:
+        self._common = common
         self._table = common.table
         self._environment = common.environment
         self._grants = common.grants
@@ -130,6 +118,12 @@ class Shares:
     async def right(self, entry_id: str, user: str) -> Right:
         """Return what a user may do with a shared file or folder, and with everything in it."""
         return await self._grants.right(FILES, self._owner, entry_id, user)
+
+    async def shared_since(self, entry_id: str, user: str) -> float:
+        """Return the Unix time of the oldest grant that gives a user an entry; infinity without one."""
+        grants = [each for each in await self.grants() if each.entry_id == entry_id]
+        times = [each.created for each in grants if user in await self._users(each.user)]
+        return min(times, default=math.inf)
 
     async def check_recipient(self, name: str, *, is_group: bool = False) -> None:
         """Raise CannotShare unless this is the name of another user, or of another group."""
@@ -154,7 +148,7 @@ class Shares:
         except CannotGrant as error:
             raise CannotShare(str(error)) from error
         if is_group:
-            await _for_each(await group_members(self._table, name), self.mount_for_member, entry.id)
+            await self.mount_for_group(entry.id, name)
         else:
             await self._mount(entry, Tree(self._table, name))
         return is_new
@@ -164,6 +158,9 @@ class Shares:
         await self._grants.revoke(FILES, self._owner, entry_id, name)
         await _for_each(await self._users(name), self.unmount_if_ended, entry_id)
 
+    async def mount_for_group(self, entry_id: str, group: str) -> None:
+        await _for_each(await group_members(self._table, group), self.mount_for_member, entry_id)
+
     async def mount_for_member(self, entry_id: str, user: str) -> None:
         """Mount a file or folder for a member of a group with which it is shared."""
         if user != self._owner:
@@ -172,27 +169,43 @@ class Shares:
                 await self._mount(await self._tree.outline(entry_id), Tree(self._table, user))
 
     async def unmount_if_ended(self, entry_id: str, user: str) -> None:
-        """Unmount a file or folder for a user, unless another grant still applies."""
+        """Unmount a file or folder for a user, unless another grant or a membership still applies."""
+        if is_team_folder_id(entry_id) and user in await group_members(self._table, self._owner):
+            return
         if not await self._grants.granted(FILES, self._owner, entry_id, user):
             await self._unmount(entry_id, user)
 
-    async def hand_over(self, heir: str) -> None:
-        """Point shares and links to the heir's copies, which have the same ids. This can be repeated."""
+    async def hand_over(self, heir: str, new_ids: Mapping[str, str]) -> None:
+        """Point shares and links to the heir's copies. This can be repeated.
+
+        The copies have the same ids, except those in `new_ids`.
+        """
         copies = Tree(self._table, heir)
         grants, links = await both(self.grants(), self.links())
         copied = {}
         for entry_id in {grant.entry_id for grant in grants} | {link.entry_id for link in links}:
             with suppress(NoSuchEntry):
-                if not (await copies.find_id(entry_id))[1].owner:
-                    copied[entry_id] = entry_id
+                _, copy = await copies.find_id(new_ids.get(entry_id, entry_id))
+                if not copy.owner:
+                    copied[entry_id] = copy.id
         await self._grants.hand_over(FILES, self._owner, heir, copied)
+        of_heir = Shares(self._common, heir)
         for grant in grants:
-            if grant.entry_id in copied:
-                await _for_each(await self._users(grant.user), self._redirect, grant.entry_id, heir)
+            if grant.entry_id not in copied or grant.user == heir:
+                continue
+            users = await self._users(grant.user)
+            if grant.entry_id in new_ids:
+                await _for_each(users, self._unmount, grant.entry_id)
+                await _for_each(users, of_heir.mount_for_member, copied[grant.entry_id])
+            else:
+                await _for_each(users, self._redirect, grant.entry_id, heir)
+        group = await find_group(self._table, self._owner)
         for link in links:
-            if link.entry_id in copied:
-                await self._table.put(copies.row, LINKS + link.token.encode(), _stored(link))
-                await self._table.put(_link_row(link.token), _OWNER, heir.encode())
+            if link.entry_id in copied and not await is_orphaned(self._table, group, link):
+                moved = msgspec.structs.replace(link, entry_id=copied[link.entry_id], creator="")
+                await self._table.put(LINK_INDEX, index_column(heir, link.token), b"")
+                await self._table.put(copies.row, link_column(link.token), encode_link(moved))
+                await self._table.put(link_row(link.token), OWNER, heir.encode())
 
     async def delete_all(self) -> None:
         """End all shares and links, and delete their cells in other rows unless an heir has them now."""
@@ -201,12 +214,19 @@ class Shares:
         await self._grants.delete_given(FILES, self._owner)
         for link in await self.links():
             operations: list[SubOperation] = [
-                IfValue(_OWNER, self._owner.encode()),
-                DeleteCell(_OWNER),
+                IfValue(OWNER, self._owner.encode()),
+                DeleteCell(OWNER),
             ]
             with suppress(Conflict):
-                await self._table.mutate(_link_row(link.token), operations)
-            await self._table.delete(self._row, LINKS + link.token.encode())
+                await self._table.mutate(link_row(link.token), operations)
+            await self._table.delete(self._row, link_column(link.token))
+        indexed = index_column(self._owner)
+        await delete_all(self._table, LINK_INDEX, indexed, prefix_stop(indexed))
+
+    async def index_links(self) -> None:
+        """Add the links to the index that version 0.3 may have created."""
+        for link in await self.links():
+            await self._table.put(LINK_INDEX, index_column(self._owner, link.token), b"")
 
     @property
     def watched_rows(self) -> tuple[bytes, ...]:
@@ -224,20 +244,20 @@ class Shares:
 
     async def links(self) -> list[Link]:
         """Return the user's links, also expired ones."""
-        return [_link(cell) async for cell in scan_all(self._table, self._row, LINKS)]
+        return [decode_link(cell) async for cell in scan_all(self._table, self._row, LINKS)]
 
     async def find_link(self, token: str) -> Link:
         """Return a link of the user, also an expired one. Raises NoSuchLink."""
-        cell = await self._table.get(self._row, LINKS + token.encode())
+        cell = await self._table.get(self._row, link_column(token))
         if cell is None:
             raise NoSuchLink
-        return _link(cell)
+        return decode_link(cell)
 
     async def shared_ids(self) -> frozenset[str]:
         """Return the ids of the files and folders that others can access, as users or by a valid link."""
         grants, links = await both(self.grants(), self.links())
         now = self._environment.now()
-        by_link = {link.entry_id for link in links if link.expires is None or link.expires > now}
+        by_link = {link.entry_id for link in links if not link.has_expired(now)}
         return frozenset(by_link.union(grant.entry_id for grant in grants))
 
     async def create_link(
@@ -247,6 +267,7 @@ class Shares:
         expires: float | None = None,
         password_hash: str = "",
         can_upload: bool = False,
+        creator: str = "",
     ) -> Link:
         """Create a link to a file or folder. Raises CannotShare, NoSuchEntry."""
         if entry.owner or entry.id == ROOT:
@@ -263,14 +284,18 @@ class Shares:
             expires=expires,
             password_hash=password_hash,
             can_upload=can_upload,
+            creator=creator,
         )
-        await self._table.put(_link_row(token), _OWNER, self._owner.encode())
-        await self._table.put(self._row, LINKS + token.encode(), _stored(link))
+        await both(
+            self._table.put(link_row(token), OWNER, self._owner.encode()),
+            self._table.put(LINK_INDEX, index_column(self._owner, token), b""),
+        )
+        await self._table.put(self._row, link_column(token), encode_link(link))
         return msgspec.structs.replace(link, token=token)
 
     async def change_link(self, link: Link) -> None:
         """Change the password, the expiry or the access of a link. Raises NoSuchLink, CannotShare."""
-        column = LINKS + link.token.encode()
+        column = link_column(link.token)
         cell = await self._table.get(self._row, column)
         if cell is None:
             raise NoSuchLink
@@ -278,14 +303,17 @@ class Shares:
         if link.can_upload and not entry.is_folder:
             raise CannotShare("only folders can receive files from others")
         try:
-            await self._table.put_if_version(self._row, column, cell.version, _stored(link))
+            await self._table.put_if_version(self._row, column, cell.version, encode_link(link))
         except Conflict as conflict:
             raise CannotShare("this link was changed at the same time") from conflict
 
     async def delete_link(self, token: str) -> None:
         """Delete a link. Deleting it again is no error."""
-        if await self._table.delete(self._row, LINKS + token.encode()):
-            await self._table.delete(_link_row(token), _OWNER)
+        if await self._table.delete(self._row, link_column(token)):
+            await both(
+                self._table.delete(link_row(token), OWNER),
+                self._table.delete(LINK_INDEX, index_column(self._owner, token)),
+            )
 
     @retry_on_conflict
     async def _with_node(self, entry: Entry) -> Entry:
@@ -307,7 +335,7 @@ class Shares:
         mount = await self._table.get(recipient.row, column)
         if mount is not None:
             return
-        name = await recipient.free_name(ROOT, entry.name)
+        name = await recipient.distinct_name(ROOT, entry.name, entry.kind)
         mounted = Entry(entry.id, name, entry.kind, entry.modified, folder=ROOT, owner=self._owner)
         operations = [
             IfVersion(column, 0),
@@ -380,44 +408,3 @@ async def unmount(recipient: Tree, entry_id: str) -> None:
     except Conflict:
         # It has just been renamed or deleted. Without a grant, it is not shown.
         return
-
-
-async def open_link(table: Table, token: str, now: float) -> OpenLink:
-    """Return what a link leads to. Raises NoSuchLink."""
-    if not (token.isascii() and len(token) == 22):
-        raise NoSuchLink
-    owner = await table.get(_link_row(token), _OWNER)
-    if owner is None:
-        raise NoSuchLink
-    tree = Tree(table, owner.value.decode())
-    cell, is_disabled = await both(
-        table.get(tree.row, LINKS + token.encode()), _is_disabled(table, tree.user)
-    )
-    if cell is None or is_disabled:
-        raise NoSuchLink
-    link = _link(cell)
-    if link.expires is not None and link.expires <= now:
-        raise NoSuchLink
-    try:
-        _, entry = await tree.find_id(link.entry_id)
-    except NoSuchEntry as error:
-        raise NoSuchLink from error
-    return OpenLink(link, owner.value.decode(), await tree.with_size(entry))
-
-
-async def _is_disabled(table: Table, user: str) -> bool:
-    account = await find_account(table, user)
-    return account is not None and account.disabled
-
-
-def _link(cell: Cell) -> Link:
-    link = msgspec.json.decode(cell.value, type=Link)
-    return msgspec.structs.replace(link, token=cell.col.removeprefix(LINKS).decode())
-
-
-def _stored(link: Link) -> bytes:
-    return msgspec.json.encode(msgspec.structs.replace(link, token=""))
-
-
-def _link_row(token: str) -> bytes:
-    return b"link/" + token.encode()

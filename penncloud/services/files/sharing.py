@@ -1,20 +1,32 @@
-"""Sharing for pages, apps and the API: adds notices and link passwords to `shares`."""
+"""Sharing for pages, apps and the API: who may share what, with notices and link passwords.
+
+Users share their own files. In a team folder, each member who can edit shares in the name of the group, and
+can change or end all of its shares and links.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from datetime import date, timedelta
-from typing import Final
+from typing import Final, Generic, TypeVar
 
 import msgspec
-from attrs import frozen
+from attrs import evolve, field, frozen
 from msgspec import UNSET, UnsetType
 
+from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.common import Common
-from penncloud.services.files.entries import Entry
+from penncloud.services.files.entries import ROOT, Entry, Folder
+from penncloud.services.files.favourites import is_shared
+from penncloud.services.files.links import Link, NoSuchLink, find_link_owner, is_orphaned
+from penncloud.services.files.lookups import Locator
+from penncloud.services.files.places import SEPARATOR
 from penncloud.services.files.service import Files
-from penncloud.services.files.shares import CannotShare, Link
+from penncloud.services.files.shares import CannotShare, NoSuchShare, Share, Shares
+from penncloud.services.files.teams import Team
+from penncloud.services.identity.groups import find_group
 
 MAX_USERS_AT_ONCE: Final = 100
 # Mails that one user can cause by sharing files.
@@ -22,60 +34,232 @@ NOTICE_LIMIT: Final = Limit("share-notice", events=100, window_s=86_400)
 _DAY_S: Final = 86_400
 _FIRST_DAY: Final = date(1970, 1, 1)
 
+_Access_co = TypeVar("_Access_co", bound=Share | Link, covariant=True)
+
+
+class NotYours(CannotShare):
+    """The user has access to the file or folder, but may not share it."""
+
+
+@frozen
+class Origin:
+    """A tree from which a user may share: the user's own, or that of a `team`."""
+
+    owner: str
+    shares: Shares = field(eq=False)
+    team: Team | None = field(default=None, eq=False)
+
+    def seen(self, folder: Folder, entry: Entry) -> tuple[Folder, Entry]:
+        """Return an entry of the tree and its folder as the user sees them."""
+        if self.team is None:
+            return folder, entry
+        place, name = self.team.place, self.team.name
+        if entry.is_team_folder:
+            return Folder(ROOT, ()), place.seen_in_root(entry, name)
+        return place.seen_folder(folder, name), place.seen(entry)
+
+
+@frozen
+class Given(Generic[_Access_co]):
+    """A share or link that a user can change. `Sharing.locate` sets the other fields.
+
+    `found` is its file or folder as the user sees it, and None while that is deleted.
+    """
+
+    origin: Origin
+    access: _Access_co
+    found: tuple[Folder, Entry] | None = None
+    is_orphaned: bool = False  # see `links`
+
+    @property
+    def id(self) -> str:
+        access: Share | Link = self.access
+        return access.token if isinstance(access, Link) else f"{access.entry_id}:{access.user}"
+
+    @property
+    def path(self) -> tuple[str, ...] | None:
+        return None if self.found is None else (*self.found[0].names, self.found[1].name)
+
 
 @frozen
 class Sharing:
-    """`notify` sends a user a mail with a subject and a text. Methods raise the errors of `Shares`."""
+    """`notify` sends a user a mail with a subject and a text. Methods raise the errors of `Shares`.
+
+    Entries are given as `user` sees them.
+    """
 
     _common: Common
     _files: Files
     _notify: Callable[[str, str, str], None]
 
-    async def share(
-        self, owner: str, entry: Entry, users: Sequence[str], *, can_edit: bool
-    ) -> None:
-        """Share with all users, or with nobody if one of them does not exist. Notify new recipients."""
-        if len(users) > MAX_USERS_AT_ONCE:
+    # -- finding ---------------------------------------------------------------------------------------
+
+    async def origin(self, user: str, entry: Entry) -> tuple[Origin, Entry]:
+        """Return the tree of an entry, and the entry as it is there. Raises NotYours."""
+        if not is_shared(entry):
+            return self._own(user), entry
+        home = self._files.home(user)
+        top_id = (entry.id if entry.owner else entry.folder).partition(SEPARATOR)[0]
+        place = await home.places.shared(top_id)
+        team, owner = await home.teams.at(place), place.tree.user
+        if team is None or not team.can_edit:
+            who = "who alone"
+            if await find_group(self._common.table, owner):
+                who = "and only its members who can edit"
+            raise NotYours(f"“{entry.name}” belongs to {owner}, {who} can share it")
+        _, stored = await place.tree.find_id(entry.id.rpartition(SEPARATOR)[2])
+        return self._of_team(team), stored
+
+    async def origins(self, user: str) -> list[Origin]:
+        teams = await self._files.home(user).teams.all()
+        return [self._own(user), *(self._of_team(each) for each in teams if each.can_edit)]
+
+    async def shares(self, origins: Sequence[Origin]) -> list[Given[Share]]:
+        found = zip(origins, await gather(each.shares.grants() for each in origins), strict=True)
+        return [Given(origin, each) for origin, shares in found for each in shares]
+
+    async def links(self, origins: Sequence[Origin]) -> list[Given[Link]]:
+        found = zip(origins, await gather(each.shares.links() for each in origins), strict=True)
+        return [Given(origin, each) for origin, links in found for each in links]
+
+    async def given(self, origins: Sequence[Origin]) -> list[Given[Share | Link]]:
+        shares, links = await both(self.shares(origins), self.links(origins))
+        return [*shares, *links]
+
+    async def find_share(self, user: str, share_id: str) -> Given[Share]:
+        """Return a share that a user can change. Raises NoSuchShare."""
+        for given in await self.shares(await self.origins(user)):
+            if given.id == share_id:
+                return given
+        raise NoSuchShare("this share does not exist")
+
+    async def find_link(self, user: str, token: str) -> Given[Link]:
+        """Return a link that a user can change. Raises NoSuchLink."""
+        owner = await find_link_owner(self._common.table, token)
+        for origin in [self._own(user)] if owner == user else await self.origins(user):
+            if origin.owner == owner:
+                return Given(origin, await origin.shares.find_link(token))
+        raise NoSuchLink
+
+    async def locate(self, given: Sequence[Given[_Access_co]]) -> list[Given[_Access_co]]:
+        """Return shares and links with all their fields."""
+        found = {}
+        for origin in dict.fromkeys(each.origin for each in given):
+            ids = {each.access.entry_id for each in given if each.origin == origin}
+            for folder, entry in await Locator(self._files.tree(origin.owner)).entries(ids):
+                found[origin, entry.id] = origin.seen(folder, entry)
+        return [
+            evolve(
+                each,
+                found=found.get((each.origin, each.access.entry_id)),
+                is_orphaned=await self._is_orphaned(each),
+            )
+            for each in given
+        ]
+
+    # -- changing --------------------------------------------------------------------------------------
+
+    async def share(self, user: str, entry: Entry, names: Sequence[str], *, can_edit: bool) -> None:
+        """Share with all these users and groups, or with none if one is refused. Notify new recipients."""
+        if len(names) > MAX_USERS_AT_ONCE:
             raise CannotShare(f"enter at most {MAX_USERS_AT_ONCE} users at a time")
-        shares = self._files.shares(owner)
-        for user in users:
-            await shares.check_recipient(user)
-        for user in users:
-            if await shares.share(entry, user, can_edit=can_edit):
-                await self._send_notice(owner, user, entry)
+        origin, stored = await self.origin(user, entry)
+        members = {name: await self._check_recipient(user, origin, stored, name) for name in names}
+        told = {user}
+        for name, users in members.items():
+            is_group = users is not None
+            if await origin.shares.share(stored, name, can_edit=can_edit, is_group=is_group):
+                recipients = {name} if users is None else set(users)
+                await self._send_notices(user, sorted(recipients - told), stored)
+                told |= recipients
+
+    async def share_with_one(
+        self, user: str, entry: Entry, name: str, *, can_edit: bool
+    ) -> Given[Share]:
+        await self.share(user, entry, [name], can_edit=can_edit)
+        return await self.find_share(user, f"{entry.id.rpartition(SEPARATOR)[2]}:{name}")
+
+    async def delete_share(self, user: str, share_id: str) -> None:
+        """End a share. Raises NoSuchShare."""
+        given = await self.find_share(user, share_id)
+        await given.origin.shares.unshare(given.access.entry_id, given.access.user)
 
     async def create_link(
-        self, owner: str, entry: Entry, *, last_day: date | None, password: str, can_upload: bool
-    ) -> Link:
+        self, user: str, entry: Entry, *, last_day: date | None, password: str, can_upload: bool
+    ) -> Given[Link]:
         """Create a link that works until the end of `last_day` in UTC. An empty password sets none."""
-        return await self._files.shares(owner).create_link(
-            entry,
+        origin, stored = await self.origin(user, entry)
+        link = await origin.shares.create_link(
+            stored,
             expires=self._end_of(last_day),
-            password_hash=await self._hash(owner, password),
+            password_hash=await self._hash(user, password),
             can_upload=can_upload,
+            creator=user if origin.team else "",
         )
+        return Given(origin, link)
 
     async def change_link(
         self,
-        owner: str,
+        user: str,
         token: str,
         *,
         last_day: date | UnsetType | None = UNSET,
         password: str | UnsetType = UNSET,
         can_upload: bool | UnsetType = UNSET,
-    ) -> Link:
-        """Change the given settings of a link, see `create_link`."""
-        shares = self._files.shares(owner)
-        link = await shares.find_link(token)
+    ) -> Given[Link]:
+        """Change the given settings of a link, see `create_link`. An orphaned one becomes the user's."""
+        given = await self.find_link(user, token)
+        link = given.access
         # Clients also send the unchanged day of an expired link.
         if last_day is not UNSET and last_day != last_day_of(link):
             link = msgspec.structs.replace(link, expires=self._end_of(last_day))
         if password is not UNSET:
-            link = msgspec.structs.replace(link, password_hash=await self._hash(owner, password))
+            link = msgspec.structs.replace(link, password_hash=await self._hash(user, password))
         if can_upload is not UNSET:
             link = msgspec.structs.replace(link, can_upload=can_upload)
-        await shares.change_link(link)
-        return link
+        if await self._is_orphaned(given):
+            link = msgspec.structs.replace(link, creator=user)
+        await given.origin.shares.change_link(link)
+        return Given(given.origin, link)
+
+    async def delete_link(self, user: str, token: str) -> None:
+        """Delete a link. Raises NoSuchLink."""
+        await (await self.find_link(user, token)).origin.shares.delete_link(token)
+
+    def _own(self, user: str) -> Origin:
+        return Origin(user, self._files.shares(user))
+
+    def _of_team(self, team: Team) -> Origin:
+        return Origin(team.group.name, self._files.shares(team.group.name), team)
+
+    async def _is_orphaned(self, given: Given[Share | Link]) -> bool:
+        team, link = given.origin.team, given.access
+        if team is None or not isinstance(link, Link):
+            return False
+        return await is_orphaned(self._common.table, team.group, link)
+
+    async def _check_recipient(
+        self, user: str, origin: Origin, entry: Entry, name: str
+    ) -> tuple[str, ...] | None:
+        """Return the members of a group, or None for a user. Raises CannotShare."""
+        # Such a share would outlast the membership.
+        members = origin.team.group.members if origin.team else ()
+        if members and (name in (user, origin.owner) or (entry.is_team_folder and name in members)):
+            raise CannotShare(f"{name} already has this through the team folder")
+        if name == user:
+            raise CannotShare("this file or folder is yours")
+        if await self._common.accounts.exists(name):
+            return None
+        group = await find_group(self._common.table, name)
+        if group is None:
+            raise CannotShare(f"there is no user “{name}”, and no such group")
+        try:
+            await self._common.migrations.require_upgrade("a share with a group")
+        except UpgradePending as error:
+            raise CannotShare(
+                "sharing with groups is possible when the administrator has upgraded all servers"
+            ) from error
+        return group.members
 
     def _end_of(self, day: date | None) -> float | None:
         if day is None:
@@ -85,23 +269,24 @@ class Sharing:
             raise CannotShare(f"the last day {day} is in the past (in UTC)")
         return end
 
-    async def _hash(self, owner: str, password: str) -> str:
+    async def _hash(self, user: str, password: str) -> str:
         passwords = self._common.accounts.passwords
-        return await passwords.hash(password, client=owner) if password else ""
+        return await passwords.hash(password, client=user) if password else ""
 
-    async def _send_notice(self, owner: str, user: str, entry: Entry) -> None:
-        try:
-            await self._common.throttle.check(NOTICE_LIMIT, owner)
-        except TooManyAttempts:
-            return
-        await self._common.throttle.add(NOTICE_LIMIT, owner)
+    async def _send_notices(self, user: str, recipients: Sequence[str], entry: Entry) -> None:
         kind = "folder" if entry.is_folder else "file"
-        self._notify(
-            user,
-            f"{owner} shared “{entry.name}” with you",
-            f"{owner} has shared the {kind} “{entry.name}” with you. You find it in your files:\n\n"
-            f"{self._common.http.lb_url.rstrip('/')}/files/\n",
-        )
+        for recipient in recipients:
+            try:
+                await self._common.throttle.check(NOTICE_LIMIT, user)
+            except TooManyAttempts:
+                return
+            await self._common.throttle.add(NOTICE_LIMIT, user)
+            self._notify(
+                recipient,
+                f"{user} shared “{entry.name}” with you",
+                f"{user} has shared the {kind} “{entry.name}” with you. You find it in your files:\n\n"
+                f"{self._common.http.lb_url.rstrip('/')}/files/\n",
+            )
 
 
 def last_day_of(link: Link) -> date | None:

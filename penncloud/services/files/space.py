@@ -1,7 +1,8 @@
 """Whether a file fits into the quota of its owner, and making room for it.
 
-The owner's own write may delete the oldest versions of the owner's files. That happens when the content has
-arrived, and only if it then fits. Writes of other people delete none, and no write deletes from the trash.
+A write of the owner, or of a member of the group that is the owner, may delete the oldest versions of the
+owner's files. That happens when the content has arrived, and only if it then fits. Writes of other people
+delete none, and no write deletes from the trash.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.platform.sizes import size_text
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.files.trash import Trash
 from penncloud.services.files.tree import WritableTree
@@ -18,6 +20,7 @@ from penncloud.services.files.versions import (
     all_versions,
     delete_versions,
 )
+from penncloud.services.identity.groups import group_members
 from penncloud.services.identity.quotas import QuotaExceeded, Quotas, Usage
 
 FILES: Final = "files"  # the name of this feature
@@ -51,7 +54,7 @@ class SpaceUse:
 
 @frozen
 class Space:
-    """The space of the owner of a tree. `is_owner`: the owner is the one who writes.
+    """The space of the owner of a tree. `actor` is who writes.
 
     `replaced_bytes` is the size of a content that the write replaces. It is deleted if it cannot be kept.
     """
@@ -59,7 +62,7 @@ class Space:
     _tree: WritableTree
     _trash: Trash
     _quotas: Quotas
-    _is_owner: bool
+    _actor: str
 
     async def usage(self) -> Usage:
         """Return the quota and what is used of it."""
@@ -131,15 +134,25 @@ class Space:
     async def _oldest_versions(self) -> list[tuple[str, FileVersion]]:
         """Return the versions that this writer may delete, with the ids of their files, oldest first."""
         versions: list[tuple[str, FileVersion]] = []
-        if self._is_owner:
+        if self._actor == self._tree.user or await self._is_member():
             async for version in all_versions(self._tree):
                 versions.append(version)
                 if len(versions) == _MAX_COMPARED:
                     break
         return sorted(versions, key=lambda each: (each[1].replaced, each[1].number))
 
+    async def _is_member(self) -> bool:
+        return self._actor in await group_members(self._tree.table, self._tree.user)
+
     async def _refusal(self) -> QuotaExceeded:
-        if not self._is_owner:
+        if self._actor != self._tree.user:
+            if await self._is_member():
+                usage = await self.usage()
+                return QuotaExceeded(
+                    f"there is not enough space in the team folder of {self._tree.user}:"
+                    f" {size_text(usage.free)} of {size_text(usage.quota)} are free; its trash"
+                    " counts too, and the administrator can give it more"
+                )
             return QuotaExceeded(
                 "there is not enough space in the storage of the person who shares this; ask "
                 "them to free some"

@@ -19,6 +19,11 @@ _PATTERNS: Final = tuple(
 )
 # Excel uses eight hexadecimal digits.
 _OF_EXCEL: Final = re.compile(r"[0-9A-F]{7,8}")
+# Only the names that people do not choose, unlike `notes.old`.
+_OF_PROGRAMS: Final = re.compile(
+    r"\.(tmp|part|partial|sw[px])$|~$|^\.?~|^\.(_|DS_Store$|goutputstream-|fuse_hidden)",
+    re.IGNORECASE,
+)
 # macOS saves in a folder of its own.
 _FOLDER: Final = re.compile(r".*\.sb-\w+-\w+|\.TemporaryItems|\(A Document Being Saved By .*\)")
 
@@ -40,6 +45,11 @@ def is_temporary(folders: Sequence[str], name: str, original: str) -> bool:
     if before == ".":
         return bool(appended)
     return not before and "." in original[1:] and not appended.endswith(_extension(original))
+
+
+def is_working_file(folders: Sequence[str], name: str) -> bool:
+    """Return whether a file in these folders is certainly one that a program keeps for itself."""
+    return any(map(is_temporary_folder, folders)) or _OF_PROGRAMS.search(name) is not None
 
 
 def is_temporary_folder(name: str) -> bool:

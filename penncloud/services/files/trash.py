@@ -19,6 +19,7 @@ import msgspec
 from attrs import evolve, frozen
 
 from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.files.changes import Change, record
 from penncloud.services.files.entries import (
     ROOT,
     Entry,
@@ -153,10 +154,11 @@ async def all_trashed(tree: Tree) -> AsyncIterator[TrashedEntry]:
 
 
 class Trash:
-    """The deleted files and folders of one user."""
+    """The deleted files and folders of one owner. `actor` is who restores them."""
 
-    def __init__(self, tree: WritableTree) -> None:
+    def __init__(self, tree: WritableTree, actor: str) -> None:
         self._tree = tree
+        self._actor = actor
         self._table = tree.table
         self._row = tree.row
         self._blobs = tree.blobs
@@ -206,6 +208,7 @@ class Trash:
             *put_entry(entry),
             *add_to_sizes((folder, entry.size), now=self._now()),
             *add_to_used(0),
+            record([Change.of("restored", entry, self._actor, self._now())]),
         ]
         if entry.is_folder:
             operations.append(put_counter(entry))

@@ -25,6 +25,7 @@ from attrs import frozen
 from penncloud.platform.environment import Environment
 from penncloud.services.base import base64url
 from penncloud.services.base.blobs import Blobs, BlobWriter
+from penncloud.services.base.concurrency import gather
 from penncloud.services.base.jobs import JobKind
 from penncloud.services.common import Common
 from penncloud.services.files.entries import (
@@ -266,6 +267,19 @@ class Tree:
             numbered = numbered_name(name, number)
             if await self.find(folder_id, numbered) is None:
                 return numbered
+        raise NameTaken(existing)
+
+    async def distinct_name(self, folder_id: str, name: str, kind: Kind) -> str:
+        """Like `free_name`, but also unlike the others in a file system that ignores case."""
+        existing = None
+        for number in range(1, _MAX_NUMBER + 1):
+            numbered = name if number == 1 else numbered_name(name, number, kind)
+            key = sort_key(numbered).partition(b"/")[0]
+            found = await gather(self.find_key(folder_id, each, key) for each in _LETTERS)
+            existing = next((entry for entries in found for entry in entries), None)
+            if existing is None:
+                return numbered
+        assert existing is not None
         raise NameTaken(existing)
 
     async def list(

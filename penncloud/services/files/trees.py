@@ -10,12 +10,13 @@ from penncloud.services.base.read_ahead import ReadAhead, view_of
 from penncloud.services.common import Common
 from penncloud.services.files.combined_saves import CombinedSaves
 from penncloud.services.files.file_tree import FileTree
+from penncloud.services.files.links import OpenLink, open_link
 from penncloud.services.files.name_search import NameSearch
 from penncloud.services.files.path_hints import PathHints
 from penncloud.services.files.paths import PathReader
 from penncloud.services.files.shared_entries import SharedEntries
 from penncloud.services.files.shared_etags import SharedEtags
-from penncloud.services.files.shares import OpenLink, Shares, open_link
+from penncloud.services.files.shares import Shares
 from penncloud.services.files.tree import files_row
 from penncloud.services.identity.accounts import Account, user_row
 from penncloud.services.identity.grants import Grants

@@ -13,6 +13,7 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.common import Common
 from penncloud.services.files.aside import SAVING_S, Aside, find_aside
+from penncloud.services.files.changes import CHANGES
 from penncloud.services.files.combined_saves import CombinedSaves, UploadedFile
 from penncloud.services.files.entries import (
     AlreadyStored,
@@ -58,8 +59,8 @@ from penncloud.store.table import (
 
 # The actor who uses a link. No user has this name.
 VISITOR: Final = "*"
-# Latest uploads that are kept in `recent/`.
-_RECENT_UPLOADS: Final = 200
+# The latest cells that are kept in `recent/`, and in `changes/`.
+KEPT_RECORDS: Final = 200
 # Versions that are deleted when a file is replaced. The next replacement deletes the others.
 _MAX_DELETED_VERSIONS: Final = 10
 # The errors of storing a file that can come from an earlier upload with its id.
@@ -116,9 +117,9 @@ class UploadTree(WritableTree):
         super().__init__(common, blobs, user)
         self._saves = saves
         self._paths = paths
-        self.trash = Trash(self)
         self.actor = actor or user
-        self.space = Space(self, self.trash, common.quotas, is_owner=self.actor == user)
+        self.trash = Trash(self, self.actor)
+        self.space = Space(self, self.trash, common.quotas, self.actor)
         self._uploads = IdempotencyMarks(self.table, self.row, UPLOADED, self.now)
 
     async def upload(
@@ -217,14 +218,15 @@ class UploadTree(WritableTree):
         page = await self._recent(3 * limit)
         found = await find(page.cells)
         if shared and page.more and len(found) < limit:
-            return await find((await self._recent(_RECENT_UPLOADS)).cells)
+            return await find((await self._recent(KEPT_RECORDS)).cells)
         return found
 
     async def forget_old_uploads(self) -> float | None:
-        """Delete the records of old uploads. Return the Unix time when the next one expires, if any."""
-        latest = await self._recent(_RECENT_UPLOADS)
-        if latest.more:
-            await delete_all(self.table, self.row, RECENT, latest.cells[-1].col)
+        """Delete the records of old uploads and changes. Return when the next expires, if any does."""
+        for prefix in (RECENT, CHANGES):
+            latest = await self._recent(KEPT_RECORDS, prefix)
+            if latest.more:
+                await delete_all(self.table, self.row, prefix, latest.cells[-1].col)
         await self._uploads.delete_expired()
         return await self._uploads.next_expiry()
 
@@ -293,6 +295,7 @@ class UploadTree(WritableTree):
             uploaded=now,
             properties=file.properties or {},
             backup=file.backup,
+            author=self.actor,
         )
         replaced_bytes = 0 if replaced is None else replaced.size
         is_counted = replaced is not None or file.counted_bytes > 0
@@ -375,9 +378,9 @@ class UploadTree(WritableTree):
             return None
         return await find_aside(self, file.folder_id, file.name, self.actor, started)
 
-    async def _recent(self, limit: int) -> Page:
+    async def _recent(self, limit: int, prefix: bytes = RECENT) -> Page:
         return await self.table.scan(
-            self.row, RECENT, prefix_stop(RECENT), limit=limit, reverse=True
+            self.row, prefix, prefix_stop(prefix), limit=limit, reverse=True
         )
 
     async def _check_not_stored(self, upload_id: str) -> None:

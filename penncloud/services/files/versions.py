@@ -46,6 +46,7 @@ class FileVersion(msgspec.Struct, frozen=True, omit_defaults=True):
     size: int
     blob: BlobRef
     checksum: str = ""
+    author: str = ""  # see `Entry`
     # These are not stored. They are equal unless the cell has been restored from a backup.
     number: int = 0
     cell_version: int = 0
@@ -53,14 +54,24 @@ class FileVersion(msgspec.Struct, frozen=True, omit_defaults=True):
     def of(self, entry: Entry) -> Entry:
         """Return the file as it was with this content."""
         return msgspec.structs.replace(
-            entry, modified=self.modified, size=self.size, blob=self.blob, checksum=self.checksum
+            entry,
+            modified=self.modified,
+            size=self.size,
+            blob=self.blob,
+            checksum=self.checksum,
+            author=self.author,
         )
 
 
 def append_version(replaced: Entry, now: float) -> AppendCell:
     """Return the operation that keeps the content of a file that is being replaced."""
     version = FileVersion(
-        replaced.modified, now, replaced.size, replaced.blob, checksum=replaced.checksum
+        replaced.modified,
+        now,
+        replaced.size,
+        replaced.blob,
+        checksum=replaced.checksum,
+        author=replaced.author,
     )
     return AppendCell(versions_prefix(replaced.id), msgspec.json.encode(version))
 

@@ -118,7 +118,8 @@ class Grants:
     async def right(self, feature: str, owner: str, item: str, user: str) -> Right:
         """Return what a user may do with an item. This takes no read for the user's own.
 
-        Members have `member_right` to what a group owns. Grants do not apply while their owner is disabled.
+        Members have `member_right` to what a group owns. Grants do not apply while their owner is disabled,
+        or is a group that has the feature switched off.
         """
         if user == owner:
             return Right.OWN
@@ -127,7 +128,10 @@ class Grants:
         )
         if account is not None:
             return Right.NONE if account.disabled else granted
-        return max(granted, member_right(await find_group(self._table, owner), user))
+        group = await find_group(self._table, owner)
+        if self._is_switched_off(feature, group):
+            return Right.NONE
+        return max(granted, member_right(group, user))
 
     async def rights(
         self, feature: str, items: Mapping[str, Sequence[str]], user: str
@@ -138,6 +142,7 @@ class Grants:
         """
         groups = await self._groups.candidates(user) if items else []
         names = [user, *(_GROUP + group for group in groups)]
+        without_account: set[str] = set()
 
         async def read(owner: str) -> list[Grant]:
             row, prefix = self._cell(feature, owner, "")
@@ -146,17 +151,18 @@ class Grants:
                 self._table.get_many(row, [prefix + key.encode() for key in keys]),
                 find_account(self._table, owner),
             )
-            if account is not None and account.disabled:
+            if account is None:
+                without_account.add(owner)
+            elif account.disabled:
                 return []
             return [
                 _grant(owner, k, cell.value) for k, cell in zip(keys, cells, strict=True) if cell
             ]
 
-        grants = [grant for found in await gather(map(read, items)) for grant in found]
-        decisive = {each.grantee for each in grants if each.is_group} | (items.keys() & groups)
-        joined = {
-            g.name: g for g in await self._groups.find_all(sorted(decisive)) if user in g.members
-        }
+        grants = [grant for each in await gather(map(read, items)) for grant in each]
+        decisive = {each.grantee for each in grants if each.is_group} | without_account
+        found = {each.name: each for each in await self._groups.find_all(sorted(decisive))}
+        joined = {name: each for name, each in found.items() if user in each.members}
         rights: dict[tuple[str, str], Right] = {}
         for owner in items:
             right = Right.OWN if owner == user else member_right(joined.get(owner), user)
@@ -165,7 +171,8 @@ class Grants:
             if not grant.is_group or grant.grantee in joined:
                 key = grant.owner, grant.item
                 rights[key] = max(rights[key], grant.right)
-        return rights
+        off = {name for name, group in found.items() if self._is_switched_off(feature, group)}
+        return {key: Right.NONE if key[0] in off else right for key, right in rights.items()}
 
     async def granted(self, feature: str, owner: str, item: str, user: str) -> Right:
         """Return the best right in the grants to a user and to the user's groups. Access needs `right`."""
@@ -261,14 +268,19 @@ class Grants:
         grants, account = await both(
             self._scan(feature, owner, f"{item}/"), self._accounts.get(owner)
         )
-        names = [each.grantee for each in grants if each.is_group] + ([] if account else [owner])
+        names = [each.grantee for each in grants if each.is_group]
         members = await gather(group_members(self._table, name) for name in names)
-        state = grants, members, account is not None and account.disabled
+        group = None if account else await find_group(self._table, owner)
+        state = grants, members, group, account is not None and account.disabled
         return hashlib.sha256(msgspec.json.encode(state)).hexdigest()
 
     def watched_rows(self, feature: str, owner: str) -> tuple[bytes, ...]:
         """Return the rows that change when a grant of an owner or a membership ends."""
         return self._cell(feature, owner, "")[0], GROUPS
+
+    def _is_switched_off(self, feature: str, group: Group | None) -> bool:
+        switch = next(each.group_switch for each in self._features if each.name == feature)
+        return group is not None and bool(switch) and not getattr(group, switch)
 
     async def _find(self, feature: str, owner: str, item: str, name: str) -> Grant | None:
         key = f"{item}/{name}"

@@ -37,7 +37,12 @@ from penncloud.services.identity.accounts import (
     is_valid_name,
 )
 from penncloud.services.identity.groups import find_group
-from penncloud.services.identity.names import ADMINISTRATOR_DELETED, DELETIONS, RESERVED_PREFIX
+from penncloud.services.identity.names import (
+    ADMINISTRATOR_DELETED,
+    DELETIONS,
+    RESERVED_PREFIX,
+    is_reserved,
+)
 from penncloud.store.table import (
     Cell,
     Conflict,
@@ -119,7 +124,7 @@ class Deletions:
     # -- what administrators do ------------------------------------------------------------------------
 
     async def start(self, name: str, heir: str = "", *, actor: str) -> None:
-        """Lock an account and begin to delete it, after giving its data to the user `heir` if there is one.
+        """Lock an account and begin to delete it, after giving its data to the owner `heir` if there is one.
 
         Starting the same deletion again makes it try again now. Raises NoSuchAccount, DeletionRefused.
         """
@@ -133,8 +138,10 @@ class Deletions:
     async def delete_group(self, name: str, *, actor: str) -> None:
         """Delete a group without data, and wait for that. Raises NoSuchGroup, NotConfirmed."""
         await self._common.groups.get(name)
-        if size := (await self._common.quotas.usage(name)).total:
-            raise NotConfirmed(f"The group {name} has {size_text(size)} of data.")
+        if await self._has_data(name):
+            size = (await self._common.quotas.usage(name)).total
+            data = f"{size_text(size)} of data" if size else "empty files or folders"
+            raise NotConfirmed(f"The group {name} has {data}.")
         await self.start_group(name, actor=actor)
         await self.complete(name)
 
@@ -205,18 +212,27 @@ class Deletions:
         found = map(_decode, filter(None, await self._table.get_many(DELETIONS, columns)))
         return [await self._with_problem(each) for each in found if each.stage != "deleted"]
 
-    async def warning(self, name: str) -> str:
+    async def warning(self, name: str, heir: str = "") -> str:
         """Return what an administrator should know before deleting this owner, or ""."""
-        groups = [
-            await find_group(self._table, each) for each in await self._common.groups.of(name)
-        ]
-        emptied = [group.name for group in groups if group and group.members == (name,)]
-        if not emptied:
-            return ""
-        return (
-            f"{name} is the only member of {', '.join(emptied)}. Mail to a group without members is"
-            " refused, and an heir does not become a member."
-        )
+        groups = await self._common.groups.find_all(await self._common.groups.of(name))
+        texts = []
+        if emptied := [group.name for group in groups if group.members == (name,)]:
+            texts.append(
+                f"{name} is the only member of {', '.join(emptied)}. Mail to a group without members is"
+                " refused, and an heir does not become a member."
+            )
+        own = await find_group(self._table, name)
+        if own is not None and not heir and await self._has_data(name):
+            texts.append(
+                f"The members of {name} lose all that it stores, such as the files of its team folder,"
+                " unless it is given to a user or another group."
+            )
+        if group := await find_group(self._table, heir):
+            when = "" if group.has_mailbox else " once the group has a shared mailbox"
+            texts.append(
+                f"All members of {heir} can then read the files of {name}, and the mail{when}."
+            )
+        return " ".join(texts)
 
     def inheritance(self) -> Inheritance:
         """Return what an heir gets, and what is deleted in any case, of all features."""
@@ -264,7 +280,7 @@ class Deletions:
             return
         account = await self._check(name, heir, is_group=is_group)
         # A group without data is only an address, whose name is free at once, like that of an alias.
-        is_address = is_group and not heir and not await self._size(name)
+        is_address = is_group and not heir and not await self._has_data(name)
         if not is_address:
             await self._check_servers()
         environment = self._common.environment
@@ -327,17 +343,24 @@ class Deletions:
         check_not_foreign(heir, DeletionRefused)
         if heir == name:
             raise DeletionRefused(f"{name} cannot receive its own data.")
-        if await find_group(self._table, heir) is not None:
-            raise DeletionRefused(f"{heir} is a group, and only a user can receive the data.")
-        if heir in leaving and await self._accounts.exists(heir):
+        if heir in leaving and (
+            await self._accounts.exists(heir) or await find_group(self._table, heir)
+        ):
             raise DeletionRefused(f"{heir} is being deleted, and cannot receive the data.")
         await self._check_transfer(name, heir)
 
     async def _check_transfer(self, name: str, heir: str) -> None:
         account = await self._accounts.get(heir)
         if account is None:
-            raise DeletionRefused(f"There is no account {heir} that could receive the data.")
-        if account.disabled:
+            group = await find_group(self._table, heir)
+            if group is None:
+                raise DeletionRefused(f"There is no account {heir} that could receive the data.")
+            if not group.has_folder:
+                raise DeletionRefused(
+                    f"The group {heir} has no team folder that could receive the files. Give it one"
+                    f" on its page, or with “penncloud group set {heir} --folder”."
+                )
+        elif account.disabled:
             raise DeletionRefused(
                 f"{heir} is disabled, so the inherited shares and links would not work."
                 f" Enable {heir}, or choose another user."
@@ -355,8 +378,10 @@ class Deletions:
                 f" {size_text(free)} of free space. Raise the quota of {heir}."
             )
 
-    async def _size(self, name: str) -> int:
-        return (await self._common.quotas.usage(name)).total
+    async def _has_data(self, name: str) -> bool:
+        if (await self._common.quotas.usage(name)).total:
+            return True
+        return any([await feature.has_data(name) for feature in self._common.features])
 
     # -- the job ---------------------------------------------------------------------------------------
 
@@ -422,7 +447,9 @@ class Deletions:
 
     async def _is_gone(self, heir: str) -> bool:
         account = await self._accounts.get(heir)
-        return account is None or account.is_leaving
+        if account is not None:
+            return account.is_leaving
+        return await find_group(self._table, heir) is None or await is_reserved(self._table, heir)
 
     async def _is_name_in_use(self, deletion: Deletion) -> bool:
         """Return whether a server of version 0.3, which reserves no names, has given it to a new owner."""

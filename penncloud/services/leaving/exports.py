@@ -1,4 +1,4 @@
-"""The export of an account: a zip file with a folder for each feature that has data of it.
+"""The export of an account or group: a zip file with a folder for each feature that has data of it.
 
 A content that the store has lost does not keep the owner from the rest. The file `MISSING.txt` names it.
 """
@@ -18,6 +18,7 @@ from penncloud.services.base.declarations import Lost
 from penncloud.services.base.zip_format import Member, zip_pieces
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import NoSuchAccount, check_not_foreign
+from penncloud.services.identity.groups import find_group
 from penncloud.services.leaving.deletions import find_deletion
 
 MISSING: Final = "MISSING.txt"
@@ -96,7 +97,9 @@ class Exports:
             yield Member(MISSING, losses.read(), now)
 
     async def _check_exists(self, name: str) -> None:
-        if not await self._common.accounts.exists(name):
+        if not (
+            await self._common.accounts.exists(name) or await find_group(self._common.table, name)
+        ):
             raise NoSuchAccount(f"There is no account {name}.")
         deletion = await find_deletion(self._common.table, name)
         if deletion is not None and not deletion.can_cancel:

@@ -13,6 +13,7 @@ from penncloud.web.admin._addresses import AddressPages
 from penncloud.web.admin._cluster import ClusterPages
 from penncloud.web.admin._deletions import DeletionPages
 from penncloud.web.admin._jobs import JobPages
+from penncloud.web.admin._links import LinkPages
 from penncloud.web.admin._mail_queue import MailQueuePages
 from penncloud.web.admin._users import UserPages
 from penncloud.web.core.application import Application
@@ -51,6 +52,10 @@ def mount(app: Application, context: WebContext) -> None:
     get("/admin/users/<name>")(users.user)
     post("/admin/users/<name>/reset")(users.create_reset_link)
     post("/admin/users/<name>/<action>")(users.change)
+
+    links = LinkPages(context)
+    get("/admin/links")(links.show)
+    post("/admin/links/revoke")(links.revoke)
 
     deletions = DeletionPages(context)
     get("/admin/deletions")(deletions.show)

@@ -71,7 +71,7 @@ class DeletionPages(AdminPages):
             if self._user_name(form.text("confirm", "")) != name:
                 raise DeletionRefused(f"Type the name {name} to confirm.")
             if typed_heir.strip() and not heir:
-                raise DeletionRefused(f"“{typed_heir}” is not the name of a user.")
+                raise DeletionRefused(f"“{typed_heir}” is not the name of a user or group.")
             await self._start(request, name, heir)
         except (DeletionRefused, NoSuchAccount, NoSuchGroup) as error:
             return await self.confirm(request, name, sentence(error), typed_heir)

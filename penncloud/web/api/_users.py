@@ -155,9 +155,10 @@ async def export_user(call: Call, name: Name) -> Download:
 async def delete_user(
     call: Call, name: Name, transfer_to: Name | UnsetType = UNSET
 ) -> DeletionStatus:
-    """Lock a user and begin to delete all data, after giving files and mail to the user `transfer_to`.
+    """Lock a user and begin to delete all data, after giving files and mail to `transfer_to`.
 
-    The deletion continues in the background, until its stage is `deleted`.
+    That is a user, or a group with a team folder. The deletion continues in the background, until its
+    stage is `deleted`.
     """
     if call.name(name) == call.user:
         raise OwnAccount

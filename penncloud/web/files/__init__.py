@@ -7,6 +7,8 @@
 - `_uploads.py`: uploads in one request
 - `_tus.py`: resumable uploads
 - `_shares.py`, `_api.py`: sharing with others, also in the JSON API, and the public pages of links
+- `_shared_by_me.py`: the list of a user's shares and links
+- `_activity.py`, `_teams_api.py`: the activity in a folder; that and team folders in the JSON API
 - `_zip.py`: downloads of folders and selections
 - `_trash.py`, `_search.py`: the pages "Trash", "Recent" and search results
 - `_details.py`: details of a file or folder, the versions of a file, and the page "Storage"
@@ -24,6 +26,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.topics import RowHint
 from penncloud.web.files._actions import Actions
+from penncloud.web.files._activity import ActivityPage
 from penncloud.web.files._api import api
 from penncloud.web.files._details import Details
 from penncloud.web.files._downloads import send_content
@@ -31,7 +34,9 @@ from penncloud.web.files._entries import describe, has_thumbnail, icon, url_of, 
 from penncloud.web.files._live import ShareTopic
 from penncloud.web.files._previews import MAX_TEXT_BYTES, picture_response, viewer_page
 from penncloud.web.files._search import SearchPages
+from penncloud.web.files._shared_by_me import SharedByMe
 from penncloud.web.files._shares import LinkPages, ShareDialog, parse_day
+from penncloud.web.files._teams_api import api as teams_api
 from penncloud.web.files._trash import TrashActions
 from penncloud.web.files._tus import Tus
 from penncloud.web.files._uploads import Uploads, aborted_on_error
@@ -73,6 +78,9 @@ def mount(app: Application, context: WebContext) -> None:
     route("/file/details", details.page)
     route("/file/version", details.version)
     route("/file/storage", details.storage)
+    route("/file/activity", ActivityPage(context).show)
+    shared = SharedByMe(context)
+    route("/file/shared", shared.show)
     trash = TrashActions(context)
     route("/file/trash", trash.page)
     zips = ZipDownloads(context)
@@ -90,11 +98,13 @@ def mount(app: Application, context: WebContext) -> None:
         ("trash/restore", trash.restore),
         ("trash/delete", trash.delete),
         ("trash/empty", trash.empty),
+        ("shared", shared.remove),
         ("zip", zips.selection),
     ):
         route(f"/file/{name}", action, methods=["POST"])
 
     api.mount(app, context)
+    teams_api.mount(app, context)
     sharing_route = partial(app.route, errors={FilesError: 404})
     dialog = ShareDialog(context)
     sharing_route("/file/share")(dialog.show)

@@ -94,10 +94,10 @@ class Actions(FilePages):
             list_sorted(
                 home, folder.id, order, descending=is_descending, cursor=cursor or None, limit=limit
             ),
-            self._cloud.files.shares(request.login.name).shared_ids(),
+            home.shared_ids(folder.id),
         )
         entries = [
-            describe(entry, folder.names, is_shared=entry.id in shared_ids)
+            describe(entry, folder.names, is_shared=entry.id.rpartition(":")[2] in shared_ids)
             async for entry in paced(self._context.environment, listing.entries)
         ]
         return entries, listing.cursor or ""

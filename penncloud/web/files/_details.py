@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from urllib.parse import urlencode
 
+from penncloud.services.base.concurrency import gather
 from penncloud.services.files.entries import Entry, Folder, NoSuchEntry
 from penncloud.services.files.home import Home
 from penncloud.web.core.application import see_other
 from penncloud.web.core.request import WebRequest
+from penncloud.web.files._activity import activity_values
 from penncloud.web.files._arguments import read_arguments
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import FilePages, describe, kind_text, url_of
@@ -22,6 +24,12 @@ class Details(FilePages):
         folder, entry = await _find(request, home)
         versions = await home.versions(entry)
         owner = (await home.lookup(folder.names[:1])).owner or entry.owner
+        team = await home.team_of(folder.id)
+        if entry.is_folder:
+            values = await activity_values(self._cloud, request.login.name, entry.id)
+        else:
+            authors = entry.author, *(each.author for each in versions)
+            values = {"people": await self._cloud.people.get_many(authors), "author": entry.author}
         return self._context.page(
             request,
             "files/details.html",
@@ -33,9 +41,12 @@ class Details(FilePages):
             # The current content was stored when the latest version was replaced.
             versions=versions[::-1],
             is_owner=not owner,
+            can_purge=team.can_purge if team else not owner,
+            is_team=team is not None,
             can_edit=not entry.is_read_only,
             deleted=bool(request.query.text("deleted", "")),
             restored=bool(request.query.text("restored", "")) and versions,
+            **values,
         )
 
     async def version(self, request: WebRequest) -> bytes | None:
@@ -71,9 +82,15 @@ class Details(FilePages):
     async def storage(self, request: WebRequest) -> bytes:
         """Return the page that shows what takes the user's space."""
         use = await self._cloud.files.tree(request.login.name).space.use()
-        deleted = bool(request.query.text("deleted", ""))
+        teams = await self._home(request).teams.all()
+        usages = await gather(each.place.tree.space.usage() for each in teams)
         return self._context.page(
-            request, "files/storage.html", path="/files", use=use, deleted=deleted
+            request,
+            "files/storage.html",
+            path="/files",
+            use=use,
+            teams=list(zip(teams, usages, strict=True)),
+            deleted=bool(request.query.text("deleted", "")),
         )
 
     async def delete_all(self, request: WebRequest) -> bytes:

@@ -126,6 +126,7 @@ def describe(
         # Text, because numbers in JavaScript have 53 bits.
         "version": str(entry.version),
         "owner": entry.owner,
+        "is_team_folder": entry.is_team_folder,
         "is_shared": is_shared,
         "icon": icon(entry.name, entry.is_folder),
         "url": url,

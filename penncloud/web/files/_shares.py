@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import date
 from typing import Any, Final
 from urllib.parse import quote, urlencode
@@ -14,7 +15,8 @@ from penncloud.platform.long_work import paced
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.files.entries import Entry, FilesError, Folder
-from penncloud.services.files.shares import Link, OpenLink
+from penncloud.services.files.links import Link, NoSuchLink, OpenLink, is_orphaned
+from penncloud.services.files.sharing import NotYours
 from penncloud.services.files.sorting import list_sorted
 from penncloud.services.files.uploads import VISITOR
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
@@ -31,7 +33,6 @@ from penncloud.web.files._zip import send_zip
 
 _DAY_S: Final = 86_400
 _PAGE_ENTRIES: Final = 500
-_SUGGESTED_USERS: Final = 200
 # Wrong passwords for one link from one address.
 _PASSWORD_LIMIT: Final = Limit("link-password", events=10, window_s=600)
 
@@ -57,8 +58,7 @@ class ShareDialog(FilePages):
         return await self._respond(request, form)
 
     async def _change(self, request: WebRequest, form: Form) -> None:
-        owner, sharing = request.login.name, self._cloud.sharing
-        shares = self._cloud.files.shares(owner)
+        user, sharing = request.login.name, self._cloud.sharing
         password, can_upload = form.text("password", ""), form.text("access", "") == "upload"
         match form.text("do"):
             case "share":
@@ -66,13 +66,13 @@ class ShareDialog(FilePages):
                 users = user_names(form.text("user", ""), self._context.cluster.domains)
                 if not users:
                     raise WebError(400, "Enter a username.")
-                await sharing.share(owner, entry, users, can_edit=form.text("role", "") == "edit")
+                await sharing.share(user, entry, users, can_edit=form.text("role", "") == "edit")
             case "unshare":
-                user = self._user_name(form.text("user", ""))
-                await shares.unshare((await self._entry(request, form)).id, user)
+                origin, entry = await sharing.origin(user, await self._entry(request, form))
+                await origin.shares.unshare(entry.id, self._user_name(form.text("user", "")))
             case "create-link":
                 await sharing.create_link(
-                    owner,
+                    user,
                     await self._entry(request, form),
                     last_day=parse_day(form.text("expires", "")),
                     password=password,
@@ -80,14 +80,15 @@ class ShareDialog(FilePages):
                 )
             case "change-link":
                 await sharing.change_link(
-                    owner,
+                    user,
                     form.text("token"),
                     last_day=parse_day(form.text("expires", "")),
                     password=password if password or form.text("remove_password", "") else UNSET,
                     can_upload=can_upload,
                 )
             case "delete-link":
-                await shares.delete_link(form.text("token"))
+                with suppress(NoSuchLink):
+                    await sharing.delete_link(user, form.text("token"))
             case _:
                 raise WebError(400, "Unknown action.")
 
@@ -98,32 +99,46 @@ class ShareDialog(FilePages):
         home = self._home(request)
         entry = await self._entry(request, form)
         folder = await home.folder(entry.folder)
-        owner = entry.owner
-        if folder.names:
-            # Another user may share a parent folder, and then owns everything in it.
-            owner = (await home.lookup(folder.names[:1])).owner
-        shares = self._cloud.files.shares(request.login.name)
-        grants = [grant for grant in await shares.grants() if grant.entry_id == entry.id]
-        links = [link for link in await shares.links() if link.entry_id == entry.id]
-        shared_with = {grant.user for grant in grants}
-        users = await self._cloud.accounts.find_names("", _SUGGESTED_USERS)
+        try:
+            values = await self._access(request.login.name, entry)
+        except NotYours:
+            top = await home.lookup((*folder.names, entry.name)[:1])
+            values = {"owner": top.owner, "is_team": await home.team_of(top.id) is not None}
         return self._context.page(
             request,
             "files/share.html" if request.wants_page else "files/share-content.html",
             entry=entry,
-            owner=owner,  # "" if it belongs to this user
             folder_url=url_of(folder.names),
-            grants=sorted(grants, key=lambda grant: natural_key(grant.user)),
-            links=links,
             link_url=f"{self._context.config.lb_url.rstrip('/')}/s/",
-            users=[name for name in users if name not in {request.login.name, *shared_with}],
             now=self._context.environment.now(),
             problem=problem,
             problem_status=409 if request.wants_page else 200,
             # After an error, the form keeps what was entered.
             user=form.text("user", "") if problem else "",
             can_edit=bool(problem) and form.text("role", "") == "edit",
+            **values,
         )
+
+    async def _access(self, user: str, entry: Entry) -> dict[str, Any]:
+        """Return who has access to an entry that the user may share. Raises NotYours."""
+        origin, stored = await self._cloud.sharing.origin(user, entry)
+        grants = [each for each in await origin.shares.grants() if each.entry_id == stored.id]
+        links = [each for each in await origin.shares.links() if each.entry_id == stored.id]
+        group, now = origin.team.group if origin.team else None, self._context.environment.now()
+        states = [
+            each.state(
+                now, exists=True, is_suspended=await is_orphaned(self._cloud.table, group, each)
+            )
+            for each in links
+        ]
+        names = origin.owner, *(each.user for each in grants), *(each.creator for each in links)
+        return {
+            "group": group,
+            "grants": sorted(grants, key=lambda grant: natural_key(grant.user)),
+            "links": list(zip(links, states, strict=True)),
+            "people": await self._cloud.people.get_many(names),
+            "owner": "",
+        }
 
 
 class LinkPages(FilePages):

@@ -6,6 +6,7 @@ from typing import Final
 from urllib.parse import urlencode
 
 from penncloud.services.files.entries import Entry, FilesError
+from penncloud.services.files.teams import Team
 from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -16,27 +17,34 @@ _PAGE_ENTRIES: Final = 100
 
 
 class TrashActions(FilePages):
-    """Routes `/file/trash` and `/file/trash/...`."""
+    """Routes `/file/trash` and `/file/trash/...`. With `?team=GROUP`, they are about a team folder."""
 
     async def page(self, request: WebRequest) -> bytes:
         home = self._home(request)
         cursor = request.query.text("from", "")
-        listing = await home.trashed(cursor or None, _PAGE_ENTRIES)
+        team = await self._team(request)
+        listing = await (team or home).trashed(cursor or None, _PAGE_ENTRIES)
+        teams = await home.teams.all()
         return self._context.page(
             request,
             "files/trash.html",
             path="/files",
             entries=[
                 {
-                    "id": each.id,
+                    "id": team.place.seen_id(each.id) if team else each.id,
                     "name": each.entry.name,
                     "icon": icon(each.entry.name, each.entry.is_folder),
                     "path": each.path,
                     "deleted": each.deleted,
                     "size": each.entry.size,
+                    # Of the user's own deletions, only those in a team folder need a name.
+                    "actor": each.actor if team or each.actor != request.login.name else "",
                 }
                 for each in listing.entries
             ],
+            people=await self._cloud.people.get_many(each.actor for each in listing.entries),
+            teams=teams,
+            team=team,
             cursor=listing.cursor or "",
             is_first_page=not cursor,
             restored=request.query.integer("restored", 0, 0, 2**31),
@@ -68,16 +76,32 @@ class TrashActions(FilePages):
         if request.form().text("undo", ""):
             folder = await home.folder(restored[0].folder)
             return see_other(request, url_of(folder.names))
-        return see_other(request, f"/file/trash?{urlencode({'restored': len(restored)})}")
+        return see_other(request, _url(request, restored=len(restored)))
 
     async def delete(self, request: WebRequest) -> bytes:
         """Delete some entries forever."""
         arguments = read_arguments(request)
         if not arguments.ids:
             raise WebError(400, "Select files or folders first.")
-        await self._home(request).trash.delete_forever(arguments.ids)
-        return see_other(request, f"/file/trash?{urlencode({'deleted': len(arguments.ids)})}")
+        if team := await self._team(request):
+            prefix = team.place.seen_id("")
+            await team.delete_forever([each.removeprefix(prefix) for each in arguments.ids])
+        else:
+            await self._home(request).trash.delete_forever(arguments.ids)
+        return see_other(request, _url(request, deleted=len(arguments.ids)))
 
     async def empty(self, request: WebRequest) -> bytes:
-        await self._home(request).trash.empty()
-        return see_other(request, "/file/trash")
+        team = await self._team(request)
+        await (team.empty_trash() if team else self._home(request).trash.empty())
+        return see_other(request, _url(request))
+
+    async def _team(self, request: WebRequest) -> Team | None:
+        group = request.query.text("team", "")
+        return await self._home(request).teams.get(group) if group else None
+
+
+def _url(request: WebRequest, **counts: int) -> str:
+    """Return the address of the trash that a request is about."""
+    team = request.query.text("team", "")
+    query = urlencode({"team": team, **counts} if team else counts)
+    return "/file/trash" + (query and f"?{query}")

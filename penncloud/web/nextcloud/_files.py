@@ -6,9 +6,10 @@ their ids.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import suppress
-from typing import Final
+from functools import partial
+from typing import Any, Final
 
 from attrs import evolve
 
@@ -17,7 +18,8 @@ from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.locks import Path
 from penncloud.services.files.entries import ROOT, Entry, NameTaken, NoSuchEntry
 from penncloud.services.files.favourites import is_shared
-from penncloud.services.files.shares import GRANTS, LINKS
+from penncloud.services.files.links import LINKS
+from penncloud.services.files.shares import GRANTS
 from penncloud.web.dav.core.resources import Property, Target
 from penncloud.web.dav.core.xml import escape
 from penncloud.web.dav.files.properties import (
@@ -40,6 +42,7 @@ _FINGERPRINT: Final = f"{OC}data-fingerprint"
 UNLIMITED: Final = "-3"
 # Values of share types.
 WITH_USER: Final = 0
+WITH_GROUP: Final = 1
 BY_LINK: Final = 3
 
 
@@ -50,12 +53,22 @@ def permissions(entry: Entry) -> str:
     S: it is shared with the user. M is never among them: it means external storage, which the desktop app
     does not sync unasked.
     """
-    letters = "SG" if is_shared(entry) else "RG"
-    if entry.id != ROOT and (entry.owner or not entry.is_read_only):
+    letters = ("S" if is_shared(entry) else "") + ("RG" if _can_share(entry) else "G")
+    if entry.is_team_folder:
+        letters += "NV"
+    elif entry.id != ROOT and (entry.owner or not entry.is_read_only):
         letters += "DNV"
     if not entry.is_read_only:
         letters += "CK" if entry.is_folder else "W"
     return letters
+
+
+def _can_share(entry: Entry) -> bool:
+    return not is_shared(entry) or (entry.is_in_team_folder and not entry.is_read_only)
+
+
+def _mount_type(file: File, _: SyncedFiles) -> str:
+    return "group" if file.entry.is_in_team_folder else "shared" if file.share else ""
 
 
 def _property(value: Callable[[File, SyncedFiles], str | None]) -> Property:
@@ -63,7 +76,8 @@ def _property(value: Callable[[File, SyncedFiles], str | None]) -> Property:
 
 
 def _share_types(file: File, tree: SyncedFiles) -> str:
-    types = [kind for kind, ids in tree.shared_ids.items() if file.entry.id in ids]
+    own_id = file.entry.id.rpartition(":")[2]
+    types = [kind for kind, ids in tree.shared_ids.items() if own_id in ids]
     return "".join(f"<oc:share-type>{each}</oc:share-type>" for each in types) if types else ""
 
 
@@ -74,7 +88,7 @@ def _owner(file: File, tree: SyncedFiles) -> str:
 def _share_permissions(file: File, _: SyncedFiles) -> str:
     """Return the sum of the rights to read (1), change (2), add (4), delete (8) and share (16)."""
     edit = 0 if file.entry.is_read_only else 2 + 4 + 8 if file.is_collection else 2
-    return str(1 + edit + (0 if file.share else 16))
+    return str(1 + edit + (16 if _can_share(file.entry) else 0))
 
 
 def _available(file: File, _: SyncedFiles) -> str | None:
@@ -103,7 +117,7 @@ CLIENT_PROPERTIES: Final[Mapping[str, Property]] = {
         lambda file, _: None if file.entry.uploaded is None else str(int(file.entry.uploaded))
     ),
     f"{NC}is-encrypted": _property(lambda *_: "0"),
-    f"{NC}mount-type": _property(lambda file, _: "shared" if file.share else ""),
+    f"{NC}mount-type": _property(_mount_type),
     f"{NC}is-mount-root": _property(lambda file, _: "true" if file.entry.owner else "false"),
     f"{NC}has-preview": _property(
         lambda file, _: "true" if not file.is_collection and has_thumbnail(file.entry) else "false"
@@ -131,17 +145,25 @@ class SyncedFiles(DavFiles):
     async def prepare(self, resources: Sequence[File], names: frozenset[str]) -> Sequence[File]:
         if not self._is_prepared:
             self._is_prepared = True
-            reads = {_SHARE_TYPES: self._read_shared_ids, _FINGERPRINT: self._read_restore_id}
+            reads: dict[str, Callable[[], Coroutine[Any, Any, None]]] = {
+                _SHARE_TYPES: partial(self._read_shared_ids, resources),
+                _FINGERPRINT: self._read_restore_id,
+            }
             wanted = [read() for name, read in reads.items() if name in names]
             if wanted:
                 return (await both(super().prepare(resources, names), gather(wanted)))[0]
         return await super().prepare(resources, names)
 
-    async def _read_shared_ids(self) -> None:
-        shares = self.files.shares(self.user)
+    async def _read_shared_ids(self, resources: Sequence[File]) -> None:
+        """Read those of the user, or of the team folder in which the first resource is."""
+        team = None
+        if resources and (first := resources[0].entry).is_in_team_folder:
+            team = await self.home.team_of(first.id if first.is_folder else first.folder)
+        shares = self.files.shares(team.group.name if team else self.user)
         grants, links = await both(shares.grants(), shares.links())
         self.shared_ids = {
-            WITH_USER: {grant.entry_id for grant in grants},
+            WITH_USER: {grant.entry_id for grant in grants if not grant.is_group},
+            WITH_GROUP: {grant.entry_id for grant in grants if grant.is_group},
             BY_LINK: {link.entry_id for link in links},
         }
 

@@ -121,7 +121,8 @@ class ServerInfo(Pages):
             "api_enabled": True,
             "default_permissions": 15,
             "resharing": False,
-            "group_sharing": False,
+            "group_sharing": True,
+            "group": {"enabled": True, "expire_date": {"enabled": False}},
             "public": {
                 "enabled": True,
                 "password": {"enforced": False, "askForOptionalPassword": False},

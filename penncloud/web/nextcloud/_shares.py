@@ -1,8 +1,9 @@
-"""Sharing with users and by links, as the clients request it."""
+"""Sharing with users, with groups and by links, as the clients request it."""
 
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from datetime import date
 from typing import Any, Final
 from urllib.parse import quote
@@ -11,9 +12,12 @@ from msgspec import UNSET
 
 from penncloud.services.base.media_types import media_type
 from penncloud.services.files.entries import ROOT, Entry, FilesError, Folder, NoSuchEntry
+from penncloud.services.files.links import Link
 from penncloud.services.files.lookups import Locator
-from penncloud.services.files.shares import Link, Share, Shares
-from penncloud.services.files.sharing import last_day_of
+from penncloud.services.files.shares import CannotShare, Share
+from penncloud.services.files.sharing import Given, NotYours, last_day_of
+from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.profiles import Person, Persons
 from penncloud.web.core.application import Application, ErrorStatuses
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
@@ -21,14 +25,14 @@ from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files import parse_day
 from penncloud.web.nextcloud._addresses import base_url
-from penncloud.web.nextcloud._files import BY_LINK, WITH_USER
+from penncloud.web.nextcloud._files import BY_LINK, WITH_GROUP, WITH_USER
 from penncloud.web.nextcloud._ids import file_number
 from penncloud.web.nextcloud._ocs import fields, ocs_route
 
 _URL: Final = "/apps/files_sharing/api/v1"
 # Bits of `permissions`.
 _READ, _CHANGE, _ADD, _DELETE = 1, 2, 4, 8
-_SUGGESTED_USERS: Final = 50
+_SUGGESTED: Final = 50
 _ERRORS: Final[ErrorStatuses] = {NoSuchEntry: 404, FilesError: 403}
 
 
@@ -36,7 +40,7 @@ class ShareRoutes(Pages):
     def mount(self, app: Application) -> None:
         ocs_route(app, f"{_URL}/shares")(self.show_all)
         ocs_route(app, f"{_URL}/shares", methods=["POST"], errors=_ERRORS)(self.create)
-        # Shares take effect at once, and only owners can share.
+        # Shares take effect at once, and recipients cannot share further.
         for name in ("shares/pending", "shares/inherited", "deletedshares", "remote_shares"):
             ocs_route(app, f"{_URL}/{name}")(lambda _: [])
         ocs_route(app, f"{_URL}/shares/<number>")(self.show)
@@ -50,105 +54,96 @@ class ShareRoutes(Pages):
         query, user = request.query, request.login.name
         if query.text("shared_with_me", "") == "true":
             return await self._shared_with(request)
-        shares, locator = await self._all(user), Locator(self._cloud.files.tree(user))
-        if path := query.text("path", ""):
-            entry = await self._lookup(user, path)
-            if query.text("subfiles", "") == "true":
-                locations = await locator.locations({each.entry_id for each in shares})
-                ids = {key for key, each in locations.items() if each.folder_id == entry.id}
-            else:
-                ids = {entry.id}
-            shares = [each for each in shares if each.entry_id in ids]
-        # Shares of what is in the trash are left out.
-        entries = await locator.entries({each.entry_id for each in shares})
-        by_id = {entry.id: (folder, entry) for folder, entry in entries}
-        return [_describe(request, s, *by_id[s.entry_id]) for s in shares if s.entry_id in by_id]
+        sharing, path = self._cloud.sharing, query.text("path", "")
+        if not path:
+            return await self._describe_all(request, await self._all(user))
+        try:
+            origin, entry = await sharing.origin(user, await self._lookup(user, path))
+        except NotYours:
+            return []
+        given, ids = await sharing.given([origin]), {entry.id}
+        if query.text("subfiles", "") == "true":
+            locator = Locator(self._cloud.files.tree(origin.owner))
+            locations = await locator.locations({each.access.entry_id for each in given})
+            ids = {key for key, each in locations.items() if each.folder_id == entry.id}
+        return await self._describe_all(request, [x for x in given if x.access.entry_id in ids])
 
     async def show(self, request: WebRequest, number: str) -> list[dict[str, Any]]:
         return [await self._described(request, await self._find(request, number))]
 
     async def create(self, request: WebRequest) -> dict[str, Any]:
-        form, user = fields(request), request.login.name
+        form, user, sharing = fields(request), request.login.name, self._cloud.sharing
         entry = await self._lookup(user, form.text("path"))
-        shares = self._cloud.files.shares(user)
         kind = form.integer("shareType", -1, -1, 100)
         permissions = form.integer("permissions", 0, 0, 31)
-        share: Share | Link
+        given: Given[Share | Link]
         if kind == BY_LINK:
-            share = await self._cloud.sharing.create_link(
+            given = await sharing.create_link(
                 user,
                 entry,
                 last_day=_last_day(form),
                 password=form.text("password", ""),
                 can_upload=_is_upload_only(permissions),
             )
-        elif kind == WITH_USER:
+        elif kind in (WITH_USER, WITH_GROUP):
             recipient = self._user_name(form.text("shareWith"))
+            # A client that means one person must not reach a whole group.
+            if (kind == WITH_GROUP) != bool(await find_group(self._cloud.table, recipient)):
+                what = "group" if kind == WITH_GROUP else "user"
+                raise CannotShare(f"there is no {what} “{recipient}”")
             can_edit = _can_edit(permissions or _CHANGE)
-            await self._cloud.sharing.share(user, entry, [recipient], can_edit=can_edit)
-            share = await self._grant(shares, entry.id, recipient)
+            given = await sharing.share_with_one(user, entry, recipient, can_edit=can_edit)
         else:
-            raise WebError(400, "Files can only be shared with users and by links.")
-        return await self._described(request, share)
+            raise WebError(400, "Files can only be shared with users, with groups and by links.")
+        return await self._described(request, given)
 
     async def change(self, request: WebRequest, number: str) -> dict[str, Any]:
         """Change what the client sends: permissions, password, expiry. An empty value removes it."""
-        form = fields(request)
-        shares = self._cloud.files.shares(request.login.name)
-        share = await self._find(request, number)
-        permissions = form.integer("permissions", 0, 0, 31)
-        if isinstance(share, Share):
-            if permissions:
-                _, entry = await self._cloud.files.tree(request.login.name).find_id(share.entry_id)
-                await shares.share(entry, share.user, can_edit=_can_edit(permissions))
-            share = await self._grant(shares, share.entry_id, share.user)
-        else:
-            share = await self._cloud.sharing.change_link(
-                request.login.name,
-                share.token,
+        form, user, sharing = fields(request), request.login.name, self._cloud.sharing
+        given = await self._find(request, number)
+        access, permissions = given.access, form.integer("permissions", 0, 0, 31)
+        if isinstance(access, Link):
+            given = await sharing.change_link(
+                user,
+                access.token,
                 can_upload=_is_upload_only(permissions) if permissions else UNSET,
                 password=form.text("password") if "password" in form.fields else UNSET,
                 last_day=_last_day(form) if "expireDate" in form.fields else UNSET,
             )
-        return await self._described(request, share)
+        elif permissions:
+            found = await self._cloud.files.tree(given.origin.owner).find_id(access.entry_id)
+            _, entry = given.origin.seen(*found)
+            can_edit = _can_edit(permissions)
+            given = await sharing.share_with_one(user, entry, access.user, can_edit=can_edit)
+        return await self._described(request, given)
 
     async def delete(self, request: WebRequest, number: str) -> list[str]:
-        share = await self._find(request, number)
-        shares = self._cloud.files.shares(request.login.name)
-        if isinstance(share, Share):
-            await shares.unshare(share.entry_id, share.user)
+        given = await self._find(request, number)
+        if isinstance(given.access, Share):
+            await given.origin.shares.unshare(given.access.entry_id, given.access.user)
         else:
-            await shares.delete_link(share.token)
+            await given.origin.shares.delete_link(given.access.token)
         return []
 
     async def find_users(self, request: WebRequest) -> dict[str, Any]:
-        """Return users whose names begin with the text that the user has typed."""
+        """Return the users and groups that the user may mean with what is typed so far."""
         text = self._user_name(request.query.text("search", ""))
-        names = await self._cloud.accounts.find_names(text, _SUGGESTED_USERS)
-        users = [
-            {"label": name, "value": {"shareType": WITH_USER, "shareWith": name}}
-            for name in names
-            if name != request.login.name
-        ]
-        exact = [user for user in users if user["label"] == text]
-        others = [user for user in users if user["label"] != text]
-        nobody: dict[str, Any] = {"groups": [], "remotes": [], "emails": [], "circles": []}
-        return {"exact": {"users": exact, **nobody}, "users": others, **nobody}
+        if text:
+            people = await self._cloud.people.search(text, _SUGGESTED)
+        else:
+            names = await self._cloud.accounts.find_names("", _SUGGESTED)
+            people = list((await self._cloud.people.get_many(names)).values())
+        people = [x for x in people if x.name != request.login.name and not x.is_disabled]
+        exact = _sharees([each for each in people if each.name == text])
+        return {"exact": exact, **_sharees([each for each in people if each.name != text])}
 
-    async def _all(self, user: str) -> list[Share | Link]:
-        shares = self._cloud.files.shares(user)
-        return [*await shares.grants(), *await shares.links()]
+    async def _all(self, user: str) -> list[Given[Share | Link]]:
+        return await self._cloud.sharing.given(await self._cloud.sharing.origins(user))
 
-    async def _find(self, request: WebRequest, number: str) -> Share | Link:
-        for share in await self._all(request.login.name):
-            if str(_share_number(share)) == number:
-                return share
-        raise WebError(404, "This share does not exist.")
-
-    async def _grant(self, shares: Shares, entry_id: str, user: str) -> Share:
-        for grant in await shares.grants():
-            if (grant.entry_id, grant.user) == (entry_id, user):
-                return grant
+    async def _find(self, request: WebRequest, number: str) -> Given[Share | Link]:
+        for given in await self._all(request.login.name):
+            if str(_share_number(given.access)) == number:
+                return given
         raise WebError(404, "This share does not exist.")
 
     async def _lookup(self, user: str, path: str) -> Entry:
@@ -159,24 +154,36 @@ class ShareRoutes(Pages):
         except FilesError as error:
             raise WebError(404, sentence(error)) from error
 
-    async def _described(self, request: WebRequest, share: Share | Link) -> dict[str, Any]:
-        try:
-            found = await self._cloud.files.tree(request.login.name).find_id(share.entry_id)
-        except NoSuchEntry as error:
-            raise WebError(404, "The file or folder has been deleted.") from error
-        return _describe(request, share, *found)
+    async def _described(self, request: WebRequest, given: Given[Share | Link]) -> dict[str, Any]:
+        for described in await self._describe_all(request, [given]):
+            return described
+        raise WebError(404, "The file or folder has been deleted.")
+
+    async def _describe_all(
+        self, request: WebRequest, given: Sequence[Given[Share | Link]]
+    ) -> list[dict[str, Any]]:
+        """Return shares for clients, without those of what is in the trash."""
+        names = [each.access.user for each in given if isinstance(each.access, Share)]
+        people = await self._cloud.people.get_many([request.login.name, *names] if given else [])
+        return [
+            _describe(request, each.access, *each.found, people)
+            for each in await self._cloud.sharing.locate(given)
+            if each.found is not None
+        ]
 
     async def _shared_with(self, request: WebRequest) -> list[dict[str, Any]]:
         """Return what other users share with the user."""
         user = request.login.name
         entries = [entry for _, entry in await self._cloud.files.home(user).places.mounted()]
+        entries = [each for each in entries if not each.is_team_folder]
+        people = await self._cloud.people.get_many([user, *(each.owner for each in entries)])
         return [
-            _describe_entry(entry, Folder(ROOT, ()), entry.owner)
+            _describe_entry(entry, Folder(ROOT, ()), people[entry.owner])
             | {
                 "id": str(file_number(entry, user)),
                 "share_type": WITH_USER,
                 "share_with": user,
-                "share_with_displayname": user,
+                "share_with_displayname": people[user].label,
                 "permissions": _permissions(entry, can_edit=not entry.is_read_only),
             }
             for entry in sorted(
@@ -186,16 +193,17 @@ class ShareRoutes(Pages):
 
 
 def _describe(
-    request: WebRequest, share: Share | Link, folder: Folder, entry: Entry
+    request: WebRequest, share: Share | Link, folder: Folder, entry: Entry, people: Persons
 ) -> dict[str, Any]:
     """Return a share of an entry for clients."""
-    described = _describe_entry(entry, folder, request.login.name)
+    # Also in a team folder, because clients let only the owner of a share change it.
+    described = _describe_entry(entry, folder, people[request.login.name])
     described |= {"id": str(_share_number(share)), "stime": int(share.created)}
     if isinstance(share, Share):
         return described | {
-            "share_type": WITH_USER,
+            "share_type": WITH_GROUP if share.is_group else WITH_USER,
             "share_with": share.user,
-            "share_with_displayname": share.user,
+            "share_with_displayname": people[share.user].label,
             "permissions": _permissions(entry, can_edit=share.can_edit),
         }
     last_day = last_day_of(share)
@@ -211,16 +219,17 @@ def _describe(
     }
 
 
-def _describe_entry(entry: Entry, folder: Folder, owner: str) -> dict[str, Any]:
-    """Return what all kinds of shares have."""
+def _describe_entry(entry: Entry, folder: Folder, person: Person) -> dict[str, Any]:
+    """Return what all kinds of shares have. `person` is the owner."""
+    owner = person.name
     path = "/" + "/".join((*folder.names, entry.name))
     number = file_number(entry, owner)
     parent = Entry(folder.id, "", "folder", 0.0)
     return {
         "uid_owner": owner,
-        "displayname_owner": owner,
+        "displayname_owner": person.label,
         "uid_file_owner": owner,
-        "displayname_file_owner": owner,
+        "displayname_file_owner": person.label,
         "stime": int(entry.modified),
         "parent": None,
         "expiration": None,
@@ -243,6 +252,17 @@ def _describe_entry(entry: Entry, folder: Folder, owner: str) -> dict[str, Any]:
         "can_edit": True,
         "can_delete": True,
     }
+
+
+def _sharees(people: Sequence[Person]) -> dict[str, Any]:
+    found: dict[str, Any] = {"users": [], "groups": [], "remotes": [], "emails": [], "circles": []}
+    for each in people:
+        kind = WITH_GROUP if each.is_group else WITH_USER
+        sharee = {"label": each.label, "value": {"shareType": kind, "shareWith": each.name}}
+        if each.full_name:
+            sharee["shareWithDisplayNameUnique"] = each.name
+        found["groups" if each.is_group else "users"].append(sharee)
+    return found
 
 
 def _share_number(share: Share | Link) -> int:

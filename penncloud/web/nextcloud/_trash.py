@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -10,9 +10,12 @@ import msgspec
 
 from penncloud.services.files.entries import Entry, FilesError, NoSuchEntry, ReadOnly
 from penncloud.services.files.file_tree import Item
-from penncloud.services.files.home import list_all
+from penncloud.services.files.home import Home, list_all
+from penncloud.services.files.places import SEPARATOR
+from penncloud.services.files.teams import Team
 from penncloud.services.files.trash import TrashedEntry
 from penncloud.services.files.versions import FileVersion
+from penncloud.services.identity.profiles import Persons
 from penncloud.web.core.application import ErrorStatuses
 from penncloud.web.core.errors import WebError
 from penncloud.web.dav.core.call import respond
@@ -49,61 +52,85 @@ def mount_trash(dav: WebDav[SyncedFiles]) -> None:
     route(version, ["MOVE", "COPY"], _restore_version)
 
 
-# Trash. A deleted entry has its `trash_id` as name, with a hyphen instead of the slash.
+# Trash. A deleted entry has its `trash_id` as name, with a hyphen instead of the slash. The listing also has
+# the trash of the user's team folders.
 
 
 async def _list_trash(files: SyncedFiles) -> None:
-    found: list[TrashedEntry] = []
-    cursor: str | None = None
-    while files.request.getHeader("depth") != "0" and len(found) < _MAX_ENTRIES:
-        page = await files.home.trashed(cursor)
+    found: list[tuple[str, TrashedEntry]] = []
+    if files.request.getHeader("depth") != "0":
+        teams = await files.home.teams.all()
+        limit = _MAX_ENTRIES // (1 + len(teams))
+        found += [(each.id, each) for each in await _latest(files.home, limit)]
+        for team in teams:
+            found += [(team.place.seen_id(each.id), each) for each in await _latest(team, limit)]
+    people = await files.cloud.people.get_many(each.actor for _, each in found)
+    entries = [
+        _with_origin(each.entry, trash_id.replace("/", "-"), each.path, each, people)
+        for trash_id, each in found
+    ]
+    await list_entries(files, folder("trash"), entries, _PROPERTIES)
+
+
+async def _latest(trash: Home | Team, limit: int) -> list[TrashedEntry]:
+    page = await trash.trashed()
+    found = list(page.entries)
+    while page.cursor is not None and len(found) < limit:
+        page = await trash.trashed(page.cursor)
         found += page.entries
-        cursor = page.cursor
-        if cursor is None:
-            break
-    await list_entries(
-        files, folder("trash"), [_deleted(trashed) for trashed in found], _PROPERTIES
-    )
+    return found[:limit]
 
 
 async def _list_deleted_folder(files: SyncedFiles, path: str) -> None:
-    tree = files.cloud.files.tree(files.user)
-    name, *names = path.strip("/").split("/")
-    trashed = await tree.trash.find(_trash_id(name))
+    team, trash_id, names = await _find_trash(files, path)
+    tree = team.place.tree if team else files.cloud.files.tree(files.user)
+    trashed = await (team.find_trashed(trash_id) if team else tree.trash.find(trash_id))
     _, found = await tree.walk(names, trashed.entry.id)
     parent = found or trashed.entry
-    folder_path = "/".join((*trashed.path, trashed.entry.name, *names))
+    folders = (*trashed.path, trashed.entry.name, *names)
+    people = await files.cloud.people.get_many([trashed.actor])
     entries: list[Entry] = []
     if parent.is_folder:
         async for entry in list_all(tree, parent.id):
-            location = f"{folder_path}/{entry.name}"
-            entries.append(_with_origin(entry, entry.name, entry.name, location, trashed))
+            entries.append(_with_origin(entry, entry.name, folders, trashed, people))
             if len(entries) == _MAX_ENTRIES:
                 break
     await list_entries(files, parent, entries, _PROPERTIES)
 
 
 async def _empty_trash(files: SyncedFiles) -> bytes:
+    """Empty the user's own trash. One tap must not also delete what colleagues may still need."""
     await files.home.trash.empty()
     return respond(files.request, 204)
 
 
 async def _delete_forever(files: SyncedFiles, path: str) -> bytes:
-    await files.home.trash.delete_forever([await _separate(files, path)])
+    team, trash_id, names = await _find_trash(files, path)
+    if team is not None:
+        await team.delete_forever([trash_id], names)
+    else:
+        trash = files.home.trash
+        await trash.delete_forever([await trash.separate(trash_id, names)])
     return respond(files.request, 204)
 
 
 async def _restore(files: SyncedFiles, path: str) -> bytes:
     if b"/restore/" not in (files.request.getHeader(b"destination") or b""):
         raise WebError(403, "Deleted files can only be restored.")
-    await files.home.restore(await _separate(files, path))
+    team, trash_id, names = await _find_trash(files, path)
+    if team is not None:
+        await team.restore(trash_id, names)
+    else:
+        await files.home.restore(await files.home.trash.separate(trash_id, names))
     return respond(files.request, 201)
 
 
-async def _separate(files: SyncedFiles, path: str) -> str:
-    """Return the `trash_id` of a deleted entry, which can be in a deleted folder."""
+async def _find_trash(files: SyncedFiles, path: str) -> tuple[Team | None, str, list[str]]:
+    """Return the team folder if any, the id in its trash or the user's, and the path in that entry."""
     name, *names = path.strip("/").split("/")
-    return await files.home.trash.separate(_trash_id(name), names)
+    trash_id = name.replace("-", "/", 1)
+    team = await files.home.team_of(trash_id)
+    return team, trash_id.rpartition(SEPARATOR)[2] if team else trash_id, names
 
 
 # Versions of the file with a number, see `_ids`.
@@ -112,7 +139,11 @@ async def _separate(files: SyncedFiles, path: str) -> str:
 async def _list_versions(files: SyncedFiles, number: str) -> None:
     _, file = await find_number(files.cloud.files, files.user, number)
     versions = [
-        msgspec.structs.replace(version.of(file), name=str(version.number))
+        msgspec.structs.replace(
+            version.of(file),
+            name=str(version.number),
+            properties=nc_properties(version_author=version.author),
+        )
         for version in reversed(await files.home.versions(file))
     ]
     await list_entries(files, folder(number), versions, _PROPERTIES)
@@ -145,23 +176,15 @@ async def _version(files: SyncedFiles, number: str, version: str) -> tuple[Entry
     raise NoSuchEntry("this version has been deleted")
 
 
-def _trash_id(name: str) -> str:
-    return name.replace("-", "/", 1)
-
-
-def _deleted(trashed: TrashedEntry) -> Entry:
-    name = trashed.id.replace("/", "-", 1)
-    location = "/".join((*trashed.path, trashed.entry.name))
-    return _with_origin(trashed.entry, name, trashed.entry.name, location, trashed)
-
-
 def _with_origin(
-    entry: Entry, name: str, original_name: str, location: str, trashed: TrashedEntry
+    entry: Entry, name: str, folders: Sequence[str], trashed: TrashedEntry, people: Persons
 ) -> Entry:
-    """Return a deleted entry with the properties that describe where it was."""
+    """Return a deleted entry under a name, with the properties that tell where it was and who deleted it."""
     properties = nc_properties(
-        trashbin_filename=original_name,
-        trashbin_original_location=location,
+        trashbin_filename=entry.name,
+        trashbin_original_location="/".join((*folders, entry.name)),
         trashbin_deletion_time=int(trashed.deleted),
+        trashbin_deleted_by_id=trashed.actor,
+        trashbin_deleted_by_display_name=people[trashed.actor].label,
     )
     return msgspec.structs.replace(entry, name=name, properties=properties)

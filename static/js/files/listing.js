@@ -353,8 +353,9 @@ export function entryOf(row) {
 function showSharing(row, entry) {
   const note = row.querySelector(".name small");
   const own = entry.is_shared ? "Shared" : "";
-  note.classList.toggle("is-shared", entry.is_shared);
-  note.textContent = entry.owner ? `shared by ${entry.owner}` : own;
+  const others = entry.is_team_folder ? "Team folder" : `shared by ${entry.owner}`;
+  note.classList.toggle("is-shared", entry.is_shared || entry.is_team_folder);
+  note.textContent = entry.owner ? others : own;
 }
 
 function thumbnail(url) {

@@ -3,6 +3,6 @@
 import { connectSelectAll } from "../select-all.js";
 
 const form = document.getElementById("trash");
-if (form) {
+if (form?.querySelector("#select-all")) {
   connectSelectAll(form, "id");
 }

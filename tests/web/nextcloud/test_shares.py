@@ -69,7 +69,8 @@ class ShareTests(ClientCase):
         cases: tuple[tuple[dict[str, Any], int], ...] = (
             ({"path": "/missing", "shareType": 3}, 404),
             ({"path": "/folder", "shareType": 0, "shareWith": "nobody"}, 403),
-            ({"path": "/folder", "shareType": 1, "shareWith": "group"}, 400),
+            ({"path": "/folder", "shareType": 1, "shareWith": "bob"}, 403),
+            ({"path": "/folder", "shareType": 4, "shareWith": "a@example.org"}, 400),
             ({"path": "/folder", "shareType": 3, "permissions": 15}, 400),
             ({"path": "/folder", "shareType": 3, "expireDate": "soon"}, 400),
         )

@@ -1,0 +1,73 @@
+"""`penncloud link`: list and revoke the public links to files."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any, Final
+
+from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_user_name
+from penncloud.cli._command import (
+    DONE,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
+from penncloud.services.cloud import Cloud
+from penncloud.services.files.link_administration import LinkInfo
+
+_PAGE_LINKS: Final = 200
+
+
+def add_to(commands: Any) -> None:
+    actions = add_group(commands, "link", "list and revoke the public links to files")
+    list_ = add_command(actions, "list", "list the links of all users and groups", _list)
+    list_.add_argument("--owner", metavar="OWNER", default="", help="only of this user or group")
+    add_json_option(list_)
+    revoke = add_command(
+        actions,
+        "revoke",
+        "delete a link",
+        _revoke,
+        example="penncloud link revoke https://cloud.example.org/s/0Zk3vXq8TnW1yB5cD7eFgA",
+    )
+    revoke.add_argument("link", metavar="LINK", help="its address, or /s/ID as in the list")
+    for parser in (list_, revoke):
+        add_cluster_options(parser)
+
+
+def _list(arguments: argparse.Namespace) -> int:
+    owner = get_user_name(arguments, arguments.owner)
+
+    async def show(cloud: Cloud) -> int:
+        links: list[LinkInfo] = []
+        while page := await cloud.link_admin.following(
+            links[-1].position if links else "", _PAGE_LINKS, owner
+        ):
+            links += page
+        if arguments.json:
+            print(format_json(links=links))
+        else:
+            header = ("LINK", "OWNER", "MADE BY", "STATE", "ACCESS", "LAST DAY", "PATH")
+            print(format_table(header, list(map(_row, links))))
+        return DONE
+
+    return with_cloud(arguments, show)
+
+
+def _row(link: LinkInfo) -> tuple[str, ...]:
+    access = ("upload" if link.upload_only else "view") + (",password" if link.has_password else "")
+    day = str(link.last_day or "-")
+    creator, path = link.creator or "-", link.path or "-"
+    return f"/s/{link.id}", link.owner, creator, link.state, access, day, path
+
+
+def _revoke(arguments: argparse.Namespace) -> int:
+    async def run(cloud: Cloud) -> int:
+        link = await cloud.link_admin.revoke(actor(), arguments.link)
+        print(f"Revoked the link of {link.owner} to {link.path or 'a deleted file or folder'}.")
+        return DONE
+
+    return with_cloud(arguments, run)

@@ -1,0 +1,139 @@
+"""Public links: how they are stored, and whether they work.
+
+Everyone who knows the address of a link has access, unless it has a password. A link is a cell of its owner,
+so one mutation revokes it. The row `link/TOKEN` and the index of all links only help to find it.
+
+A link in a team folder works only while the member who made it may edit there. Otherwise, that member would
+keep access through it after leaving.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+import msgspec
+from attrs import frozen
+
+from penncloud.services.base.concurrency import both
+from penncloud.services.base.migrations import Migration
+from penncloud.services.files.entries import Entry, FilesError, NoSuchEntry
+from penncloud.services.files.tree import Tree, files_row
+from penncloud.services.identity.accounts import Account, find_account
+from penncloud.services.identity.grants import Right, member_right
+from penncloud.services.identity.groups import Group, find_group
+from penncloud.store.table import Cell, Table
+
+LINKS: Final = b"link/"
+OWNER: Final = b"owner"
+LINK_INDEX: Final = b"link-index"
+INDEX_LINKS: Final = Migration(9, "Indexes the public links of all owners.")
+
+LinkState = Literal["active", "expired", "suspended", "deleted"]
+
+
+class NoSuchLink(FilesError):
+    """The link does not exist, has expired, leads to something deleted, or is suspended."""
+
+    def __init__(self) -> None:
+        super().__init__("this link does not exist or has expired")
+
+
+class Link(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A public link to a file or folder.
+
+    `can_upload`: visitors can add files to the folder, but neither see nor change its contents.
+    """
+
+    entry_id: str
+    created: float  # Unix seconds
+    expires: float | None = None
+    password_hash: str = ""
+    can_upload: bool = False
+    creator: str = ""  # in a team folder, the member who made it; "" if it was handed over
+    token: str = ""  # not stored
+
+    def has_expired(self, now: float) -> bool:
+        return self.expires is not None and self.expires <= now
+
+    def state(self, now: float, *, exists: bool, is_suspended: bool) -> LinkState:
+        """Return whether the link works, or why not. `exists`: its file or folder is not deleted."""
+        if not exists:
+            return "deleted"
+        return "expired" if self.has_expired(now) else "suspended" if is_suspended else "active"
+
+
+@frozen
+class OpenLink:
+    """A valid link and the file or folder to which it leads, in the tree of its owner."""
+
+    link: Link
+    owner: str
+    entry: Entry
+
+
+async def open_link(table: Table, token: str, now: float) -> OpenLink:
+    """Return what a link leads to. Raises NoSuchLink."""
+    owner = await find_link_owner(table, token)
+    cell, account = await both(
+        table.get(files_row(owner), link_column(token)), find_account(table, owner)
+    )
+    if cell is None:
+        raise NoSuchLink
+    link = decode_link(cell)
+    if link.has_expired(now) or await is_suspended(table, owner, account, link):
+        raise NoSuchLink
+    tree = Tree(table, owner)
+    try:
+        _, entry = await tree.find_id(link.entry_id)
+    except NoSuchEntry as error:
+        raise NoSuchLink from error
+    return OpenLink(link, owner, await tree.with_size(entry))
+
+
+async def find_link_owner(table: Table, token: str) -> str:
+    """Return in whose row a link is. Raises NoSuchLink."""
+    is_token = token.isascii() and len(token) == 22
+    cell = await table.get(link_row(token), OWNER) if is_token else None
+    if cell is None:
+        raise NoSuchLink
+    return cell.value.decode()
+
+
+async def is_suspended(table: Table, owner: str, account: Account | None, link: Link) -> bool:
+    """Return whether a link does not work because of its owner, who has this account or is a group."""
+    if account is not None:
+        return account.disabled
+    group = await find_group(table, owner)
+    return group is not None and (not group.has_folder or await is_orphaned(table, group, link))
+
+
+async def is_orphaned(table: Table, group: Group | None, link: Link) -> bool:
+    """Return whether the member who made a link of this group can no longer edit its folder."""
+    if not link.creator:
+        return False
+    if member_right(group, link.creator) < Right.EDIT:
+        return True
+    account = await find_account(table, link.creator)
+    return account is None or account.disabled
+
+
+def decode_link(cell: Cell) -> Link:
+    link = msgspec.json.decode(cell.value, type=Link)
+    return msgspec.structs.replace(link, token=cell.col.removeprefix(LINKS).decode())
+
+
+def encode_link(link: Link) -> bytes:
+    return msgspec.json.encode(msgspec.structs.replace(link, token=""))
+
+
+def link_column(token: str) -> bytes:
+    return LINKS + token.encode()
+
+
+def link_row(token: str) -> bytes:
+    return b"link/" + token.encode()
+
+
+def index_column(owner: str, token: str = "") -> bytes:
+    """Return a column of `LINK_INDEX`. The separator keeps the owners in the order of their names."""
+    return f"{owner} {token}".encode()

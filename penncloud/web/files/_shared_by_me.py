@@ -1,0 +1,70 @@
+"""The page "Shared by me": the shares and links that a user can change."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any, Final
+from urllib.parse import urlencode
+
+from penncloud.services.files.links import Link, NoSuchLink
+from penncloud.services.files.shares import NoSuchShare, Share
+from penncloud.services.files.sharing import Given
+from penncloud.web.core.application import see_other
+from penncloud.web.core.endpoints import Paging
+from penncloud.web.core.request import WebRequest
+from penncloud.web.files._entries import FilePages, describe
+
+_PAGE_ENTRIES: Final = 100
+_LATEST_MS: Final = 10**15
+
+
+class SharedByMe(FilePages):
+    """Route `/file/shared`."""
+
+    async def show(self, request: WebRequest) -> bytes:
+        sharing, after = self._cloud.sharing, request.query.text("from", "")
+        origins = await sharing.origins(request.login.name)
+        page = Paging(after, _PAGE_ENTRIES).cut(await sharing.given(origins), _newest_first)
+        rows = [self._row(each) for each in await sharing.locate(page.items)]
+        return self._context.page(
+            request,
+            "files/shared.html",
+            path="/files",
+            rows=rows,
+            people=await self._cloud.people.get_many(each["person"] for each in rows),
+            has_teams=len(origins) > 1,
+            cursor=page.after,
+            is_first_page=not after,
+            done="Access removed" if request.query.text("removed", "") else "",
+        )
+
+    async def remove(self, request: WebRequest) -> bytes:
+        """End the share or link in the form. Ending it again is no error."""
+        form, sharing, user = request.form(), self._cloud.sharing, request.login.name
+        with suppress(NoSuchLink, NoSuchShare):
+            if token := form.text("link", ""):
+                await sharing.delete_link(user, token)
+            else:
+                await sharing.delete_share(user, form.text("share"))
+        return see_other(request, "/file/shared?removed=1")
+
+    def _row(self, given: Given[Share | Link]) -> dict[str, Any]:
+        access = given.access
+        row: dict[str, Any] = {"id": given.id, "access": access, "entry": None, "link": None}
+        if given.found is not None:
+            folder, entry = given.found
+            row["entry"] = describe(entry, folder.names)
+            row["folder"] = " / ".join(folder.names)
+            row["settings"] = "/file/share?" + urlencode({"folder": folder.id, "name": entry.name})
+        if isinstance(access, Share):
+            return row | {"person": access.user}
+        now, exists = self._context.environment.now(), given.found is not None
+        return row | {
+            "person": access.creator,
+            "link": f"{self._context.config.lb_url.rstrip('/')}/s/{access.token}",
+            "state": access.state(now, exists=exists, is_suspended=given.is_orphaned),
+        }
+
+
+def _newest_first(given: Given[Share | Link]) -> str:
+    return f"{_LATEST_MS - int(given.access.created * 1000):016}{given.id}"
