@@ -34,6 +34,7 @@ _MODULES: Final = (
     "token",
     "link",
     "oidc",
+    "note",
     "mail",
     "import_mail",
     "job",

@@ -282,6 +282,17 @@ root.querySelector('[data-tool="new-folder"]').addEventListener("click", () => a
   }
 }));
 
+root.querySelector('[data-tool="new-note"]').addEventListener("click", () => attempt(async () => {
+  const folder = listing.folder;
+  const created = await askName({
+    title: "New note", label: "Name", value: "Note.md", action: "Create",
+    act: (name) => postJson("/file/note", { folder, name }),
+  });
+  if (created) {
+    location.assign(created.edit);
+  }
+}));
+
 const input = root.querySelector("[data-file-input]");
 root.querySelector('[data-tool="upload"]').addEventListener("click", () => input.click());
 input.addEventListener("change", () => {

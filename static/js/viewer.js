@@ -181,7 +181,7 @@ document.addEventListener("keydown", (event) => {
     Escape: pageViewer && close, // A dialog has the event `cancel`.
     z: zoom,
   }[event.key];
-  const isScrolling = event.key.startsWith("Arrow") && find("stage").matches(".zoomed");
+  const isScrolling = event.key.startsWith("Arrow") && (find("stage").matches(".zoomed") || event.target.matches(".sheet"));
   if (action && !isScrolling) {
     event.preventDefault();
     action(event);

@@ -103,13 +103,13 @@ def decode_unlabelled(data: bytes, *, is_cut: bool = False) -> str:
 
     `is_cut`: `data` is the beginning of the text, and may end within a character.
     """
-    decoder = codecs.getincrementaldecoder(_guess(data, is_cut))("replace")
+    decoder = codecs.getincrementaldecoder(guess_codec(data, is_cut=is_cut))("replace")
     return decoder.decode(data, final=not is_cut)
 
 
 def browser_charset(data: bytes, *, is_cut: bool = False) -> str:
     """Return the charset of a text, as it is named in the header Content-Type."""
-    codec = _guess(data, is_cut)
+    codec = guess_codec(data, is_cut=is_cut)
     return _BROWSER_NAMES.get(codec, codec)
 
 
@@ -137,7 +137,8 @@ def _unicode_codec(data: bytes) -> str | None:
     return codec if is_latin or has_spaces else None
 
 
-def _guess(data: bytes, is_cut: bool) -> str:
+def guess_codec(data: bytes, *, is_cut: bool = False) -> str:
+    """Return the name of the codec for a text."""
     if codec := _unicode_codec(data):
         return codec
     first = _NOT_ASCII.search(data)

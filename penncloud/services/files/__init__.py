@@ -20,6 +20,7 @@ What a user sees of several trees
 - `home`, `sorting`: the user's own files and those that others share
 - `activity`: who has changed what in a folder
 - `partial_uploads`: uploads in several requests
+- `text_formats`, `notes`: editing text files
 
 The whole
 - `service`: the object that leads to everything above, and the cleanup

@@ -1,20 +1,21 @@
-"""Text files as HTML: formatted Markdown, and source code in colours."""
+"""Text files as HTML: formatted Markdown, tables, and source code in colours."""
 
 from __future__ import annotations
 
 import re
+from functools import partial
 from html import escape
 from typing import Final
 from urllib.parse import unquote, urljoin, urlsplit
 
-import nh3
-from markdown_it import MarkdownIt
 from pygments import highlight
 from pygments.formatters import HtmlFormatter
 from pygments.lexers import get_lexer_for_filename
 from pygments.util import ClassNotFound
 
+from penncloud.services.base import markdown
 from penncloud.services.base.charsets import decode_unlabelled
+from penncloud.services.previews.tables import render_table
 
 # Longer texts are shown without colours, which would slow down the browser.
 _MAX_COLOURED_CHARS: Final = 200_000
@@ -32,7 +33,9 @@ def render(path: str, content: bytes, *, is_cut: bool = False) -> bytes:
         raise ValueError("binary data")
     name = unquote(path.rpartition("/")[2]).lower()
     if name.endswith((".md", ".markdown")):
-        html = f'<div class="markdown">{_render_markdown(path, text)}</div>'
+        html = f'<div class="markdown">{markdown.to_html(text, partial(_file_url, path))}</div>'
+    elif name.endswith((".csv", ".tsv")) and (table := render_table(content, is_cut=is_cut)):
+        html = table
     else:
         html = f'<pre class="source">{_render_source(name, text)}</pre>'
     return html.encode("utf-8", "replace")
@@ -48,26 +51,12 @@ def _render_source(name: str, text: str) -> str:
     return str(highlight(text, lexer, HtmlFormatter(nowrap=True)))
 
 
-def _render_markdown(path: str, text: str) -> str:
-    parser = MarkdownIt("commonmark").enable(["table", "strikethrough"])
-
-    def keep_attribute(tag: str, attribute: str, value: str) -> str | None:
-        if (tag, attribute) in (("a", "href"), ("img", "src")):
-            return _file_url(path, value, "preview" if tag == "a" else "view")
-        return value
-
-    return nh3.clean(
-        parser.render(text),
-        attribute_filter=keep_attribute,
-        set_tag_attribute_values={"a": {"target": "_blank"}},
-    )
-
-
-def _file_url(path: str, url: str, action: str) -> str | None:
+def _file_url(path: str, tag: str, url: str) -> str | None:
     """Return the address for a link or image in the file at `path`. Relative ones lead to other files."""
     parts = urlsplit(url)
     if parts.scheme or parts.netloc or not parts.path:
         return url
     target = urljoin(path, parts.path)
+    action = "preview" if tag == "a" else "view"
     root = _ROOT.match(path)
     return f"{target}?{action}=1" if root is not None and target.startswith(root[0]) else None

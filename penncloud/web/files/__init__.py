@@ -3,6 +3,7 @@
 - `_actions.py`, `_downloads.py`: `/files/PATH`, a folder's page or a file's content, and the actions at
   `/file/...`
 - `_previews.py`: thumbnails and the viewer
+- `_notes.py`: the editor for text files, and their endpoints in the JSON API
 - `_live.py`: live updates of shared folders
 - `_uploads.py`: uploads in one request
 - `_tus.py`: resumable uploads
@@ -32,6 +33,7 @@ from penncloud.web.files._details import Details
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import describe, has_thumbnail, icon, url_of, with_error_responses
 from penncloud.web.files._live import ShareTopic
+from penncloud.web.files._notes import mount_notes
 from penncloud.web.files._previews import MAX_TEXT_BYTES, picture_response, viewer_page
 from penncloud.web.files._search import SearchPages
 from penncloud.web.files._shared_by_me import SharedByMe
@@ -105,6 +107,7 @@ def mount(app: Application, context: WebContext) -> None:
 
     api.mount(app, context)
     teams_api.mount(app, context)
+    mount_notes(app, context)
     sharing_route = partial(app.route, errors={FilesError: 404})
     dialog = ShareDialog(context)
     sharing_route("/file/share")(dialog.show)

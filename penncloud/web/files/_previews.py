@@ -22,6 +22,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import viewer_kind
+from penncloud.web.files._notes import edit_url
 
 # Longer texts are cut.
 MAX_TEXT_BYTES: Final = render_child.MAX_TEXT_BYTES
@@ -43,7 +44,9 @@ async def requested_preview(
     query = request.query
     if query.text("preview", ""):
         content = home.read(entry, 0, MAX_TEXT_BYTES)
-        return await viewer_page(context, request, file, folder_url, content)
+        can_edit = isinstance(home, Home) and not entry.is_read_only
+        editor = edit_url(entry.folder, entry.name) if can_edit else ""
+        return await viewer_page(context, request, file, folder_url, content, editor=editor)
     kinds: tuple[Literal["thumbnail", "picture"], ...] = ("thumbnail", "picture")
     for kind in kinds:
         if blob_id := query.text(kind, ""):
@@ -79,8 +82,13 @@ async def viewer_page(
     file: dict[str, Any],
     folder_url: str,
     content: AsyncGenerator[bytes, None],
+    *,
+    editor: str = "",
 ) -> bytes:
-    """Return the page of a file. `content` yields its first `MAX_TEXT_BYTES`, and is read for texts."""
+    """Return the page of a file. `content` yields its first `MAX_TEXT_BYTES`, and is read for texts.
+
+    `editor` is the address at which the user can edit it if it is a text.
+    """
     kind, text = viewer_kind(file["name"]), Markup("")
     if kind in ("text", ""):
         with suppress(CannotRender):  # It is not a text.
@@ -94,6 +102,7 @@ async def viewer_page(
         folder_url=folder_url,
         kind=kind,
         text=text,
+        editor=editor,
         is_cut=file["size"] > MAX_TEXT_BYTES,
     )
 

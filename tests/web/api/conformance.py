@@ -4,8 +4,10 @@ import os
 import sys
 import tempfile
 
+from twisted.internet.defer import succeed
 from twisted.internet.utils import getProcessOutputAndValue
 
+from penncloud.services.base.throttle import Throttle
 from penncloud.services.files.entries import ROOT
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from tests.web.api.case import ApiCase
@@ -27,6 +29,8 @@ class ConformanceCase(ApiCase):
             return [each for each in await all_tokens(name) if each.label != "test"]
 
         self.patch(tokens, "all", other_tokens)
+        # It tries wrong passwords at each endpoint, in all more than one address may.
+        self.patch(Throttle, "add", lambda *_: succeed(None))
         arguments = (
             *("-m", "schemathesis.cli", "--no-color", "run"),
             f"{self.frontend.url}/api/v1/openapi.json",

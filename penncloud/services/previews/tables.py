@@ -1,0 +1,53 @@
+"""CSV files as HTML tables."""
+
+from __future__ import annotations
+
+import re
+from html import escape
+from itertools import islice
+from typing import Final
+
+from penncloud.services.base.csv_tables import decode_table, read_rows
+
+# Browsers lay out a table as a whole, which takes seconds for more cells.
+MAX_ROWS: Final = 2000
+MAX_COLUMNS: Final = 100
+MAX_CELLS: Final = 30_000
+_NUMBER: Final = re.compile(r"\s*[-+\u2212]?[$€£]?\s?\d[\d.,'\s]{0,30}[%€]?\s*")
+
+
+def render_table(content: bytes, *, is_cut: bool = False) -> str:
+    """Return a table whose first row has the headings, or "" if there are no rows. Raises NotATable."""
+    rows = [
+        row.cells for row in islice(read_rows(decode_table(content, is_cut=is_cut)), MAX_ROWS + 1)
+    ]
+    if is_cut and 1 < len(rows) <= MAX_ROWS:
+        rows.pop()  # It may end within a number.
+    if not rows:
+        return ""
+    widest = max(map(len, rows))
+    width = min(widest, MAX_COLUMNS)
+    height = min(MAX_ROWS, MAX_CELLS // width)
+    limits = [f"{height:,} rows"] * (len(rows) > height) + [f"{width} columns"] * (widest > width)
+    note = f"Only the first {' and '.join(limits)} are shown. Download the file to see all of it."
+    head, *body = (row[:width] + [""] * (width - len(row)) for row in rows[:height])
+    kinds = [' class="number"' * _has_numbers(body, column) for column in range(width)]
+
+    def line(tag: str, cells: list[str]) -> str:
+        parts = (
+            f'<{tag} dir="auto"{kind}>{escape(cell)}</{tag}>' if cell.strip() else "<td></td>"
+            for kind, cell in zip(kinds, cells, strict=True)
+        )
+        return f"<tr>{''.join(parts)}</tr>"
+
+    return (
+        (f'<p class="problem">{note}</p>' if limits else "")
+        + '<div class="sheet" tabindex="0" role="group" aria-label="Table"><table>'
+        + f"<thead>{line('th', head)}</thead><tbody>{''.join(line('td', row) for row in body)}</tbody>"
+        + "</table></div>"
+    )
+
+
+def _has_numbers(rows: list[list[str]], column: int) -> bool:
+    cells = [row[column] for row in rows if row[column].strip()]
+    return bool(cells) and all(map(_NUMBER.fullmatch, cells))

@@ -1,0 +1,186 @@
+"""The editor for text files, and their endpoints in the JSON API."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+from typing import Annotated, Final
+from urllib.parse import urlencode
+
+import msgspec
+from msgspec import Meta
+
+from penncloud.platform.sizes import size_text
+from penncloud.services.files.entries import (
+    BadName,
+    FilesError,
+    NoSuchEntry,
+    ReadOnly,
+    clean_name,
+    if_exists,
+)
+from penncloud.services.files.home import Home
+from penncloud.services.files.notes import MAX_NOTE_BYTES, Notes, Outcome
+from penncloud.services.files.text_formats import NotEditable, NotInCharset, StoredText
+from penncloud.services.previews.renderer import CannotRender
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.application import Application, json_response
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.endpoints import Body, Refusal
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+from penncloud.web.files._entries import FilePages, url_of, with_error_responses
+
+api = Endpoints("files")
+
+# In JSON, a byte of a file can take six.
+_MAX_BODY_BYTES: Final = 6 * MAX_NOTE_BYTES + 100_000
+_FORMATTED: Final = (".md", ".markdown", ".csv", ".tsv")
+_REFUSALS: Final = (
+    Refusal(404, "no_such_file", (NoSuchEntry, BadName)),
+    Refusal(409, "not_editable", NotEditable),
+)
+_Path = Annotated[str, Meta(min_length=1, max_length=10_000, examples=["/notes.md"])]
+
+
+def edit_url(folder_id: str, name: str) -> str:
+    return f"/file/edit?{urlencode({'folder': folder_id, 'name': name})}"
+
+
+class _Edit(msgspec.Struct):
+    folder: str
+    name: str
+    text: str = ""
+    etag: str = ""
+    as_utf8: bool = False
+
+
+class Editor(FilePages):
+    """Routes `/file/note` and `/file/edit`."""
+
+    def _notes(self, request: WebRequest, home: Home) -> Notes:
+        return Notes(self._context.environment, home, request.login.name)
+
+    async def create(self, request: WebRequest) -> bytes:
+        edit = request.json(_Edit)
+        entry = await self._notes(request, self._home(request)).create(edit.folder, edit.name)
+        return json_response(request, {"edit": edit_url(edit.folder, entry.name)})
+
+    async def page(self, request: WebRequest) -> bytes:
+        home = self._home(request)
+        folder = await home.folder(request.query.text("folder"))
+        name = clean_name(request.query.text("name"))
+        # The browser may still have unsaved text of a file that somebody has deleted.
+        note = await if_exists(self._notes(request, home).open(folder.id, name))
+        return self._context.page(
+            request,
+            "files/editor.html",
+            path="/files",
+            folder=folder,
+            folder_url=url_of(folder.names),
+            name=name,
+            etag=note.entry.etag if note else "",
+            content=note.content if note else StoredText(),
+            can_edit=not note.entry.is_read_only if note else await home.can_edit(folder.id),
+            has_preview=name.lower().endswith(_FORMATTED),
+            limit=size_text(MAX_NOTE_BYTES),
+        )
+
+    async def save(self, request: WebRequest) -> bytes:
+        edit, home = request.json(_Edit), self._home(request)
+        folder = await home.folder(edit.folder)
+        try:
+            saved = await self._notes(request, home).save(
+                folder.id, edit.name, edit.text, edit.etag, as_utf8=edit.as_utf8
+            )
+        except NotInCharset as error:
+            raise WebError(422, sentence(error)) from error
+        answer = {
+            "outcome": saved.outcome,
+            "name": saved.entry.name,
+            "etag": saved.entry.etag,
+            "edit": edit_url(folder.id, saved.entry.name),
+            "original": f"{url_of((*folder.names, edit.name))}?preview=1",
+        }
+        return json_response(request, answer)
+
+    async def preview(self, request: WebRequest) -> bytes:
+        """Return a text that is not saved yet as the viewer would show it."""
+        edit = request.json(_Edit)
+        folder = await self._home(request).folder(edit.folder)
+
+        async def content() -> AsyncGenerator[bytes, None]:
+            yield edit.text.encode("utf-8-sig")[:MAX_NOTE_BYTES]
+
+        url = url_of((*folder.names, edit.name[-255:]))
+        try:
+            html = await self._context.renderer.render(request.login.name, "text", url, content())
+        except CannotRender as error:
+            raise WebError(422, f"There is no preview: {error}.") from error
+        return json_response(request, {"html": html.decode()})
+
+
+class TextFile(msgspec.Struct):
+    """Lines of `text` end with a line feed, whatever the file has. `etag` identifies this content."""
+
+    text: str
+    etag: str
+    charset: str
+    can_edit: bool
+
+
+class NewText(Body, frozen=True):
+    """`etag` is that of the text that was edited, or empty for a new file. `as_utf8` converts its charset."""
+
+    path: _Path
+    text: str
+    etag: str = ""
+    as_utf8: bool = False
+
+
+class SavedText(msgspec.Struct):
+    """The file that has the text. After a `conflict` with another save, it is a copy beside the original."""
+
+    outcome: Outcome
+    path: str
+    etag: str
+
+
+@api.route("GET", "/text", *_REFUSALS)
+async def get_text(call: Call, path: _Path) -> TextFile:
+    """Return the text of a file."""
+    notes = _notes_of(call)
+    note = await notes.open(*await notes.locate(path))
+    entry, content = note.entry, note.content
+    return TextFile(content.text, entry.etag, content.charset, not entry.is_read_only)
+
+
+@api.route(
+    "PUT",
+    "/text",
+    *_REFUSALS,
+    Refusal(403, "read_only", ReadOnly),
+    Refusal(409, "not_in_charset", NotInCharset),
+    Refusal(409, "cannot_save", FilesError),
+    max_body_bytes=lambda _: _MAX_BODY_BYTES,
+)
+async def save_text(call: Call, body: NewText) -> SavedText:
+    """Create or change a text file. It keeps its charset, byte order mark and line ends."""
+    notes = _notes_of(call)
+    folder_id, name = await notes.locate(body.path)
+    saved = await notes.save(folder_id, name, body.text, body.etag, as_utf8=body.as_utf8)
+    folder_path = f"/{body.path.strip('/')}".rpartition("/")[0]
+    return SavedText(saved.outcome, f"{folder_path}/{saved.entry.name}", saved.entry.etag)
+
+
+def _notes_of(call: Call) -> Notes:
+    return Notes(call.cloud.environment, call.cloud.files.home(call.user), call.user)
+
+
+def mount_notes(app: Application, context: WebContext) -> None:
+    editor = Editor(context)
+    app.route("/file/note", methods=["POST"])(with_error_responses(editor.create))
+    app.route("/file/edit")(with_error_responses(editor.page))
+    for url, function in (("/file/edit", editor.save), ("/file/edit/preview", editor.preview)):
+        route = app.route(url, methods=["POST"], max_body_bytes=_MAX_BODY_BYTES)
+        route(with_error_responses(function))
+    api.mount(app, context)

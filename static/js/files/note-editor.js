@@ -1,0 +1,153 @@
+// The editor for text files (web/files/templates/editor.html).
+//
+// Unsaved text stays in the tab, with the ETag of the content from which it was made. So a reload loses nothing, and
+// does not hide that somebody else has saved meanwhile.
+
+import { postJson, userName } from "../http.js";
+
+const root = document.querySelector("[data-note]");
+const area = root.querySelector("textarea");
+const find = (name) => root.querySelector(`[data-note-${name}]`);
+const file = { ...root.dataset };
+let savedText = area.defaultValue;
+let isSaving = false;
+let isKept = true;
+
+const draftKey = () => `note:${userName}:${file.folder}/${file.name}`;
+const hasChanges = () => area.value !== savedText;
+const edit = () => ({ folder: file.folder, name: file.name, etag: file.etag, text: area.value.toWellFormed?.() ?? area.value });
+
+// The draft
+
+function storeDraft(draft) {
+  try {
+    sessionStorage.removeItem(draftKey());
+    if (draft) {
+      sessionStorage.setItem(draftKey(), JSON.stringify(draft));
+    }
+    isKept = true;
+  } catch {
+    isKept = false; // The storage is full or switched off.
+  }
+}
+
+function keepDraft() {
+  storeDraft(hasChanges() ? { text: area.value, etag: file.etag } : null);
+  const warning = isKept ? "" : ", which a reload would lose";
+  find("state").textContent = hasChanges() ? `Unsaved changes${warning}` : "Saved";
+}
+
+function readDraft() {
+  try {
+    return JSON.parse(sessionStorage.getItem(draftKey()));
+  } catch {
+    return null;
+  }
+}
+
+function restoreDraft() {
+  const draft = readDraft();
+  // Text that was typed before this script was loaded is newer.
+  if (draft && !hasChanges() && draft.text !== savedText) {
+    area.value = draft.text;
+    file.etag = draft.etag;
+    find("restored").hidden = false;
+  }
+  if (hasChanges()) {
+    keepDraft();
+  } else {
+    storeDraft(null);
+  }
+}
+
+find("discard").addEventListener("click", () => {
+  area.value = savedText;
+  file.etag = root.dataset.etag;
+  find("restored").hidden = true;
+  keepDraft();
+  showPreview(false);
+});
+
+// Saving
+
+function showProblem(text, canConvert = false) {
+  find("problem").hidden = !text;
+  find("problem").firstElementChild.textContent = text;
+  find("convert").hidden = !canConvert;
+}
+
+async function save(asUtf8 = false) {
+  if (isSaving || area.readOnly) {
+    return;
+  }
+  isSaving = true;
+  const text = area.value;
+  showProblem("");
+  find("state").textContent = "Saving…";
+  try {
+    const saved = await postJson("/file/edit", { ...edit(), as_utf8: asUtf8 });
+    savedText = text;
+    continueWith(saved);
+    if (asUtf8) {
+      find("charset").textContent = "UTF-8";
+    }
+  } catch (error) {
+    showProblem(`Not saved. ${error.message}`, error.status === 422);
+  } finally {
+    isSaving = false;
+    keepDraft();
+  }
+}
+
+/** Edit the file that has the text now. After a conflict, that is a copy. */
+function continueWith({ outcome, name, etag, edit: url, original }) {
+  storeDraft(null);
+  Object.assign(file, { name, etag });
+  find("restored").hidden = true;
+  find("name").textContent = name;
+  document.title = `${name} · PennCloud`;
+  history.replaceState(null, "", url);
+  if (outcome === "conflict") {
+    find("conflict").querySelector("a").href = original;
+    find("conflict").hidden = false;
+  } else if (outcome === "recreated") {
+    showProblem("This file had been moved or deleted meanwhile. Your text is saved under its old name.");
+  }
+}
+
+// The preview
+
+async function showPreview(isShown) {
+  const preview = find("preview");
+  find("toggle")?.setAttribute("aria-pressed", String(isShown));
+  area.hidden = isShown;
+  preview.hidden = !isShown;
+  if (!isShown) {
+    area.focus();
+    return;
+  }
+  const shown = edit();
+  preview.textContent = "Loading…";
+  try {
+    const { html } = await postJson("/file/edit/preview", shown);
+    if (shown.text === edit().text) {
+      preview.innerHTML = html; // The server has removed everything that could run.
+    }
+  } catch (error) {
+    preview.textContent = error.message;
+  }
+}
+
+area.addEventListener("input", keepDraft);
+find("save")?.addEventListener("click", () => save());
+find("convert").addEventListener("click", () => save(true));
+find("toggle")?.addEventListener("click", () => showPreview(!area.hidden));
+addEventListener("keydown", (event) => {
+  if ((event.ctrlKey || event.metaKey) && !event.altKey && event.key === "s") {
+    event.preventDefault();
+    save();
+  }
+});
+// Closing the tab would lose the draft.
+addEventListener("beforeunload", (event) => hasChanges() && event.preventDefault());
+restoreDraft();
