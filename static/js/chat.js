@@ -1,8 +1,7 @@
 // Live updates of the chat page. Also loads older messages while scrolling, keeps drafts and repeats messages that were not
 // delivered.
 
-import { showAvatar } from "./avatar.js";
-import { getJson, postJson, userName } from "./http.js";
+import { getJson, postJson, request, userName } from "./http.js";
 import { onConnection, subscribe } from "./events.js";
 import { showTime } from "./times.js";
 
@@ -14,6 +13,55 @@ const AT_BOTTOM_PX = 80;
 const MAX_SHOWN = 300;
 const GROUP_MS = 5 * 60 * 1000;
 
+/** The names and avatars of authors. Those that the page did not have are loaded once. */
+class Authors {
+  constructor(list, ownItem) {
+    this.list = list;
+    this.known = new Map(); // username -> [avatar, name]
+    this.missing = new Set();
+    this.learn([...list.children, ownItem]);
+  }
+
+  learn(items) {
+    for (const item of items) {
+      this.known.set(item.dataset.author, [...item.children].slice(0, 2).map((part) => part.cloneNode(true)));
+    }
+  }
+
+  /** Show the author of a message, for the time being by the username. */
+  show(item, name) {
+    item.dataset.author = name;
+    let parts = this.known.get(name)?.map((part) => part.cloneNode(true));
+    if (!parts) {
+      parts = [newElement("span", "avatar", ""), newElement("strong", "author", name)];
+      if (!this.missing.size) {
+        queueMicrotask(() => this.load());
+      }
+      this.missing.add(name);
+    }
+    parts.forEach((part, index) => item.children[index].replaceWith(part));
+  }
+
+  async load() {
+    const query = new URLSearchParams([...this.missing].map((name) => ["name", name]));
+    this.missing.clear();
+    const template = document.createElement("template");
+    try {
+      template.innerHTML = await (await request(`/chat/authors?${query}`)).text();
+    } catch {
+      return; // Tried again with their next message.
+    }
+    this.learn(template.content.children);
+    for (const item of this.list.children) {
+      if (query.has("name", item.dataset.author) && this.known.has(item.dataset.author)) {
+        this.show(item, item.dataset.author);
+      }
+    }
+  }
+}
+
+const newElement = (tag, className, textContent) => Object.assign(document.createElement(tag), { className, textContent });
+
 /** The messages on the page. The event "message" has a new one as its `detail`, just before that is shown. */
 class Board extends EventTarget {
   constructor(root) {
@@ -24,6 +72,7 @@ class Board extends EventTarget {
     this.older = root.querySelector("#older");
     this.newest = root.querySelector("#newest");
     this.template = root.querySelector("#entry").content.firstElementChild;
+    this.authors = new Authors(this.list, this.template);
     this.isPast = this.scroller.dataset.past !== undefined; // The page shows older messages.
     this.first = this.list.firstElementChild?.dataset.cursor ?? "";
     this.last = this.list.lastElementChild?.dataset.cursor ?? "";
@@ -90,8 +139,7 @@ class Board extends EventTarget {
 
   createElement(message) {
     const item = this.template.cloneNode(true);
-    showAvatar(item.querySelector(".avatar"), message.author);
-    item.querySelector(".author").textContent = message.author;
+    this.authors.show(item, message.author);
     item.querySelector("p").textContent = message.text;
     if (message.cursor) {
       item.dataset.cursor = message.cursor;
@@ -108,11 +156,11 @@ class Board extends EventTarget {
     for (const item of this.list.children) {
       const [author, time] = [item.querySelector(".author"), item.querySelector("time")];
       const sentMs = time.dateTime ? Date.parse(time.dateTime) : Date.now();
-      const follows = previous?.name === author.textContent && sentMs - previous.sentMs < GROUP_MS;
+      const follows = previous?.name === item.dataset.author && sentMs - previous.sentMs < GROUP_MS;
       item.classList.toggle("follows", follows);
       author.classList.toggle("visually-hidden", follows);
       time.classList.toggle("visually-hidden", follows && !item.matches(".failed"));
-      previous = { name: author.textContent, sentMs };
+      previous = { name: item.dataset.author, sentMs };
     }
   }
 

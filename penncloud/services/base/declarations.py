@@ -95,12 +95,14 @@ class ExportedFile:
 
 def json_file(path: str, value: object) -> ExportedFile:
     """Return a file with a value as indented JSON."""
-    text = msgspec.json.format(msgspec.json.encode(value)) + b"\n"
+    return small_file(path, msgspec.json.format(msgspec.json.encode(value)) + b"\n")
 
+
+def small_file(path: str, data: bytes) -> ExportedFile:
     async def content() -> AsyncIterator[bytes]:
-        yield text
+        yield data
 
-    return ExportedFile(path, content(), None, len(text))
+    return ExportedFile(path, content(), None, len(data))
 
 
 @frozen

@@ -29,7 +29,7 @@ from penncloud.services.identity.authentication import Authenticator
 from penncloud.services.identity.groups import BadGroup, Group, GroupChanges, Groups
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.people import People
-from penncloud.services.identity.profiles import Person, check_full_name
+from penncloud.services.identity.profiles import Person, ProfileChange, check_full_name
 from penncloud.services.identity.quotas import Quotas, Usage
 
 _CONCURRENT_READS: Final = 50
@@ -166,7 +166,7 @@ class UserAdministration:
     async def users(self, names: Sequence[str]) -> list[UserDetails]:
         """Return those of the accounts that exist."""
         groups_of = await self._groups.of_each(names)
-        people = await self._people.get_many(names)
+        people = await self._people.get_many(names, must_be_exact=True)
         found: list[UserDetails] = []
         for start in range(0, len(names), _CONCURRENT_READS):
             reads = (
@@ -192,12 +192,11 @@ class UserAdministration:
         if full_name:
             await self._people.update(name, full_name=full_name)
 
-    async def update_profile(
-        self, actor: str, name: str, *, full_name: str | None = None, time_zone: str | None = None
-    ) -> None:
-        """See `People.update`."""
-        await self._people.update(name, full_name=full_name, time_zone=time_zone)
+    async def change_profile(self, actor: str, name: str, change: ProfileChange) -> Person:
+        """See `People.change`. The actor can be the user."""
+        person = await self._people.change(name, change)
         await self._audit.record(actor, "change profile", name)
+        return person
 
     async def set_password(self, actor: str, name: str, password: str) -> None:
         await self._accounts.set_password(name, password)

@@ -12,6 +12,7 @@ from penncloud.services.base.declarations import (
     Inheritance,
     RowKind,
     json_file,
+    small_file,
 )
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
@@ -46,6 +47,8 @@ class IdentityFeature(Feature):
             {
                 "account": "JSON: password hash, rights, quota, recovery address, link to a provider",
                 "profile": "JSON: full name, time zone and the id of the photo",
+                "photo/small": "the photo as PNG, with 128 pixels a side",
+                "photo/large": "the photo as JPEG, with 512 pixels a side",
                 "logins": "time of the latest login",
                 "reset": "JSON: a link for choosing a new password",
                 "session/HASH": "JSON: a session in a browser, by the SHA-256 of its token",
@@ -100,6 +103,8 @@ class IdentityFeature(Feature):
         account = await self._accounts.get(owner)
         if account is not None:
             yield json_file("account.json", await self._exported_fields(account))
+        if photo := await self._people.photo(owner, is_large=True):
+            yield small_file("photo.jpg", photo.content)
 
     def inheritance(self) -> Inheritance:
         return Inheritance(deleted=("memberships",))

@@ -11,6 +11,7 @@ by the beginning of its username.
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterable
 from contextlib import suppress
 from itertools import starmap
@@ -18,6 +19,7 @@ from typing import Final
 
 import msgspec
 from attrs import frozen
+from msgspec import UNSET, UnsetType
 
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import RowKind
@@ -41,6 +43,8 @@ from penncloud.services.identity.profiles import (
     WORD_PREFIX,
     Person,
     Persons,
+    Photo,
+    ProfileChange,
     check_full_name,
     check_time_zone,
     decode_person,
@@ -76,6 +80,17 @@ MAX_SUGGESTIONS: Final = 8
 _CANDIDATES: Final = 40
 _MAX_TYPED_WORDS: Final = 3
 _MAX_TYPED_CHARS: Final = 100
+_SMALL_PHOTO: Final = b"photo/small"
+_LARGE_PHOTO: Final = b"photo/large"
+# Pages wait this long for the directory, and then show usernames.
+_NAMES_DEADLINE_S: Final = 2.0
+
+
+@frozen
+class StoredPhoto:
+    id: str
+    content_type: str
+    content: bytes
 
 
 @frozen
@@ -94,23 +109,54 @@ class People:
             name, await self._table.get(user_row(name), PROFILE) if is_valid else None
         )
 
-    async def get_many(self, names: Iterable[str]) -> Persons:
-        """Return people for a page, with one read. The names can be any texts, and can repeat."""
+    async def get_many(self, names: Iterable[str], *, must_be_exact: bool = False) -> Persons:
+        """Return people for a page, with one read. The names can be any texts, and can repeat.
+
+        While the directory is unavailable, they have only usernames, unless they `must_be_exact`.
+        """
         users = [name for name in dict.fromkeys(names) if is_valid_name(name)]
+        if not users:
+            return Persons()
         columns = [PERSON_PREFIX + name.encode() for name in users]
-        cells = await self._table.get_many(PEOPLE, columns) if users else []
+        try:
+            cells = await self._table.get_many(
+                PEOPLE, columns, deadline_s=None if must_be_exact else _NAMES_DEADLINE_S
+            )
+        except Unavailable:
+            if must_be_exact:
+                raise
+            return Persons()
         return Persons(zip(users, map(decode_person, users, cells), strict=True))
 
+    async def photo(self, name: str, *, is_large: bool) -> StoredPhoto | None:
+        """Return the photo of a user, or None. The name can be any text."""
+        if not is_valid_name(name):
+            return None
+        column, kind = (_LARGE_PHOTO, "image/jpeg") if is_large else (_SMALL_PHOTO, "image/png")
+        profile, cell = await self._table.get_many(user_row(name), [PROFILE, column])
+        return cell and StoredPhoto(decode_person(name, profile).photo, kind, cell.value)
+
     async def update(
-        self, name: str, *, full_name: str | None = None, time_zone: str | None = None
+        self, name: str, *, full_name: str | UnsetType = UNSET, time_zone: str | UnsetType = UNSET
     ) -> Person:
-        """Change what is given; "" removes it. Raises BadProfile, NoSuchAccount, AccountLeaving."""
-        changes: dict[str, str] = {}
-        if full_name is not None:
-            changes["full_name"] = check_full_name(full_name)
-        if time_zone is not None:
-            changes["time_zone"] = check_time_zone(time_zone)
-        return await self._change(name, changes)
+        """Change the texts of a profile, see `change`."""
+        return await self.change(name, ProfileChange(full_name, time_zone))
+
+    async def change(self, name: str, change: ProfileChange) -> Person:
+        """Change a profile completely or not at all. Raises BadProfile, NoSuchAccount, AccountLeaving."""
+        fields: dict[str, str] = {}
+        more: list[SubOperation] = []
+        if change.full_name is not UNSET:
+            fields["full_name"] = check_full_name(change.full_name)
+        if change.time_zone is not UNSET:
+            fields["time_zone"] = check_time_zone(change.time_zone)
+        if isinstance(photo := change.photo, Photo):
+            fields["photo"] = hashlib.sha256(photo.small + photo.large).hexdigest()[:16]
+            more = [PutCell(_SMALL_PHOTO, photo.small), PutCell(_LARGE_PHOTO, photo.large)]
+        elif photo is None:
+            fields["photo"] = ""
+            more = [DeleteCell(_SMALL_PHOTO), DeleteCell(_LARGE_PHOTO)]
+        return await self._change(name, fields, *more)
 
     @retry_on_conflict
     async def _change(self, name: str, changes: dict[str, str], *more: SubOperation) -> Person:

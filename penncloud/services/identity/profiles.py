@@ -13,6 +13,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 import msgspec
 import regex
+from msgspec import UNSET, UnsetType
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.folding import UNSPACED, fold
@@ -65,6 +66,21 @@ class Person(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def encoded(self) -> bytes:
         return msgspec.json.encode(msgspec.structs.replace(self, name=""))
+
+
+class Photo(msgspec.Struct, frozen=True):
+    """A square photo in two sizes, see `previews.portraits`."""
+
+    small: bytes  # PNG
+    large: bytes  # JPEG
+
+
+class ProfileChange(msgspec.Struct, frozen=True):
+    """What to change in a profile, as it was typed. An empty text removes a name or zone, None the photo."""
+
+    full_name: str | UnsetType = UNSET
+    time_zone: str | UnsetType = UNSET
+    photo: Photo | UnsetType | None = UNSET
 
 
 class Persons(dict[str, Person]):

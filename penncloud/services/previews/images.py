@@ -1,5 +1,7 @@
 """Pictures of images, and of the first page of PDF files, as WebP.
 
+A portrait is a square in two sizes: an array in MessagePack of a small PNG file and a large JPEG file.
+
 This code runs only in `render_child`, because files can exploit errors in the libraries that decode them.
 """
 
@@ -10,6 +12,7 @@ from collections.abc import Callable
 from io import BytesIO
 from typing import Any, Final
 
+import msgspec
 from PIL import (
     AvifImagePlugin,
     Image,
@@ -26,6 +29,9 @@ _MODULES: Final = (copy, AvifImagePlugin, MpoImagePlugin, TiffImagePlugin, WebPI
 # In pixels. Tiles on the files page are half as large, for screens with high density.
 _THUMBNAIL: Final = (480, 360)
 _PICTURE: Final = (2048, 2048)
+_SMALL_PORTRAIT: Final = (128, 128)
+_LARGE_PORTRAIT: Final = (512, 512)
+_MAX_PORTRAIT_PROFILE_BYTES: Final = 10_000
 _MIN_THUMBNAIL_SIDE: Final = 640
 _STRIP_PIXELS: Final = 1_000_000
 _LARGE_PIXELS: Final = 40_000_000
@@ -50,26 +56,27 @@ class HasPassword(Exception):
 
 
 def load_renderer(
-    head: bytes, *, is_thumbnail: bool, allow_more_time: Callable[[], None]
+    head: bytes, *, kind: str, allow_more_time: Callable[[], None]
 ) -> Callable[[bytes], bytes]:
     """Import what is needed for a file that begins with `head`, and return the function that renders it.
 
     That function calls `allow_more_time` for a large photo. It raises TooLarge, HasPassword and whatever the
     libraries raise.
     """
-    if b"%PDF-" in head:
+    if b"%PDF-" in head and kind != "portrait":
         import pypdfium2
 
-        return lambda content: _render_page(_open_pdf(pypdfium2, content), is_thumbnail)
+        return lambda content: _render_page(_open_pdf(pypdfium2, content), kind == "thumbnail")
     if head[4:8] == b"ftyp":
         import pi_heif
 
         pi_heif.register_heif_opener()
         pi_heif.options.DECODE_THREADS = 0  # no threads, also not for the tiles of a large photo
-    return lambda content: _render_image(content, is_thumbnail, allow_more_time)
+    return lambda content: _render_image(content, kind, allow_more_time)
 
 
-def _render_image(content: bytes, is_thumbnail: bool, allow_more_time: Callable[[], None]) -> bytes:
+def _render_image(content: bytes, kind: str, allow_more_time: Callable[[], None]) -> bytes:
+    is_thumbnail = kind != "picture"
     image: Image.Image = Image.open(BytesIO(content), formats=tuple(Image.OPEN))
     pixels = image.width * image.height
     is_large = pixels > _LARGE_PIXELS
@@ -90,6 +97,8 @@ def _render_image(content: bytes, is_thumbnail: bool, allow_more_time: Callable[
             raise TooLarge from error
         raise
     image = ImageOps.exif_transpose(image)
+    if kind == "portrait":
+        return _encode_portrait(image, profile)
     if is_thumbnail:
         image = _crop(image, centre_y=0.5)
     else:
@@ -145,6 +154,19 @@ def _crop(image: Image.Image, centre_y: float) -> Image.Image:
     """Return the part of an image that fills a tile. It is reduced, but not enlarged."""
     size = min(_THUMBNAIL[0], image.width), min(_THUMBNAIL[1], image.height)
     return ImageOps.fit(image, size, centering=(0.5, centre_y))
+
+
+def _encode_portrait(image: Image.Image, profile: bytes) -> bytes:
+    # Faces are above the middle of upright photos.
+    square = ImageOps.fit(image.convert("RGBA"), _LARGE_PORTRAIT, centering=(0.5, 0.3))
+    # A new image has no metadata, such as the place where it was taken.
+    plain = Image.new("RGB", _LARGE_PORTRAIT, "white")
+    plain.paste(square, mask=square)
+    kept = profile if len(profile or b"") <= _MAX_PORTRAIT_PROFILE_BYTES else None
+    small, large = BytesIO(), BytesIO()
+    plain.resize(_SMALL_PORTRAIT, Image.Resampling.LANCZOS).save(small, "PNG", icc_profile=kept)
+    plain.save(large, "JPEG", quality=85, icc_profile=kept)
+    return msgspec.msgpack.encode((small.getvalue(), large.getvalue()))
 
 
 def _encode(image: Image.Image, profile: bytes = b"") -> bytes:

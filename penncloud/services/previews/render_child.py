@@ -1,4 +1,4 @@
-"""Child process that renders one file: `render_child thumbnail|picture|text PATH`.
+"""Child process that renders one file: `render_child thumbnail|picture|portrait|text PATH`.
 
 It reads the content from stdin and writes the result to stdout. If the file cannot be rendered, it exits with
 one of the codes below, or is ended by a signal other than SIGKILL.
@@ -52,7 +52,7 @@ def main() -> None:
 
         render = images.load_renderer(
             content[:1024],
-            is_thumbnail=kind == "thumbnail",
+            kind=kind,
             allow_more_time=partial(_limit_time, _MAX_PHOTO_CPU_S),
         )
         codes |= {images.TooLarge: TOO_LARGE, images.HasPassword: HAS_PASSWORD}

@@ -35,7 +35,7 @@ _PROBLEMS: Final = {
     HAS_PASSWORD: "this file has a password",
 }
 
-Kind = Literal["thumbnail", "picture", "text"]
+Kind = Literal["thumbnail", "picture", "portrait", "text"]
 
 
 class CannotRender(PennCloudError):
@@ -59,7 +59,7 @@ class Renderer:
     async def render(
         self, client: str, kind: Kind, path: str, content: AsyncGenerator[bytes, None]
     ) -> bytes:
-        """Return a picture as WebP, or a text as HTML.
+        """Return a picture as WebP, a text as HTML, or a portrait as `images` describes it.
 
         client: for whom it is rendered. All clients get the same share of the processes.
         path: address of the file.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -14,6 +14,9 @@ from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import Batch, Event, Feed
+
+# A page of messages has no more.
+_MAX_AUTHORS: Final = 100
 
 
 class _NewMessage(msgspec.Struct, forbid_unknown_fields=True):
@@ -54,6 +57,7 @@ class _ChatPages(Pages):
             request,
             "chat/board.html",
             messages=found.messages,
+            people=await self._cloud.people.get_many(each.author for each in found.messages),
             more=found.more,
             before=before,
             draft=draft,
@@ -62,6 +66,13 @@ class _ChatPages(Pages):
             # A form that is sent twice creates one message.
             client_id=self._context.environment.entropy(16).hex(),
         )
+
+    async def authors(self, request: WebRequest) -> bytes:
+        """Return the names and avatars of the users `name`, for messages that scripts show."""
+        people = await self._cloud.people.get_many(
+            names := request.query.all("name")[:_MAX_AUTHORS]
+        )
+        return self._context.page(request, "chat/authors.html", authors=[people[x] for x in names])
 
     async def messages(self, request: WebRequest) -> bytes:
         """Return messages before or after a cursor as JSON."""
@@ -103,5 +114,6 @@ def mount(app: Application, context: WebContext) -> None:
     context.events.add("chat", _Topic(context.cloud.chat))
     app.route("/chat")(pages.board)
     app.route("/chat", methods=["POST"])(pages.post)
+    app.route("/chat/authors")(pages.authors)
     app.route("/chat/messages")(pages.messages)
     app.route("/chat/messages", methods=["POST"])(pages.post)

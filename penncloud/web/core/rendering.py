@@ -51,7 +51,7 @@ def initials(name: str) -> str:
 
 
 def tone(name: str) -> int:
-    """Return the number of an avatar's colour. `js/avatar.js` has the same rule."""
+    """Return the number of an avatar's colour."""
     return sum(map(ord, name)) % 8
 
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import hashlib
 from io import BytesIO
 from typing import Final
 
 from penncloud.platform.resources import static_dir
 from penncloud.services.files.entries import Entry, FilesError
 from penncloud.services.identity.accounts import is_valid_name
+from penncloud.services.identity.profiles import Person
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError
@@ -26,6 +28,7 @@ _COLOURS: Final = (
     *("#b23a2e", "#9a5200", "#2c7a3f", "#0f7480"),
 )
 _AVATAR_PIXELS: Final = (64, 128, 256, 512)
+_SMALL_PHOTO_PIXELS: Final = 128
 _SEMIBOLD: Final = 600
 
 
@@ -35,9 +38,9 @@ class PreviewRoutes(Pages):
             ("/index.php/core/preview", self.by_number),
             ("/index.php/core/preview.png", self.by_path),
             ("/index.php/apps/files/api/v1/thumbnail/<int:x>/<int:y>/<path:path>", self.thumbnail),
-            ("/remote.php/dav/avatars/<name>/<int:size>.png", avatar),
-            ("/index.php/avatar/<name>/<int:size>", avatar),
-            ("/index.php/avatar/<name>/<int:size>/dark", avatar),
+            ("/remote.php/dav/avatars/<name>/<int:size>.png", self.avatar),
+            ("/index.php/avatar/<name>/<int:size>", self.avatar),
+            ("/index.php/avatar/<name>/<int:size>/dark", self.avatar),
         ):
             app.route(url, access="program", error_body=error_body, errors={FilesError: 404})(
                 function
@@ -54,6 +57,22 @@ class PreviewRoutes(Pages):
 
     async def thumbnail(self, request: WebRequest, x: int, y: int, path: str) -> bytes:
         return await self._respond(request, await self._lookup(request, path), max(x, y))
+
+    async def avatar(self, request: WebRequest, name: str, size: int) -> bytes:
+        """Respond with the photo of a user, or with the initials."""
+        if not is_valid_name(name):
+            raise WebError(404, "There is no such user.")
+        pixels = next((each for each in _AVATAR_PIXELS if each >= size), _AVATAR_PIXELS[-1])
+        is_large = pixels > _SMALL_PHOTO_PIXELS and not request.path.endswith(b".png")
+        photo = await self._cloud.people.photo(name, is_large=is_large)
+        content = (
+            photo.content if photo else _draw_avatar(await self._cloud.people.get(name), pixels)
+        )
+        request.setHeader("content-type", photo.content_type if photo else "image/png")
+        request.setHeader("cache-control", "private, max-age=86400")
+        request.setHeader("etag", f'"{hashlib.sha256(content).hexdigest()[:32]}"')
+        request.setHeader("x-nc-iscustomavatar", "1" if photo else "0")
+        return content
 
     async def _lookup(self, request: WebRequest, path: str) -> Entry:
         home = self._cloud.files.home(request.login.name)
@@ -79,27 +98,19 @@ def _pixels(request: WebRequest) -> int:
     return max(x, y)
 
 
-def avatar(request: WebRequest, name: str, size: int) -> bytes:
-    """Respond with a picture of a user."""
-    if not is_valid_name(name):
-        raise WebError(404, "There is no such user.")
-    pixels = next((each for each in _AVATAR_PIXELS if each >= size), _AVATAR_PIXELS[-1])
-    request.setHeader("content-type", "image/png")
-    request.setHeader("cache-control", "private, max-age=86400")
-    request.setHeader("etag", f'"{name}-{pixels}"')
-    return _draw_avatar(name, pixels)
-
-
-def _draw_avatar(name: str, pixels: int) -> bytes:
-    """Return a PNG with the initials of a name."""
+def _draw_avatar(person: Person, pixels: int) -> bytes:
+    """Return a PNG with the initials of a person."""
     # Most frontends never need these, and they take several megabytes.
     from PIL import Image, ImageDraw, ImageFont
 
-    image = Image.new("RGB", (pixels, pixels), _COLOURS[tone(name)])
+    image = Image.new("RGB", (pixels, pixels), _COLOURS[tone(person.name)])
     font = ImageFont.truetype(str(static_dir() / "vendor/inter/latin.woff2"), pixels * 2 // 5)
     font.set_variation_by_axes([_SEMIBOLD])
     centre = pixels / 2, pixels / 2
-    ImageDraw.Draw(image).text(centre, initials(name).upper(), "#fff", font, anchor="mm")
+    # The font has only the letters of Latin-1.
+    letters = initials(person.label).upper()
+    letters = letters if max(letters) <= "\xff" else initials(person.name).upper()
+    ImageDraw.Draw(image).text(centre, letters, "#fff", font, anchor="mm")
     output = BytesIO()
     image.save(output, "PNG")
     return output.getvalue()

@@ -1,0 +1,71 @@
+"""`penncloud user profile`: show or change the full name, time zone and photo of a user."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+from typing import Any
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._command import DONE, add_command, add_json_option, format_json
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import get_account
+from penncloud.services.identity.profiles import ProfileChange
+from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
+from penncloud.services.previews.renderer import Renderer
+
+
+def add_profile_command(actions: Any) -> argparse.ArgumentParser:
+    parser = add_command(
+        actions,
+        "profile",
+        "show or change the full name, time zone and photo of a user",
+        _profile,
+        details="Prints the profile. An empty text removes a name or zone.",
+    )
+    parser.add_argument("--full-name", metavar="TEXT", default=UNSET, help='such as "Ada Lovelace"')
+    parser.add_argument("--time-zone", metavar="ZONE", default=UNSET, help="such as Europe/London")
+    photo = parser.add_mutually_exclusive_group()
+    photo.add_argument("--photo", metavar="FILE", type=Path, help="a picture, whose middle is used")
+    photo.add_argument("--no-photo", action="store_true", help="remove the photo")
+    add_json_option(parser)
+    return parser
+
+
+def _profile(arguments: argparse.Namespace) -> int:
+    picture = None if arguments.photo is None else _read(arguments.photo)
+
+    async def run(cloud: Cloud) -> int:
+        name = (await get_account(cloud.table, arguments.name)).name
+        change = ProfileChange(
+            arguments.full_name, arguments.time_zone, None if arguments.no_photo else UNSET
+        )
+        if picture is not None:
+            photo = await make_photo(Renderer(cloud.environment.reactor), name, picture)
+            change = replace(change, photo=photo)
+        if change != ProfileChange():
+            await cloud.user_admin.change_profile(actor(), name, change)
+        person = await cloud.people.get(name)
+        if arguments.json:
+            fields = {"full_name": person.full_name, "time_zone": person.time_zone}
+            print(format_json(name=name, **fields, has_photo=bool(person.photo)))
+        else:
+            print(f"full name: {person.full_name or 'none'}")
+            print(f"time zone: {person.time_zone or 'that of the browser'}")
+            print(f"photo: {'yes' if person.photo else 'none'}")
+        return DONE
+
+    return with_cloud(arguments, run)
+
+
+def _read(path: Path) -> bytes:
+    """Return a file, or enough of it to tell that it is too large. Raises ConfigurationError."""
+    try:
+        with path.open("rb") as file:
+            return file.read(MAX_PICTURE_BYTES + 1)
+    except OSError as error:
+        raise ConfigurationError(f"cannot read {path}: {error.strerror}") from error

@@ -1,0 +1,116 @@
+"""The page on which users, or administrators for them, change a profile. And the photos."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from penncloud.services.identity.accounts import get_account
+from penncloud.services.identity.profiles import (
+    MAX_FULL_NAME_CHARS,
+    BadProfile,
+    Person,
+    ProfileChange,
+    check_full_name,
+    check_time_zone,
+    time_zones,
+)
+from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
+from penncloud.web.core.application import see_other
+from penncloud.web.core.context import Pages
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import MultipartFormParser, PartBegins, PartData
+from penncloud.web.core.request import WebRequest
+
+# The other zones are old names, and offsets without summer time.
+_REGIONS: Final = (
+    *("Africa/", "America/", "Antarctica/", "Arctic/", "Asia/", "Atlantic/"),
+    *("Australia/", "Europe/", "Indian/", "Pacific/", "UTC"),
+)
+_MAX_FIELD_BYTES: Final = 10_000
+
+
+class ProfilePages(Pages):
+    """Without `name`, a route is for the user's own profile."""
+
+    async def show(self, request: WebRequest, name: str = "") -> bytes:
+        person = await self._person(request, name)
+        return self._page(request, person, person.full_name, person.time_zone)
+
+    async def change(self, request: WebRequest, name: str = "") -> bytes:
+        """Save the fields that the form has, or none of them."""
+        parts = _parts(request)
+        picture = parts.pop("photo", b"")
+        texts = {
+            key: value[:_MAX_FIELD_BYTES].decode("utf-8", "replace") for key, value in parts.items()
+        }
+        request.check_csrf(request.getHeader("x-csrf-token") or texts.get("csrf", ""))
+        actor, person = request.login.name, await self._person(request, name)
+        full_name = texts.get("full_name", person.full_name)
+        time_zone = texts.get("time_zone", person.time_zone)
+        try:
+            changes = ProfileChange(check_full_name(full_name), check_time_zone(time_zone))
+            if "remove_photo" in texts:
+                changes = replace(changes, photo=None)
+            elif picture:
+                photo = await make_photo(self._context.renderer, actor, picture)
+                changes = replace(changes, photo=photo)
+        except BadProfile as error:
+            return self._page(request, person, full_name, time_zone, sentence(error))
+        await self._cloud.user_admin.change_profile(actor, person.name, changes)
+        path = f"/admin/users/{person.name}/profile" if name else "/account/profile"
+        return see_other(request, f"{path}?saved=1")
+
+    async def photo(self, request: WebRequest, name: str) -> bytes:
+        """Respond with a photo. Its address has its id, so that browsers can keep it."""
+        is_large = request.query.text("size", "") == "large"
+        photo = await self._cloud.people.photo(name, is_large=is_large)
+        if photo is None:
+            raise WebError(404, "There is no such photo.")
+        is_present = request.query.text("id", "") == photo.id
+        request.setHeader("content-type", photo.content_type)
+        request.setHeader(
+            "cache-control", "private, max-age=31536000, immutable" if is_present else "no-store"
+        )
+        return photo.content
+
+    async def _person(self, request: WebRequest, name: str) -> Person:
+        """Raises NoSuchAccount."""
+        if not name:
+            return request.login.person
+        account = await get_account(self._cloud.table, self._user_name(name))
+        return await self._cloud.people.get(account.name)
+
+    def _page(
+        self, request: WebRequest, person: Person, full_name: str, time_zone: str, problem: str = ""
+    ) -> bytes:
+        return self._context.page(
+            request,
+            "people/profile.html",
+            problem,
+            who=person,
+            full_name=full_name,
+            time_zone=time_zone,
+            zones=[each for each in time_zones().values() if each.startswith(_REGIONS)],
+            done="Profile saved." if request.query.text("saved", "") else "",
+            max_name_chars=MAX_FULL_NAME_CHARS,
+            max_bytes=MAX_PICTURE_BYTES,
+        )
+
+
+def _parts(request: WebRequest) -> dict[str, bytes]:
+    """Return the fields and files of a form. Raises WebError."""
+    if fields := request.form().fields:
+        return {name: values[0].encode() for name, values in fields.items()}
+    parser = MultipartFormParser(request.getHeader("content-type") or "")
+    parts: dict[str, list[bytes]] = {}
+    pieces: list[bytes] = []
+    for event in parser.feed(request.data):
+        if isinstance(event, PartBegins):
+            pieces = parts[event.name] = []
+        elif isinstance(event, PartData):
+            pieces.append(event.data)
+    if not parser.is_complete:
+        raise WebError(400, "The form is incomplete.")
+    return {name: b"".join(each) for name, each in parts.items()}

@@ -1,0 +1,257 @@
+"""Names, photos and time zones in pages, apps and the API, and the field for choosing people."""
+
+from __future__ import annotations
+
+import base64
+import html
+import json
+import re
+from io import BytesIO
+from zipfile import ZipFile
+
+from PIL import Image
+
+from penncloud.services.identity.profiles import PEOPLE, Photo, ProfileChange
+from penncloud.web.admin import _users
+from tests.harness.costs import CostCase
+from tests.web.api.case import ApiCase
+from tests.web.test_mail import MailCase
+
+JUERGEN = "Jürgen <b>Müller"
+ESCAPED = html.escape(JUERGEN)
+
+
+def picture():
+    """Return a JPEG file that is red at the top when it is turned upright, and tells its camera."""
+    image = Image.new("RGB", (900, 600), "blue")
+    image.paste("red", (0, 0, 450, 600))
+    exif = Image.Exif()
+    exif.update({0x0112: 6, 0x0110: "Secret camera"})
+    output = BytesIO()
+    image.save(output, "JPEG", exif=exif)
+    return output.getvalue()
+
+
+async def post_profile(browser, path="/account/profile", **fields):
+    await browser.get("/account/profile")
+    body = b""
+    for name, value in ({"csrf": browser.csrf} | fields).items():
+        file = '; filename="me.jpg"' if isinstance(value, bytes) else ""
+        body += f'--X\r\nContent-Disposition: form-data; name="{name}"{file}\r\n\r\n'.encode()
+        body += (value if file else value.encode()) + b"\r\n"
+    headers = {"Content-Type": "multipart/form-data; boundary=X"}
+    return await browser.send("POST", path, body + b"--X--\r\n", headers)
+
+
+class ProfileTests(ApiCase):
+    async def browser(self, name):
+        browser = self.frontend.browser()
+        await browser.log_in(name)
+        return browser
+
+    async def test_photo_is_upright_and_without_metadata_and_only_for_users(self):
+        ada, grace = await self.browser("ada"), await self.browser("grace")
+        self.assertEqual((await post_profile(ada, full_name=JUERGEN, photo=picture())).status, 303)
+        home = (await ada.get("/")).text
+        self.assertIn(f"Hello, {ESCAPED}", home)
+        url = re.search(r'<img class="avatar" src="([^"]+)"', home)[1]
+        for address, kind, side in ((url, "PNG", 128), (f"{url}&size=large", "JPEG", 512)):
+            answer = await grace.get(address)
+            image = Image.open(BytesIO(answer.body))
+            self.assertEqual((image.format, image.size), (kind, (side, side)))
+            self.assertGreater(image.getpixel((side - 2, 2))[0], 200)
+            self.assertGreater(image.getpixel((2, side - 2))[2], 200)
+            self.assertNotIn(b"Secret camera", answer.body)
+            self.assertIn("immutable", answer.header("cache-control"))
+        self.assertEqual((await self.frontend.browser().get(url)).status, 303)
+        await post_profile(ada, full_name=JUERGEN, photo=b"", remove_photo="yes")
+        self.assertEqual((await grace.get(url)).status, 404)
+
+    async def test_refused_form_keeps_what_was_typed_and_stores_nothing(self):
+        ada = await self.browser("ada")
+        for fields, message in (
+            ({"photo": b"<svg xmlns='http://www.w3.org/2000/svg'/>"}, "is not a picture"),
+            ({"time_zone": "Atlantis"}, "“Atlantis” is not a time zone"),
+        ):
+            answer = await post_profile(ada, full_name="Ada L", **fields)
+            self.assertEqual(answer.status, 400)
+            self.assertIn(message, answer.text)
+            self.assertIn('value="Ada L"', answer.text)
+        self.assertEqual((await post_profile(ada, full_name="Ada L", csrf="wrong")).status, 403)
+        self.assertEqual((await self.ada.call("GET", "/account"))["full_name"], "")
+
+    async def test_only_administrators_change_the_profiles_of_others(self):
+        path, change = "/users/grace/profile", {"full_name": "Grace H"}
+        answer = await post_profile(await self.browser("ada"), f"/admin{path}", **change)
+        self.assertEqual(answer.status, 403)
+        self.assertEqual(await self.ada.refusal("PATCH", path, change), (403, "insufficient_scope"))
+        admin = await self.browser("admin")
+        self.assertEqual((await admin.get("/admin/users/nobody/profile")).status, 404)
+        await post_profile(admin, f"/admin{path}", **change)
+        self.now += 1
+        await self.admin.call("PATCH", path, {"time_zone": "tokyo"})
+        self.assertEqual(await self.audited(1), ["admin: change profile: grace"])
+        user = await self.admin.call("GET", "/users/grace")
+        self.assertEqual((user["full_name"], user["time_zone"]), ("Grace H", "Asia/Tokyo"))
+
+    async def test_api_changes_and_finds_a_profile(self):
+        change = {"full_name": JUERGEN, "photo": base64.b64encode(picture()).decode()}
+        changed = await self.ada.call("PATCH", "/account/profile", change)
+        self.assertEqual((changed["full_name"], changed["has_photo"]), (JUERGEN, True))
+        self.assertEqual(await self.admin.call("GET", "/people?q=jur"), {"people": [changed]})
+        self.assertEqual(await self.admin.call("GET", "/people/ada@penncloud"), changed)
+        photo = await self.admin.call("GET", "/people/ada/photo")
+        self.assertEqual(Image.open(BytesIO(base64.b64decode(photo["content"]))).format, "JPEG")
+        await self.ada.call("PATCH", "/account/profile", {"photo": None})
+        self.assertEqual(await self.ada.refusal("GET", "/people/ada/photo"), (404, "no_such_photo"))
+        refusal = await self.ada.refusal("PATCH", "/account/profile", {"full_name": "a@b"})
+        self.assertEqual(refusal, (409, "bad_profile"))
+
+    async def test_profile_is_exported_and_deleted(self):
+        await self.cloud.people.change("ada", ProfileChange(JUERGEN, "Berlin", Photo(b"s", b"l")))
+        pieces = [piece async for piece in self.cloud.exports.zip("ada", actor="admin")]
+        archive = ZipFile(BytesIO(b"".join(pieces)))
+        account = json.loads(archive.read("identity/account.json"))
+        self.assertEqual((account["full_name"], account["time_zone"]), (JUERGEN, "Europe/Berlin"))
+        self.assertEqual(archive.read("identity/photo.jpg"), b"l")
+        await self.cloud.deletions.start("ada", actor="admin")
+        await self.cloud.deletions.complete("ada")
+        cells = (await self.frontend.table.scan(PEOPLE)).cells
+        self.assertEqual({each.col.rpartition(b"/")[2] for each in cells}, {b"admin", b"grace"})
+        self.assertIsNone(await self.cloud.people.photo("ada", is_large=False))
+
+    async def test_chat_shows_authors(self):
+        await self.cloud.people.change("ada", ProfileChange(JUERGEN, photo=Photo(b"s", b"l")))
+        await self.cloud.chat.post("ada", "Hello", "12345678")
+        grace = await self.browser("grace")
+        for path in ("/chat", "/chat/authors?name=ada&name=bob+(former+member)"):
+            page = (await grace.get(path)).text
+            self.assertIn(f'<bdi title="ada">{ESCAPED}</bdi>', page)
+            self.assertIn("/people/ada/photo?id=", page)
+        self.assertIn("<bdi>bob (former member)</bdi>", page)
+
+
+class MailTests(MailCase):
+    async def setUp(self):
+        await super().setUp()
+        self.cloud = self.frontend.context.cloud
+
+    async def test_lists_have_the_present_name_and_photo_of_a_colleague(self):
+        await self.write(self.alice, to="bob", subject="Before", text="x")
+        await self.bob.get("/mail")
+        await self.cloud.people.change("alice", ProfileChange(JUERGEN, photo=Photo(b"s", b"l")))
+        for path in ("/", "/mail", "/mail/search?q=before", await self.only(self.bob)):
+            page = (await self.bob.get(path)).text
+            self.assertIn(ESCAPED, page, path)
+            self.assertIn("/people/alice/photo", page, path)
+
+    async def test_sent_mail_and_vacation_replies_have_the_full_name(self):
+        await self.cloud.people.update("alice", full_name="Alice Liddell")
+        await self.bob.post("/mail/settings/name", {"name": "Bob Noyce"})
+        self.assertEqual((await self.cloud.people.get("bob")).full_name, "Bob Noyce")
+        await self.bob.post("/mail/settings/vacation", {"text": "Away", "last_day": "2099-12-31"})
+        await self.write(self.alice, to="bob", subject="Hello", text="x")
+        for browser, sender in ((self.bob, "Alice Liddell <alice"), (self.alice, "Bob Noyce <bob")):
+            raw = (await browser.get(f"{await self.only(browser)}/raw")).text
+            self.assertIn(f"From: {sender}@penncloud>", raw)
+
+    async def test_forged_sender_gets_neither_name_nor_photo(self):
+        await self.cloud.people.change("alice", ProfileChange(JUERGEN, photo=Photo(b"s", b"l")))
+        path = await self.deliver(b"From: alice@penncloud\r\n\r\n", is_external=True)
+        for each in ("/mail", path):
+            page = (await self.bob.get(each)).text
+            self.assertIn("alice@penncloud", page)
+            self.assertNotIn(ESCAPED, page)
+            self.assertNotIn("/people/alice/photo", page)
+
+    async def test_chosen_zone_counts_before_that_of_the_browser(self):
+        await self.write(self.alice, to="bob", subject="Hello", text="x")
+        self.assertIn(" UTC</time>", (await self.bob.get("/mail")).text)
+        self.bob.cookies["penncloud_zone"] = "Asia/Kolkata"
+        self.assertIn(" IST</time>", (await self.bob.get("/mail")).text)
+        await self.cloud.people.update("bob", time_zone="Asia/Tokyo")
+        self.assertIn(" JST</time>", (await self.bob.get("/mail")).text)
+        self.assertIn(" JST, ", (await self.bob.get(f"{await self.only(self.bob)}/reply")).text)
+        await self.bob.post("/mail/settings/vacation", {"text": "Away", "last_day": "2099-12-31"})
+        vacation = (await self.cloud.mail.mailbox("bob").settings.read()).vacation
+        self.assertEqual(vacation.until % 86_400, 15 * 3600)
+        self.assertIn('value="2099-12-31"', (await self.bob.get("/mail/settings")).text)
+
+
+class FieldTests(MailCase):
+    async def setUp(self):
+        await super().setUp()
+        cloud = self.frontend.context.cloud
+        await cloud.people.update("bob", full_name="Jürgen Müller")
+        await cloud.groups.create("jury", members=["bob"])
+
+    async def suggestions(self, url, text):
+        page = (await self.alice.get(f"{url}?q={text}")).text
+        return [html.unescape(each) for each in re.findall(r'data-value="([^"]*)"', page)]
+
+    async def chips(self, url, text):
+        """Return the values of the chips, wrong ones after "!", or the message for an unclear text."""
+        page = (await self.alice.post(f"{url}/chips", {"text": text})).text
+        found = re.findall(r'data-text="([^"]*)"[^>]*?( data-problem="[^"]*")?>', page)
+        return [html.unescape("!" * bool(wrong) + value) for value, wrong in found] or page.strip()
+
+    async def test_each_kind_suggests_what_it_takes(self):
+        await self.write(self.alice, to="Ann Jürs <ann@x.org>", subject="s", text="x")
+        for text in ("jur", "J%C3%BCr"):
+            self.assertEqual(await self.suggestions("/people/users", text), ["bob"])
+            self.assertEqual(await self.suggestions("/people/owners", text), ["bob", "jury"])
+            self.assertEqual(
+                await self.suggestions("/mail/recipients", text),
+                ["Ann Jürs <ann@x.org>", "Jürgen Müller <bob@penncloud>", "jury@penncloud"],
+            )
+
+    async def test_pasted_list_has_its_wrong_entries_marked(self):
+        text = "Alice <ALICE@penncloud>; jury; nobody; kim@x.org"
+        self.assertEqual(
+            await self.chips("/people/users", text), ["alice", "!jury", "!nobody", "!kim@x.org"]
+        )
+        self.assertEqual(
+            await self.chips("/people/owners", text), ["alice", "jury", "!nobody", "!kim@x.org"]
+        )
+        self.assertEqual(
+            await self.chips("/mail/recipients", "bob, jury, nobody, kim@x.org, x@"),
+            ["Jürgen Müller <bob@penncloud>", "jury@penncloud", "!nobody", "kim@x.org", "!x@"],
+        )
+
+    async def test_full_name_stands_for_its_only_user(self):
+        self.assertEqual(
+            await self.chips("/people/users", "alice; muller jurgen"), ["alice", "bob"]
+        )
+        await self.frontend.context.cloud.people.update("alice", full_name="Jurgen Muller")
+        for url in ("/people/users", "/mail/recipients"):
+            self.assertIn("Several people", await self.chips(url, "Jürgen Müller"))
+
+    async def test_unclear_text_gets_a_question(self):
+        self.assertIn("or two?", await self.chips("/mail/recipients", "Bob, Kim <kim@x.org>"))
+        self.assertIn("or several?", await self.chips("/people/users", "bob Kim <alice@penncloud>"))
+
+    async def test_visitors_learn_no_names(self):
+        for url in ("/people/users", "/people/owners", "/mail/recipients", "/chat/authors"):
+            self.assertEqual((await self.frontend.browser().get(f"{url}?q=j")).status, 303)
+
+
+class DirectoryCostTests(CostCase):
+    user = "admin"
+
+    async def add(self, number):
+        name = f"user{number:03}"
+        await self.cloud.accounts.create_without_password(name)
+        await self.cloud.people.update(name, full_name=f"Anna {'Other' if number else 'Müller'}")
+        await self.cloud.chat.post(name, "Hello", "12345678")
+
+    async def requests(self):
+        return {
+            "suggestions": ("Anna", "GET", "/people/owners?q=ann"),
+            "recipients": ("Müller", "GET", "/mail/recipients?q=anna+mu"),
+            "chat": ("Anna Other", "GET", "/chat"),
+            "search": ("Müller", "GET", "/admin/users?q=mull"),
+        }
+
+    async def test_names_and_searches_cost_the_same_with_more_users(self):
+        self.patch(_users, "MAX_NATURAL", 20)
+        await self.check_costs(55, 110)
