@@ -25,9 +25,8 @@ from penncloud.services.identity.profiles import (
 )
 from penncloud.services.mail.feature import SENDER_NAMES
 from penncloud.store.table import Unavailable, delete_all
-from tests.harness.environment import environment
 from tests.services.unreliable_table import UnreliableTable
-from tests.web.frontend import CHEAP_HASHER
+from tests.web.frontend import QUICK, environment_for
 
 NAMES = {
     "jm": "Jürgen Müller-Lüdenscheidt",
@@ -77,7 +76,9 @@ class TypedProfileTests(TestCase):
 class DirectoryTests(TestCase):
     async def setUp(self):
         self.table = UnreliableTable()
-        self.cloud = Cloud(self.table, environment(Clock()), Cluster(), hasher=CHEAP_HASHER)
+        self.cloud = Cloud(
+            self.table, environment_for(Clock(), lambda: 1e9), Cluster(), hasher=QUICK
+        )
         self.people = self.cloud.people
         for name, full_name in NAMES.items():
             await self.cloud.user_admin.create_user("admin", name, "correct horse", full_name)

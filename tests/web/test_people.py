@@ -11,6 +11,7 @@ from zipfile import ZipFile
 
 from PIL import Image
 
+from penncloud.services.files.entries import ROOT
 from penncloud.services.identity.profiles import PEOPLE, Photo, ProfileChange
 from penncloud.web.admin import _users
 from tests.harness.costs import CostCase
@@ -130,6 +131,45 @@ class ProfileTests(ApiCase):
             self.assertIn("/people/ada/photo?id=", page)
         self.assertIn("<bdi>bob (former member)</bdi>", page)
 
+    async def test_shares_and_links_have_the_name_and_zone_of_their_owner(self):
+        await self.cloud.people.update("ada", full_name=JUERGEN, time_zone="Pacific/Auckland")
+        await self.cloud.files.home("ada").create_folder(ROOT, "Plans")
+        await self.ada.call("POST", "/shares", {"path": "/Plans", "recipient": "grace"})
+        grace = await self.browser("grace")
+        self.assertIn(f"shared by {ESCAPED}", (await grace.get("/files/")).text)
+        self.assertIn(f"{ESCAPED} shared “Plans”", (await grace.get("/mail")).text)
+        for zone, hour in (("Pacific/Auckland", 11), ("Pacific/Honolulu", 10), ("", 0)):
+            await self.cloud.people.update("ada", time_zone=zone)
+            link = await self.ada.call(
+                "POST", "/links", {"path": "/Plans", "last_day": "2030-01-05"}
+            )
+            self.assertEqual(link["last_day"], "2030-01-05")
+            stored = await self.cloud.sharing.find_link("ada", link["id"])
+            self.assertEqual(stored.access.expires % 86_400, hour * 3600)
+        page = await self.frontend.browser().get(f"/s/{link['id']}")
+        self.assertIn(f"Shared by {ESCAPED}", page.text)
+
+    async def test_apps_get_the_name_and_photo(self):
+        await self.cloud.people.change("ada", ProfileChange(JUERGEN, photo=Photo(b"s", b"l")))
+        app, dav = self.ada.browser, "/remote.php/dav"
+        app.headers["OCS-APIRequest"] = "true"
+        user = json.loads((await app.get("/ocs/v2.php/cloud/user?format=json")).body)["ocs"]["data"]
+        self.assertEqual((user["id"], user["display-name"]), ("ada", JUERGEN))
+        body = (
+            b'<propfind xmlns="DAV:"><prop>'
+            b'<owner-display-name xmlns="http://owncloud.org/ns"/></prop></propfind>'
+        )
+        self.assertIn(
+            ESCAPED, (await app.send("PROPFIND", f"{dav}/files/ada", body, {"depth": "1"})).text
+        )
+        large = await app.get("/index.php/avatar/ada/512")
+        self.assertEqual((large.body, large.header("content-type")), (b"l", "image/jpeg"))
+        self.assertEqual((await app.get(f"{dav}/avatars/ada/512.png")).body, b"s")
+        await self.cloud.people.change("ada", ProfileChange(photo=None))
+        drawn = await app.get("/index.php/avatar/ada/512")
+        self.assertEqual(Image.open(BytesIO(drawn.body)).size, (512, 512))
+        self.assertNotEqual(drawn.header("etag"), large.header("etag"))
+
 
 class MailTests(MailCase):
     async def setUp(self):
@@ -157,7 +197,7 @@ class MailTests(MailCase):
 
     async def test_forged_sender_gets_neither_name_nor_photo(self):
         await self.cloud.people.change("alice", ProfileChange(JUERGEN, photo=Photo(b"s", b"l")))
-        path = await self.deliver(b"From: alice@penncloud\r\n\r\n", is_external=True)
+        path = await self.deliver(b"Received: from x.org\r\nFrom: alice@penncloud\r\n\r\n")
         for each in ("/mail", path):
             page = (await self.bob.get(each)).text
             self.assertIn("alice@penncloud", page)

@@ -7,7 +7,9 @@ continues with the remaining addresses, so at most one address gets the message 
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from collections.abc import Callable
+from datetime import UTC, tzinfo
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -18,6 +20,7 @@ from twisted.logger import Logger
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.times import local_text
 from penncloud.services.cluster.certificate_schedule import is_due, read_schedule, renewal_time
 from penncloud.services.cluster.certificates import (
     ROW,
@@ -28,6 +31,7 @@ from penncloud.services.cluster.certificates import (
     read_renewal_state,
 )
 from penncloud.services.identity.accounts import Accounts
+from penncloud.services.identity.people import People
 from penncloud.services.mail.notices import Notices
 from penncloud.store.table import Conflict, Table
 
@@ -65,6 +69,7 @@ class CertificateWarnings:
     _table: Table
     _cluster: Cluster
     _accounts: Accounts
+    _people: People
     _notices: Notices
     _log = Logger()
 
@@ -96,20 +101,24 @@ class CertificateWarnings:
                     return
                 urgency = last.urgency
             explanation_url = schedule.explanation_url if schedule else ""
-            subject, text = _warning(self._cluster, certificate, state, explanation_url, now)
+            write = partial(_warning, self._cluster, certificate, state, explanation_url, now)
         elif certificate is not None and (not is_same if last.urgency else is_sending):
             urgency = 0
-            subject, text = _all_clear(certificate)
+            write = partial(_all_clear, certificate)
         else:
             return
         sent_to = last.sent_to if is_same and urgency == last.urgency else ()
         mailing = _Mailing(fingerprint, urgency, sent_to, now + _SENDING_S)
         try:
-            await self._send(mailing, cell.version if cell else 0, subject, text)
+            await self._send(mailing, cell.version if cell else 0, write)
         except Conflict:
             return  # Another server sends it.
 
-    async def _send(self, mailing: _Mailing, version: int, subject: str, text: str) -> None:
+    async def _send(
+        self, mailing: _Mailing, version: int, write: Callable[..., tuple[str, str]]
+    ) -> None:
+        """`write` returns the subject and the text for a reader in its argument `zone`."""
+
         async def save(mailing: _Mailing, version: int) -> int:
             value = msgspec.json.encode(mailing)
             return await self._table.put_if_version(ROW, WARNING, version, value)
@@ -117,11 +126,11 @@ class CertificateWarnings:
         version = await save(mailing, version)
         addresses = await self._addresses()
         is_complete = bool(addresses)
-        for address in addresses:
+        for address, zone in addresses:
             if address in mailing.sent_to:
                 continue
             try:
-                await self._notices.send(address, subject, text)
+                await self._notices.send(address, *write(zone=zone))
             except PennCloudError as error:
                 self._log.warn("no mail to {address}: {error}", address=address, error=str(error))
                 if error.retryable:
@@ -132,13 +141,17 @@ class CertificateWarnings:
         if is_complete:
             await save(replace(mailing, retry_at=None), version)
 
-    async def _addresses(self) -> list[str]:
-        """Return all addresses of the administrators. Their mail programs may refuse our certificate."""
+    async def _addresses(self) -> list[tuple[str, tzinfo]]:
+        """Return all addresses of the administrators and their zones. Apps may refuse our certificate."""
         administrators = await self._accounts.administrators()
-        found = [f"{each.name}@{self._cluster.domain}" for each in administrators]
-        found += [each.recovery_address for each in administrators]
-        found += map(str.strip, self._cluster.acme_email.split(","))
-        return list({address.lower(): address for address in found if address}.values())
+        people = await self._people.get_many(each.name for each in administrators)
+        found = [(f"{x.name}@{self._cluster.domain}", people[x.name].zone) for x in administrators]
+        found += [(each.recovery_address, people[each.name].zone) for each in administrators]
+        found += [(each.strip(), UTC) for each in self._cluster.acme_email.split(",")]
+        unique: dict[str, tuple[str, tzinfo]] = {}
+        for address, zone in found:
+            unique.setdefault(address.lower(), (address, zone))
+        return [each for key, each in unique.items() if key]
 
 
 def _warning(
@@ -147,6 +160,8 @@ def _warning(
     state: RenewalState,
     explanation_url: str,
     now: float,
+    *,
+    zone: tzinfo,
 ) -> tuple[str, str]:
     """Return the subject and the text of a warning."""
     name = cluster.acme_names[0]
@@ -155,11 +170,10 @@ def _warning(
         consequence = f"Until there is one, {_CONSEQUENCE}"
     elif now >= certificate.expires_at:
         subject = f"The certificate for {name} has expired"
-        consequence = (
-            f"The present one expired at {_time(certificate.expires_at)}. Now {_CONSEQUENCE}"
-        )
+        end = local_text(certificate.expires_at, zone)
+        consequence = f"The present one expired at {end}. Now {_CONSEQUENCE}"
     else:
-        end = _time(certificate.expires_at)
+        end = local_text(certificate.expires_at, zone)
         subject = f"The certificate for {name} cannot be renewed and expires at {end}"
         consequence = f"The present one expires at {end}. After that, {_CONSEQUENCE}"
     explanation = (
@@ -172,17 +186,13 @@ def _warning(
         error=state.error,
         remedy=state.remedy,
         explanation=explanation if explanation_url else "",
-        next_at=_time(max(state.next_at, now)),
+        next_at=local_text(max(state.next_at, now), zone),
     )
 
 
-def _all_clear(certificate: PublicCertificate) -> tuple[str, str]:
+def _all_clear(certificate: PublicCertificate, zone: tzinfo) -> tuple[str, str]:
     return (
         f"There is a new certificate for {certificate.names[0]}",
         f"PennCloud has got a new certificate for {', '.join(certificate.names)}."
-        f" It is valid until {_time(certificate.expires_at)}. You do not have to do anything.\n",
+        f" It is valid until {local_text(certificate.expires_at, zone)}. You do not have to do anything.\n",
     )
-
-
-def _time(unix_s: float) -> str:
-    return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%d %H:%M UTC")

@@ -74,7 +74,12 @@ class ClusterFeature(Feature):
         self._has_certificate = bool(common.cluster.acme_names)
         self._renewal = CertificateRenewal(common.environment, common.table, common.cluster)
         self._warnings = CertificateWarnings(
-            common.environment, common.table, common.cluster, common.accounts, notices
+            common.environment,
+            common.table,
+            common.cluster,
+            common.accounts,
+            common.people,
+            notices,
         )
 
     def jobs(self) -> Mapping[JobKind, Handler]:

@@ -26,7 +26,6 @@ from penncloud.services.files.links import (
     link_column,
 )
 from penncloud.services.files.lookups import Locator
-from penncloud.services.files.sharing import last_day_of
 from penncloud.services.files.tree import files_row
 from penncloud.services.files.trees import Trees
 from penncloud.services.identity.accounts import NoSuchAccount, find_account
@@ -130,7 +129,7 @@ class LinkAdministration:
                 path=paths.get(link.entry_id),
                 state=link.state(now, exists=link.entry_id in paths, is_suspended=is_off),
                 has_password=bool(link.password_hash),
-                last_day=last_day_of(link),
+                last_day=link.last_day,
                 upload_only=link.can_upload,
                 created=utc_time(link.created),
             )

@@ -9,6 +9,7 @@ keep access through it after leaving.
 
 from __future__ import annotations
 
+from datetime import UTC, date, timedelta, tzinfo
 from typing import Final, Literal
 
 import msgspec
@@ -16,6 +17,7 @@ from attrs import frozen
 
 from penncloud.services.base.concurrency import both
 from penncloud.services.base.migrations import Migration
+from penncloud.services.base.times import end_of_day
 from penncloud.services.files.entries import Entry, FilesError, NoSuchEntry
 from penncloud.services.files.tree import Tree, files_row
 from penncloud.services.identity.accounts import Account, find_account
@@ -29,6 +31,11 @@ LINK_INDEX: Final = b"link-index"
 INDEX_LINKS: Final = Migration(9, "Indexes the public links of all owners.")
 
 LinkState = Literal["active", "expired", "suspended", "deleted"]
+_DAY_S: Final = 86_400
+_FIRST_DAY: Final = date(1970, 1, 1)
+# A link ends at most so long before or after midnight UTC. So its time tells its last day without the zone.
+_EARLIEST_END_S: Final = -13 * 3600
+_LATEST_END_S: Final = 10 * 3600
 
 
 class NoSuchLink(FilesError):
@@ -51,6 +58,13 @@ class Link(msgspec.Struct, frozen=True, omit_defaults=True):
     can_upload: bool = False
     creator: str = ""  # in a team folder, the member who made it; "" if it was handed over
     token: str = ""  # not stored
+
+    @property
+    def last_day(self) -> date | None:
+        """The last day on which it works, in the zone of the user who chose it."""
+        if self.expires is None:
+            return None
+        return _FIRST_DAY + timedelta(days=(self.expires - _LATEST_END_S - 1) // _DAY_S)
 
     def has_expired(self, now: float) -> bool:
         return self.expires is not None and self.expires <= now
@@ -137,3 +151,11 @@ def link_row(token: str) -> bytes:
 def index_column(owner: str, token: str = "") -> bytes:
     """Return a column of `LINK_INDEX`. The separator keeps the owners in the order of their names."""
     return f"{owner} {token}".encode()
+
+
+def expiry_for(last_day: date, zone: tzinfo) -> float:
+    """Return `Link.expires` for the end of a day in a zone."""
+    midnight = end_of_day(last_day, UTC)
+    return min(
+        max(end_of_day(last_day, zone), midnight + _EARLIEST_END_S), midnight + _LATEST_END_S
+    )

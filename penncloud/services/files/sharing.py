@@ -7,7 +7,7 @@ can change or end all of its shares and links.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from datetime import date, timedelta
+from datetime import date, tzinfo
 from typing import Final, Generic, TypeVar
 
 import msgspec
@@ -20,7 +20,13 @@ from penncloud.services.base.throttle import Limit, TooManyAttempts
 from penncloud.services.common import Common
 from penncloud.services.files.entries import ROOT, Entry, Folder
 from penncloud.services.files.favourites import is_shared
-from penncloud.services.files.links import Link, NoSuchLink, find_link_owner, is_orphaned
+from penncloud.services.files.links import (
+    Link,
+    NoSuchLink,
+    expiry_for,
+    find_link_owner,
+    is_orphaned,
+)
 from penncloud.services.files.lookups import Locator
 from penncloud.services.files.places import SEPARATOR
 from penncloud.services.files.service import Files
@@ -31,8 +37,6 @@ from penncloud.services.identity.groups import find_group
 MAX_USERS_AT_ONCE: Final = 100
 # Mails that one user can cause by sharing files.
 NOTICE_LIMIT: Final = Limit("share-notice", events=100, window_s=86_400)
-_DAY_S: Final = 86_400
-_FIRST_DAY: Final = date(1970, 1, 1)
 
 _Access_co = TypeVar("_Access_co", bound=Share | Link, covariant=True)
 
@@ -185,13 +189,23 @@ class Sharing:
         await given.origin.shares.unshare(given.access.entry_id, given.access.user)
 
     async def create_link(
-        self, user: str, entry: Entry, *, last_day: date | None, password: str, can_upload: bool
+        self,
+        user: str,
+        entry: Entry,
+        *,
+        last_day: date | None,
+        password: str,
+        can_upload: bool,
+        zone: tzinfo | None = None,
     ) -> Given[Link]:
-        """Create a link that works until the end of `last_day` in UTC. An empty password sets none."""
+        """Create a link that works until the end of `last_day` in `zone`, by default the user's.
+
+        An empty password sets none.
+        """
         origin, stored = await self.origin(user, entry)
         link = await origin.shares.create_link(
             stored,
-            expires=self._end_of(last_day),
+            expires=await self._end_of(user, last_day, zone),
             password_hash=await self._hash(user, password),
             can_upload=can_upload,
             creator=user if origin.team else "",
@@ -206,13 +220,14 @@ class Sharing:
         last_day: date | UnsetType | None = UNSET,
         password: str | UnsetType = UNSET,
         can_upload: bool | UnsetType = UNSET,
+        zone: tzinfo | None = None,
     ) -> Given[Link]:
         """Change the given settings of a link, see `create_link`. An orphaned one becomes the user's."""
         given = await self.find_link(user, token)
         link = given.access
         # Clients also send the unchanged day of an expired link.
-        if last_day is not UNSET and last_day != last_day_of(link):
-            link = msgspec.structs.replace(link, expires=self._end_of(last_day))
+        if last_day is not UNSET and last_day != link.last_day:
+            link = msgspec.structs.replace(link, expires=await self._end_of(user, last_day, zone))
         if password is not UNSET:
             link = msgspec.structs.replace(link, password_hash=await self._hash(user, password))
         if can_upload is not UNSET:
@@ -261,12 +276,13 @@ class Sharing:
             ) from error
         return group.members
 
-    def _end_of(self, day: date | None) -> float | None:
+    async def _end_of(self, user: str, day: date | None, zone: tzinfo | None) -> float | None:
         if day is None:
             return None
-        end = ((day - _FIRST_DAY).days + 1.0) * _DAY_S
+        zone = zone or (await self._common.people.get(user)).zone
+        end = expiry_for(day, zone)
         if end <= self._common.environment.now():
-            raise CannotShare(f"the last day {day} is in the past (in UTC)")
+            raise CannotShare(f"the last day {day} is in the past (in {zone})")
         return end
 
     async def _hash(self, user: str, password: str) -> str:
@@ -275,6 +291,8 @@ class Sharing:
 
     async def _send_notices(self, user: str, recipients: Sequence[str], entry: Entry) -> None:
         kind = "folder" if entry.is_folder else "file"
+        person = await self._common.people.get(user)
+        who = f"{person.full_name} ({user})" if person.full_name else user
         for recipient in recipients:
             try:
                 await self._common.throttle.check(NOTICE_LIMIT, user)
@@ -283,14 +301,7 @@ class Sharing:
             await self._common.throttle.add(NOTICE_LIMIT, user)
             self._notify(
                 recipient,
-                f"{user} shared “{entry.name}” with you",
-                f"{user} has shared the {kind} “{entry.name}” with you. You find it in your files:\n\n"
+                f"{person.label} shared “{entry.name}” with you",
+                f"{who} has shared the {kind} “{entry.name}” with you. You find it in your files:\n\n"
                 f"{self._common.http.lb_url.rstrip('/')}/files/\n",
             )
-
-
-def last_day_of(link: Link) -> date | None:
-    """Return the last day on which a link works, in UTC."""
-    if link.expires is None:
-        return None
-    return _FIRST_DAY + timedelta(days=(link.expires - 1) // _DAY_S)

@@ -61,8 +61,8 @@ def iso_time(unix_s: float) -> str:
 
 
 def day_text(unix_s: float) -> str:
-    """Return a date as YYYY-MM-DD."""
-    return datetime.fromtimestamp(unix_s, UTC).date().isoformat()
+    """Return a date in the reader's zone as YYYY-MM-DD."""
+    return datetime.fromtimestamp(unix_s, reader_zone.get()).date().isoformat()
 
 
 def time_text(unix_s: float) -> str:

@@ -100,6 +100,10 @@ class Actions(FilePages):
             describe(entry, folder.names, is_shared=entry.id.rpartition(":")[2] in shared_ids)
             async for entry in paced(self._context.environment, listing.entries)
         ]
+        shared = [each for each in entries if each["owner"] and not each["is_team_folder"]]
+        people = await self._cloud.people.get_many(each["owner"] for each in shared)
+        for each in shared:
+            each["owner_name"] = people[each["owner"]].label
         return entries, listing.cursor or ""
 
     async def listing(self, request: WebRequest) -> bytes:

@@ -15,7 +15,7 @@ from penncloud.services.files.links import Link as StoredLink
 from penncloud.services.files.links import NoSuchLink
 from penncloud.services.files.shares import NoSuchShare
 from penncloud.services.files.shares import Share as StoredShare
-from penncloud.services.files.sharing import Given, last_day_of
+from penncloud.services.files.sharing import Given
 from penncloud.services.identity.passwords import MAX_BYTES
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
@@ -54,7 +54,10 @@ class Share(msgspec.Struct):
 
 
 class NewLink(Body, frozen=True):
-    """A link works until the end of `last_day` in UTC. With `upload_only`, visitors can only add files."""
+    """A link works until the end of `last_day` in your time zone, or in UTC if you have none.
+
+    With `upload_only`, visitors can only add files.
+    """
 
     path: FilePath
     password: _Password = ""
@@ -180,7 +183,7 @@ def _link(call: Call, given: Given[StoredLink]) -> Link:
         url=f"{call.context.config.lb_url.rstrip('/')}/s/{link.token}",
         path=None if given.path is None else path_text(given.path),
         has_password=bool(link.password_hash),
-        last_day=last_day_of(link),
+        last_day=link.last_day,
         upload_only=link.can_upload,
         created=utc_time(link.created),
         owner=given.origin.owner,

@@ -24,6 +24,7 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
 from penncloud.web.files._arguments import existing_entry
 from penncloud.web.files._downloads import send_content
 from penncloud.web.files._entries import FilePages, describe, names_of, url_of
@@ -77,6 +78,7 @@ class ShareDialog(FilePages):
                     last_day=parse_day(form.text("expires", "")),
                     password=password,
                     can_upload=can_upload,
+                    zone=time_zone(request),
                 )
             case "change-link":
                 await sharing.change_link(
@@ -85,6 +87,7 @@ class ShareDialog(FilePages):
                     last_day=parse_day(form.text("expires", "")),
                     password=password if password or form.text("remove_password", "") else UNSET,
                     can_upload=can_upload,
+                    zone=time_zone(request),
                 )
             case "delete-link":
                 with suppress(NoSuchLink):
@@ -103,7 +106,8 @@ class ShareDialog(FilePages):
             values = await self._access(request.login.name, entry)
         except NotYours:
             top = await home.lookup((*folder.names, entry.name)[:1])
-            values = {"owner": top.owner, "is_team": await home.team_of(top.id) is not None}
+            owner = (await self._cloud.people.get(top.owner)).label
+            values = {"owner": owner, "is_team": await home.team_of(top.id) is not None}
         return self._context.page(
             request,
             "files/share.html" if request.wants_page else "files/share-content.html",
@@ -152,7 +156,7 @@ class LinkPages(FilePages):
         if not await self._is_unlocked(request, opened):
             if wants_content:
                 raise WebError(403, "Enter the password of the link first.")
-            return self._password_page(request, opened)
+            return await self._password_page(request, opened)
         tree = self._cloud.files.tree(opened.owner)
         names = names_of(path)
         folder, found = await tree.walk(names, opened.entry.id)
@@ -160,7 +164,7 @@ class LinkPages(FilePages):
         if opened.link.can_upload:
             if names:
                 raise WebError(404, "This page does not exist.")
-            return self._page(request, opened, "upload", entry)
+            return await self._page(request, opened, "upload", entry)
         if not entry.is_folder:
             if wants_content:
                 await send_content(request, tree, entry, wants_view)
@@ -171,7 +175,7 @@ class LinkPages(FilePages):
             )
             if preview is not None:
                 return preview
-            return self._page(request, opened, "file", entry, file=file)
+            return await self._page(request, opened, "file", entry, file=file)
         if wants_content:
             await send_zip(request, tree, entry.name, [entry])
             return None
@@ -185,12 +189,12 @@ class LinkPages(FilePages):
         try:
             await self._cloud.throttle.check(_PASSWORD_LIMIT, key)
         except TooManyAttempts as error:
-            return self._password_page(request, opened, sentence(error))
+            return await self._password_page(request, opened, sentence(error))
         password = request.form().text("password", "")
         passwords = self._cloud.accounts.passwords
         if not await passwords.verify(opened.link.password_hash, password, client=address):
             await self._cloud.throttle.add(_PASSWORD_LIMIT, key)
-            return self._password_page(request, opened, "Incorrect password.")
+            return await self._password_page(request, opened, "Incorrect password.")
         cookie = await self._cloud.authenticator.tokens.create(
             "link", _unlocked(opened.link), _DAY_S
         )
@@ -204,7 +208,7 @@ class LinkPages(FilePages):
             raise WebError(403, "You can't upload files here.")
         form = FormUpload(request, self._cloud.files.tree(opened.owner, VISITOR), opened.entry.id)
         stored = await form.receive()
-        return self._page(request, opened, "upload", opened.entry, stored=stored)
+        return await self._page(request, opened, "upload", opened.entry, stored=stored)
 
     async def _is_unlocked(self, request: WebRequest, opened: OpenLink) -> bool:
         if not opened.link.password_hash:
@@ -212,8 +216,10 @@ class LinkPages(FilePages):
         cookie = request.cookie(_cookie_name(opened.link.token))
         return await self._cloud.authenticator.tokens.read("link", cookie) == _unlocked(opened.link)
 
-    def _password_page(self, request: WebRequest, opened: OpenLink, problem: str = "") -> bytes:
-        return self._page(
+    async def _password_page(
+        self, request: WebRequest, opened: OpenLink, problem: str = ""
+    ) -> bytes:
+        return await self._page(
             request, opened, "password", opened.entry, problem=problem, problem_status=200
         )
 
@@ -228,7 +234,7 @@ class LinkPages(FilePages):
             limit=_PAGE_ENTRIES,
         )
         entries = paced(self._context.environment, listing.entries)
-        values = _page_values(
+        values = await self._page_values(
             opened,
             "folder",
             entry,
@@ -241,18 +247,20 @@ class LinkPages(FilePages):
         )
         return await self._context.long_page(request, "files/link.html", **values)
 
-    def _page(
+    async def _page(
         self, request: WebRequest, opened: OpenLink, kind: str, entry: Entry, **values: Any
     ) -> bytes:
-        values = _page_values(opened, kind, entry, **values)
+        values = await self._page_values(opened, kind, entry, **values)
         return self._context.page(request, "files/link.html", **values)
 
-
-def _page_values(opened: OpenLink, kind: str, entry: Entry, **values: Any) -> dict[str, Any]:
-    """Return what the template of a link needs."""
-    link = {"shared": opened.entry, "owner": opened.owner, "root": _url(opened)}
-    defaults: dict[str, Any] = {"stored": 0, "crumbs": [], "cursor": None}
-    return {"kind": kind, "entry": entry, **link, **defaults, **values}
+    async def _page_values(
+        self, opened: OpenLink, kind: str, entry: Entry, **values: Any
+    ) -> dict[str, Any]:
+        """Return what the template of a link needs."""
+        owner = (await self._cloud.people.get_many([opened.owner]))[opened.owner].label
+        link = {"shared": opened.entry, "owner": owner, "root": _url(opened)}
+        defaults: dict[str, Any] = {"stored": 0, "crumbs": [], "cursor": None}
+        return {"kind": kind, "entry": entry, **link, **defaults, **values}
 
 
 def _describe(opened: OpenLink, entry: Entry, names: Sequence[str]) -> dict[str, Any]:

@@ -20,6 +20,7 @@ from penncloud.services.files.entries import ROOT, Entry, NameTaken, NoSuchEntry
 from penncloud.services.files.favourites import is_shared
 from penncloud.services.files.links import LINKS
 from penncloud.services.files.shares import GRANTS
+from penncloud.services.identity.profiles import Persons
 from penncloud.web.dav.core.resources import Property, Target
 from penncloud.web.dav.core.xml import escape
 from penncloud.web.dav.files.properties import (
@@ -82,7 +83,7 @@ def _share_types(file: File, tree: SyncedFiles) -> str:
 
 
 def _owner(file: File, tree: SyncedFiles) -> str:
-    return escape(file.entry.owner or file.sharer or tree.user)
+    return file.entry.owner or file.sharer or tree.user
 
 
 def _share_permissions(file: File, _: SyncedFiles) -> str:
@@ -107,8 +108,8 @@ CLIENT_PROPERTIES: Final[Mapping[str, Property]] = {
     f"{OC}fileid": _property(lambda f, tree: f.entry.id and str(file_number(f.entry, tree.user))),
     f"{OC}size": _property(lambda file, _: str(file.entry.size)),
     f"{OC}permissions": _property(lambda file, _: permissions(file.entry)),
-    OWNER_ID: _property(_owner),
-    OWNER_NAME: _property(_owner),
+    OWNER_ID: _property(lambda file, tree: escape(_owner(file, tree))),
+    OWNER_NAME: _property(lambda file, tree: escape(tree.people[_owner(file, tree)].label)),
     "{http://open-collaboration-services.org/ns}share-permissions": _property(_share_permissions),
     _SHARE_TYPES: _property(_share_types),
     # Changes when the server was restored from a backup, so that clients do not delete newer files.
@@ -133,6 +134,7 @@ class SyncedFiles(DavFiles):
     # These are empty unless they were requested. `shared_ids` has the files and folders by share type.
     shared_ids: Mapping[int, Collection[str]] = {}
     restore_id = ""
+    people = Persons()
     _is_prepared = False
 
     def add_headers(self, resource: File) -> None:
@@ -143,6 +145,15 @@ class SyncedFiles(DavFiles):
             self.request.setHeader("oc-checksum", resource.entry.checksum)
 
     async def prepare(self, resources: Sequence[File], names: frozenset[str]) -> Sequence[File]:
+        prepared = await self._prepare_files(resources, names)
+        if OWNER_NAME in names:
+            missing = {_owner(file, self) for file in prepared} - self.people.keys()
+            self.people = Persons(self.people | await self.cloud.people.get_many(missing))
+        return prepared
+
+    async def _prepare_files(
+        self, resources: Sequence[File], names: frozenset[str]
+    ) -> Sequence[File]:
         if not self._is_prepared:
             self._is_prepared = True
             reads: dict[str, Callable[[], Coroutine[Any, Any, None]]] = {

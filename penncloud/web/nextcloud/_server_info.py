@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote
 
+from penncloud.services.base.concurrency import both
 from penncloud.services.files.entries import NoSuchEntry
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import Pages
@@ -174,7 +175,7 @@ class ServerInfo(Pages):
         user = request.login.name
         if name not in ("", user):
             raise WebError(404, "You can only see your own account.")
-        usage = await self._cloud.quotas.usage(user)
+        usage, person = await both(self._cloud.quotas.usage(user), self._cloud.people.get(user))
         total = usage.quota or usage.total
         quota = {
             "free": usage.free if usage.quota else _UNLIMITED,
@@ -186,8 +187,8 @@ class ServerInfo(Pages):
         return {
             "id": user,
             "enabled": True,
-            "display-name": user,
-            "displayname": user,
+            "display-name": person.label,
+            "displayname": person.label,
             "email": f"{user}@{self._context.cluster.domain}",
             "quota": quota,
             "groups": [],
@@ -195,6 +196,7 @@ class ServerInfo(Pages):
             "backend": "PennCloud",
             "lastLogin": int(self._context.environment.now() * 1000),
             "language": "en",
+            "timezone": person.time_zone,
             "locale": "",
             **dict.fromkeys(_PROFILE, ""),
         }

@@ -15,7 +15,7 @@ from penncloud.services.files.entries import ROOT, Entry, FilesError, Folder, No
 from penncloud.services.files.links import Link
 from penncloud.services.files.lookups import Locator
 from penncloud.services.files.shares import CannotShare, Share
-from penncloud.services.files.sharing import Given, NotYours, last_day_of
+from penncloud.services.files.sharing import Given, NotYours
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.profiles import Person, Persons
 from penncloud.web.core.application import Application, ErrorStatuses
@@ -206,7 +206,7 @@ def _describe(
             "share_with_displayname": people[share.user].label,
             "permissions": _permissions(entry, can_edit=share.can_edit),
         }
-    last_day = last_day_of(share)
+    last_day = share.last_day
     return described | {
         "share_type": BY_LINK,
         # Clients see here that there is a password.

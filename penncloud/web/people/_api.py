@@ -9,7 +9,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount, get_account
 from penncloud.services.identity.api_tokens import ACCOUNT_SCOPE, ADMIN_SCOPE
-from penncloud.services.identity.profiles import BadProfile, Person, ProfileChange
+from penncloud.services.identity.profiles import BadProfile, Person, Photo, ProfileChange
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import FORM_BYTES
@@ -69,12 +69,11 @@ def _max_body_bytes(_: object) -> int:
 
 
 async def _change(call: Call, name: str, body: NewProfile) -> Profile:
-    picture = body.photo
-    photo = (
-        await make_photo(call.context.renderer, call.user, picture)
-        if isinstance(picture, bytes)
-        else picture
-    )
+    photo: Photo | UnsetType | None
+    if isinstance(body.photo, bytes):
+        photo = await make_photo(call.context.renderer, call.user, body.photo)
+    else:
+        photo = body.photo
     change = ProfileChange(body.full_name, body.time_zone, photo)
     return _profile(await call.cloud.user_admin.change_profile(call.user, name, change))
 

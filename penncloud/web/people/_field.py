@@ -28,8 +28,8 @@ class FieldRoutes(Pages):
 
     async def chips(self, request: WebRequest) -> bytes:
         context = self._context
-        text = await people_field.with_usernames(context, request.form().text("text", ""))
         try:
+            text = await people_field.with_usernames(context, request.form().text("text", ""))
             names = await context.environment.run_in_thread(
                 user_names, text, context.cluster.domains
             )

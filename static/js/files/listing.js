@@ -353,7 +353,7 @@ export function entryOf(row) {
 function showSharing(row, entry) {
   const note = row.querySelector(".name small");
   const own = entry.is_shared ? "Shared" : "";
-  const others = entry.is_team_folder ? "Team folder" : `shared by ${entry.owner}`;
+  const others = entry.is_team_folder ? "Team folder" : `shared by ${entry.owner_name ?? entry.owner}`;
   note.classList.toggle("is-shared", entry.is_shared || entry.is_team_folder);
   note.textContent = entry.owner ? others : own;
 }
