@@ -12,7 +12,6 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.services.identity.profiles import Person
-from penncloud.services.identity.user_names import AmbiguousNames
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 
@@ -46,21 +45,13 @@ def chips(
 
 
 async def with_usernames(context: WebContext, text: str) -> str:
-    """Return a list without mail addresses with the username for each full name that a user has.
-
-    Raises AmbiguousNames.
-    """
+    """Return a list without mail addresses with the username for each full name that a user has."""
     pieces = [piece for piece in _SEPARATORS.split(text) if piece.strip()]
     if "@" in text or len(pieces) > MAX_ENTRIES:
         return text
     for index, piece in enumerate(pieces):
         if len(piece.split()) > 1 or not piece.isascii():
             named = await context.cloud.people.named(piece)
-            if len(named) > 1:
-                users = " or ".join(each.name for each in named[:5])
-                raise AmbiguousNames(
-                    f"several people are called “{piece.strip()[:100]}”; write {users}"
-                )
-            if named:
+            if len(named) == 1:
                 pieces[index] = named[0].name
     return ", ".join(each.strip() for each in pieces)
