@@ -31,6 +31,8 @@ _MODULES: Final = (
     "user",
     "group",
     "alias",
+    "settings",
+    "audit",
     "token",
     "link",
     "oidc",

@@ -12,14 +12,13 @@ from typing import Any
 from penncloud.cli._cloud import actor, change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, add_command, add_group, add_json_option, format_json
+from penncloud.cli._joining import add_import_command, add_url_option, cloud_url
 from penncloud.cli._leaving import add_user_commands
-from penncloud.deploy.configuration import public_url, read_topology
-from penncloud.deploy.layout import Layout
-from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.sizes import GB, parse_quota, quota_text
 from penncloud.platform.typed_text import read_password
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import Account
+from penncloud.services.joining.user_list import users_as_csv
 
 
 def add_to(commands: Any) -> None:
@@ -41,6 +40,7 @@ def add_to(commands: Any) -> None:
         details="Prints name, creation time and state, separated by tabs.",
     )
     add_json_option(list_)
+    list_.add_argument("--csv", action="store_true", help="print a table for a spreadsheet")
     disable = add_command(actions, "disable", "disable an account and log the user out", _disable)
     disable.add_argument("--undo", action="store_true", help="enable the account again")
     admin = add_command(actions, "admin", "let a user administer the cloud", _admin)
@@ -56,7 +56,7 @@ def add_to(commands: Any) -> None:
         "--set",
         metavar="GB",
         help='a number of GB, or a size such as "500 MB"; "none": no limit,'
-        ' "default": the value of quota_gb in [cluster]',
+        ' "default": that of the cloud, see `penncloud settings`',
     )
     add_json_option(quota)
     app_password = add_command(
@@ -87,21 +87,18 @@ def add_to(commands: Any) -> None:
         "invite",
         "create a link with which one person can create an account",
         _invite,
-        details='It is valid for two weeks, and requires sign_up = "invitation" in [http].',
+        details='It is valid for two weeks, and requires the sign-up mode "invitation".',
     )
     invite.add_argument("--note", default="", help="for administrators, such as the person's name")
     for parser in (reset, invite):
-        parser.add_argument(
-            "--url",
-            metavar="URL",
-            help="address of the cloud in browsers (default: that of a local cluster)",
-        )
+        add_url_option(parser)
     with_name = (add, passwd, disable, admin, quota, app_password, reset, reset_two_factor)
     for parser in with_name:
         parser.add_argument("name", metavar="NAME", help="name or mail address of the account")
         parser.set_defaults(run=partial(_run_with_name, parser.get_default("run")))
     for parser in (*with_name, list_, invite):
         add_cluster_options(parser)
+    add_import_command(actions)
     add_user_commands(actions)
 
 
@@ -129,6 +126,9 @@ def _list(arguments: argparse.Namespace) -> int:
         if arguments.json:
             users = await cloud.user_admin.users([name async for name in cloud.accounts.names()])
             print(format_json(users=[each.public for each in users]))
+        elif arguments.csv:
+            async for piece in users_as_csv(cloud):
+                sys.stdout.buffer.write(piece)
         else:
             async for account in cloud.accounts.all():
                 print(format_account(account))
@@ -185,7 +185,7 @@ def _app_password(arguments: argparse.Namespace) -> int:
 
 
 def _reset(arguments: argparse.Namespace) -> int:
-    url = _cloud_url(arguments)
+    url = cloud_url(arguments)
     return change_cloud(
         arguments, lambda cloud, by: cloud.user_admin.create_reset_link(by, arguments.name, url)
     )
@@ -198,18 +198,7 @@ def _reset_two_factor(arguments: argparse.Namespace) -> int:
 
 
 def _invite(arguments: argparse.Namespace) -> int:
-    url = _cloud_url(arguments)
+    url = cloud_url(arguments)
     return change_cloud(
         arguments, lambda cloud, by: cloud.user_admin.invite(by, arguments.note, url)
     )
-
-
-def _cloud_url(arguments: argparse.Namespace) -> str:
-    """Return the address of the cloud in browsers. Raises ConfigurationError."""
-    if arguments.url:
-        return str(arguments.url).strip()
-    layout = Layout.at(arguments.data)
-    topology = None if arguments.coordinators or arguments.config else read_topology(layout)
-    if topology is None:
-        raise ConfigurationError("use --url with the address of the cloud in browsers")
-    return public_url(layout, topology)

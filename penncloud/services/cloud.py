@@ -22,6 +22,7 @@ from penncloud.services.files.sharing import Sharing
 from penncloud.services.identity.api_tokens import ApiTokens
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.names import next_owners
+from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.leaving.feature import LeavingFeature
 from penncloud.services.mail.feature import MailFeature
 from penncloud.store.client.directory import ServerDirectory
@@ -33,6 +34,7 @@ FEATURES: Final = (
     MailFeature,
     ChatFeature,
     ClusterFeature,
+    JoiningFeature,
     LeavingFeature,
 )
 DECLARATIONS: Final[Sequence[type[Feature]]] = (BaseFeature, IdentityFeature, *FEATURES)

@@ -34,7 +34,7 @@ class AddressPagesTests(FrontendTests):
         """Mail to a group goes to the members that an administrator has entered."""
         await self.post("group", "create", "Board", "ada, grace")
         self.assertEqual(await self.receivers("board@example.org"), ["ada", "grace"])
-        self.assertIn('value="ada grace"', (await self.admin.get("/admin/addresses")).text)
+        self.assertIn("2 members", (await self.admin.get("/admin/addresses")).text)
         await self.post("group", "save", "board", "grace")
         self.assertEqual(await self.receivers("board@example.org"), ["grace"])
         await self.post("group", "delete", "board")
@@ -48,13 +48,17 @@ class AddressPagesTests(FrontendTests):
         address, shown = "/admin/addresses", []
         for more in ("groups", "aliases", ""):
             page = html.unescape((await self.admin.get(address)).text)
-            shown.append(re.findall(r'type="hidden" name="name" value="(\w+)', page))
+            shown.append(
+                re.findall(r'(?:"/admin/groups/|type="hidden" name="name" value=")(\w+)', page)
+            )
             link = re.search(f'href="([^"]+)">More {more}', page)
             address = link[1] if link else ""
         self.assertEqual(shown, [["g1", "g2", "a1", "a2"], ["g3", "a1", "a2"], ["g3", "a3"]])
         self.assertEqual(address, "")
-        form = re.findall(r'action="(/admin/addresses/group[^"]*)"', page)[0]
-        saved = await self.admin.post(form, {"action": "save", "name": "g3", "members": "grace"})
+        form = re.findall(r'action="(/admin/addresses/alias[^"]*)"', page)[0]
+        saved = await self.admin.post(
+            form, {"action": "save", "name": "a3@example.net", "members": "grace"}
+        )
         self.assertIn('value="grace"', (await self.admin.get(saved.header("location"))).text)
 
     async def test_aliases(self) -> None:
@@ -73,10 +77,10 @@ class AddressPagesTests(FrontendTests):
         for kind, action, name, members, problem in (
             ("group", "create", "ada", "grace", "There is already a user ada."),
             ("group", "create", "info", "grace", "There is already an alias info."),
-            ("group", "save", "board", "ada linus", "There is no account linus."),
+            ("group", "create", "staff", "ada linus", "There is no account linus."),
             ("alias", "create", "board", "grace", "There is already a group board."),
             ("alias", "create", "info", "grace", "There is already an alias info."),
-            ("alias", "save", "info", "me@x.org", "Mail cannot be forwarded"),
+            ("alias", "save", "info", "linus", "linus"),
             ("alias", "create", "info@x.org", "grace", "This cloud has no addresses in x.org"),
         ):
             answer = await self.post(kind, action, name, members)

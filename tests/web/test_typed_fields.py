@@ -27,7 +27,8 @@ class TypedFieldsTests(ClientCase):
         await self.address("group", "Board@a.test", "Ada, grace@b.test; Linus T <linus@a.test>")
         await self.address("alias", "Info <info@a.test>", "board@a.test\r\nADA")
         page = (await self.admin.get("/admin/addresses")).text
-        self.assertIn('value="ada grace linus"', page)
+        board = await self.context.cloud.groups.get("board")
+        self.assertEqual(board.members, ("ada", "grace", "linus"))
         self.assertIn('value="board ada"', page)
 
     async def test_a_refused_list_is_kept_as_it_was_typed(self):

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import AsyncGenerator, Mapping
 from datetime import UTC, datetime
-from typing import Final, Literal
+from typing import Final, Literal, get_args
 
 import msgspec
 from attrs import define, field, frozen
@@ -36,6 +36,7 @@ _DEADLINE_S: Final = 2.0
 _EXPORTED_AT_ONCE: Final = 200
 
 AuditKind = Literal["all", "actions", "logins"]
+AUDIT_KINDS: Final[tuple[AuditKind, ...]] = get_args(AuditKind)
 _ROWS: Final[Mapping[AuditKind, tuple[bytes, ...]]] = {
     "all": (ROW, LOGINS_ROW),
     "actions": (ROW,),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from contextlib import suppress
-from typing import Final, Literal, TypedDict, Unpack
+from typing import Final, Literal, TypedDict, Unpack, get_args
 
 import msgspec
 
@@ -27,6 +27,7 @@ _ROW: Final = SETTINGS_ROW.pattern.encode()
 _COLUMN: Final = b"settings"
 
 SignUp = Literal["open", "invitation", "closed"]
+SIGN_UP_MODES: Final[tuple[SignUp, ...]] = get_args(SignUp)
 
 
 class Settings(msgspec.Struct, frozen=True):
@@ -60,23 +61,29 @@ class CloudSettings:
         self._kept: Settings | None = None
         self._read_at = -math.inf
 
-    async def stored(self, deadline_s: float | None = None) -> Settings:
-        return (await self._read(deadline_s))[0]
+    async def stored(self) -> Settings:
+        return (await self._read())[0]
 
     async def sign_up(self) -> SignUp:
         """Return who can create an account at this moment."""
         return (await self.stored()).sign_up or self.configured_sign_up
 
-    async def seems_open(self) -> bool:
-        """Return whether to offer signing up. This also works while the store is unavailable."""
-        try:
-            return ((await self._recent(_DEADLINE_S)).sign_up or self.configured_sign_up) == "open"
-        except Unavailable:
-            return False
+    @property
+    def seems_open(self) -> bool:
+        """Whether to offer signing up, according to the last `refresh`."""
+        return ((self._kept and self._kept.sign_up) or self.configured_sign_up) == "open"
 
     async def default_quota_bytes(self) -> int:
-        quota = (await self._recent(None)).default_quota_bytes
+        await self.refresh()
+        quota = (self._kept or await self.stored()).default_quota_bytes
         return self.configured_quota_bytes if quota is None else quota
+
+    async def refresh(self) -> None:
+        """Read the settings if the kept ones are old. These stay while their row is unavailable."""
+        if abs(self._now() - self._read_at) >= KEPT_S:
+            self._read_at = self._now()
+            with suppress(Unavailable):
+                await self._read(_DEADLINE_S)
 
     @retry_on_conflict
     async def change(self, actor: str, **changes: Unpack[SettingChanges]) -> Settings:
@@ -90,16 +97,6 @@ class CloudSettings:
             self._kept = new
             await self._audit.record(actor, "change settings", value.decode())
         return new
-
-    async def _recent(self, first_deadline_s: float | None) -> Settings:
-        if self._kept is None:
-            return await self.stored(first_deadline_s)
-        if abs(self._now() - self._read_at) >= KEPT_S:
-            # Other requests use the kept settings meanwhile, and also if their row is unavailable.
-            self._read_at = self._now()
-            with suppress(Unavailable):
-                await self.stored(_DEADLINE_S)
-        return self._kept
 
     async def _read(self, deadline_s: float | None = None) -> tuple[Settings, int]:
         cell = await self._table.get(_ROW, _COLUMN, deadline_s=deadline_s)

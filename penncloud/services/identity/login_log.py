@@ -54,7 +54,7 @@ class LoginLog:
         await self._write(name, action, address)
 
     async def browser_logged_in(self, name: str, address: str, device: str) -> None:
-        await self._logged_in(name, address, device or "a browser", _BROWSER_PAUSE_S)
+        await self._logged_in(name, address, f"a browser ({device})", _BROWSER_PAUSE_S)
 
     async def program_logged_in(self, name: str, address: str, secret: str) -> None:
         """`secret` is the kind of the program's secret, such as "app password"."""

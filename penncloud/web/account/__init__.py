@@ -7,6 +7,7 @@ from functools import partial
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.identity.oidc_links import LinkRefused, NoSuchLink
 from penncloud.services.identity.oidc_provider import CALLBACK_PATH
+from penncloud.web.account import _groups
 from penncloud.web.account._oidc import ProviderPages
 from penncloud.web.account._pages import AccountPages
 from penncloud.web.account._recovery import RecoveryPages
@@ -55,6 +56,13 @@ def mount(app: Application, context: WebContext) -> None:
     get("/account/tokens")(tokens.show)
     post("/account/tokens")(tokens.create)
     post("/account/tokens/revoke")(tokens.revoke)
+
+    _groups.mount(app, context)
+    _mount_two_factor(app, context)
+
+
+def _mount_two_factor(app: Application, context: WebContext) -> None:
+    get, post = app.route, partial(app.route, methods=["POST"])
 
     login = LoginPages(context)
     get("/login/code", access="public")(login.code_form)

@@ -36,7 +36,6 @@ class LoginSteps(Pages):
     def _login_page(
         self, request: WebRequest, target: str, problem: str = "", status: int = 403, name: str = ""
     ) -> bytes:
-        can_sign_up = self._context.config.sign_up == "open"
         return self._context.page(
             request,
             "account/login.html",
@@ -45,7 +44,7 @@ class LoginSteps(Pages):
             target=target,
             provider=self._provider_name,
             name=name,
-            can_sign_up=can_sign_up,
+            can_sign_up=self._cloud.settings.seems_open,
         )
 
     async def _verify_password(
@@ -100,13 +99,14 @@ class LoginSteps(Pages):
         device = await self._cloud.authenticator.device_token(
             account.name, request.cookie(DEVICE_COOKIE), has_second_factor=account.two_factor
         )
-        session = await self._cloud.sessions.start(
-            account,
-            device=describe_device(request.getHeader("user-agent") or ""),
-            address=request.client_address,
+        browser, address = (
+            describe_device(request.getHeader("user-agent") or ""),
+            request.client_address,
         )
+        session = await self._cloud.sessions.start(account, device=browser, address=address)
         if session is None:
             return False
+        await self._cloud.authenticator.logins.browser_logged_in(account.name, address, browser)
         request.set_cookie(SESSION_COOKIE, session.cookie, self._cloud.sessions.lifetime_s)
         request.set_cookie(DEVICE_COOKIE, device, _DEVICE_S)
         for used in (VISITOR_COOKIE, PENDING_LOGIN_COOKIE):

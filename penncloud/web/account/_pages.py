@@ -38,10 +38,11 @@ class AccountPages(LoginSteps):
         request.setHeader(b"content-type", b"text/plain; charset=utf-8")
         return b"ok\n"
 
-    def login_form(self, request: WebRequest) -> bytes:
+    async def login_form(self, request: WebRequest) -> bytes:
         target = local_path(request.query.text("next", "/"))
         if request.session is not None:
             return see_other(request, target)
+        await self._cloud.settings.refresh()
         return self._login_page(request, target)
 
     async def log_in(self, request: WebRequest) -> bytes:
@@ -94,10 +95,8 @@ class AccountPages(LoginSteps):
 
     async def _may_sign_up(self, invitation: str) -> bool:
         """Return whether the visitor can create an account, possibly with an invitation."""
-        if self._context.config.sign_up == "open":
-            return True
-        if self._context.config.sign_up == "closed":
-            return False
+        if (mode := await self._cloud.settings.sign_up()) != "invitation":
+            return mode == "open"
         try:
             await self._cloud.invitations.check(invitation)
         except InvalidInvitation:
@@ -107,7 +106,7 @@ class AccountPages(LoginSteps):
     async def _create_account(
         self, request: WebRequest, invitation: str, name: str, password: str
     ) -> Account:
-        needs_invitation = self._context.config.sign_up == "invitation"
+        needs_invitation = await self._cloud.settings.sign_up() != "open"
         if needs_invitation:
             await self._cloud.accounts.check_new(name, password)
             await self._cloud.invitations.reserve(invitation, name)

@@ -58,32 +58,45 @@ class RecoveryPages(LoginSteps):
             await self._cloud.accounts.check_reset_token(name, token)
         except InvalidLink as error:
             return self.forgot_form(request, str(error))
-        return self._reset_page(request, name, token)
+        return await self._reset_page(request, name, token)
 
     async def reset(self, request: WebRequest) -> bytes:
         """Set a new password with a reset link, and log in."""
         form = request.form()
         name, token, new = form.text("name", ""), form.text("token", ""), form.text("new", "")
-        if new != form.text("again", ""):
-            return self._reset_page(request, name, token, "The passwords don't match.")
         try:
+            await self._cloud.accounts.check_reset_token(name, token)
+            if new != form.text("again", ""):
+                raise BadPassword("The passwords don't match.")
+            was_invited = await self._is_invited(name)
             account = await self._cloud.accounts.reset_password(
                 name, token, new, client=client_key(request.client_address)
             )
         except InvalidLink as error:
             return self.forgot_form(request, str(error))
         except BadPassword as error:
-            return self._reset_page(request, name, token, str(error))
+            return await self._reset_page(request, name, token, str(error))
+        if was_invited:
+            await self._cloud.authenticator.logins.signed_up(
+                name, request.client_address, "sign up by invitation"
+            )
         if account.disabled:
             return see_other(request, "/login")
         return await self._continue_login(request, account)
 
-    def _reset_page(self, request: WebRequest, name: str, token: str, problem: str = "") -> bytes:
+    async def _is_invited(self, name: str) -> bool:
+        account = await self._cloud.accounts.get(name)
+        return account is not None and account.is_invited
+
+    async def _reset_page(
+        self, request: WebRequest, name: str, token: str, problem: str = ""
+    ) -> bytes:
         return self._context.page(
             request,
             "account/reset.html",
             name=name,
             token=token,
+            is_invited=await self._is_invited(name),
             problem=problem,
             min_characters=MIN_CHARACTERS,
         )

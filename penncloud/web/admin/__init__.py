@@ -5,23 +5,31 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.cluster.admin import NotApplicable
 from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
 from penncloud.services.identity.administration import AlwaysAdministrator, OwnAccount
+from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.store.client.directory import NoSuchNode
 from penncloud.web.admin._addresses import AddressPages
+from penncloud.web.admin._audit import AuditPages
 from penncloud.web.admin._cluster import ClusterPages
 from penncloud.web.admin._deletions import DeletionPages
+from penncloud.web.admin._groups import GroupPages
+from penncloud.web.admin._import import MAX_BODY_BYTES, ImportPages
 from penncloud.web.admin._jobs import JobPages
 from penncloud.web.admin._links import LinkPages
 from penncloud.web.admin._mail_queue import MailQueuePages
+from penncloud.web.admin._settings import SettingsPages
 from penncloud.web.admin._users import UserPages
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 
 _ERRORS: Final = {
     NoSuchAccount: 404,
+    NoSuchGroup: 404,
     NoSuchNode: 404,
+    UpgradePending: 409,
     OwnAccount: 409,
     AlwaysAdministrator: 409,
     AccountLeaving: 409,
@@ -41,10 +49,16 @@ def mount(app: Application, context: WebContext) -> None:
     get("/admin/tablets")(cluster.tablets)
     get("/admin/cells")(cluster.cells)
     get("/admin/cells/value")(cluster.value)
-    get("/admin/audit")(cluster.audit_log)
+
+    audit, settings = AuditPages(context), SettingsPages(context)
+    get("/admin/audit")(audit.show)
+    get("/admin/audit.csv")(audit.download)
+    get("/admin/settings")(settings.show)
+    post("/admin/settings")(settings.save)
 
     users = UserPages(context)
     get("/admin/users")(users.users)
+    get("/admin/users.csv")(users.download)
     get("/admin/add-user")(users.new)
     post("/admin/add-user")(users.create)
     post("/admin/users/invite")(users.invite)
@@ -56,6 +70,12 @@ def mount(app: Application, context: WebContext) -> None:
     links = LinkPages(context)
     get("/admin/links")(links.show)
     post("/admin/links/revoke")(links.revoke)
+
+    imports, groups = ImportPages(context), GroupPages(context)
+    get("/admin/import")(imports.form)
+    post("/admin/import", csrf_in_body=True, max_body_bytes=MAX_BODY_BYTES)(imports.submit)
+    get("/admin/groups/<name>")(groups.show)
+    post("/admin/groups/<name>/<action>")(groups.change)
 
     deletions = DeletionPages(context)
     get("/admin/deletions")(deletions.show)

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 from urllib.parse import urlencode
 
+from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.identity.accounts import BadName, NameTaken, NoSuchAccount
 from penncloud.services.identity.groups import NoSuchGroup
@@ -30,6 +31,7 @@ _REFUSALS: Final = (
     BadAlias,
     AmbiguousNames,
     DeletionRefused,
+    UpgradePending,
 )
 
 # Groups on a page, and also aliases.
@@ -81,6 +83,8 @@ class AddressPages(AdminPages):
             one_line = typed_members.replace("\n", "; ")
             entered = {"kind": kind, "action": action, "name": name, "members": one_line}
             return await self.show(request, sentence(error), entered)
+        if (action, kind) == ("create", "group"):
+            return see_other(request, f"/admin/groups/{name}?done=created")
         return see_other(
             request, "/admin/addresses?" + urlencode({"done": action, **_starts(request)})
         )

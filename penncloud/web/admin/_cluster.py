@@ -1,4 +1,4 @@
-"""Admin pages: servers, tablets, cells, the audit log, and actions on servers.
+"""Admin pages: servers, tablets, cells, and actions on servers.
 
 Each action has a confirmation page that describes its effect. Destructive actions require to type the
 server's name. The pages work without scripts; `js/admin.js` updates the table of servers.
@@ -7,7 +7,6 @@ server's name. The pages work without scripts; `js/admin.js` updates the table o
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import UTC, datetime
 from typing import Final
 
 from penncloud.services.cloud import find_row_kind
@@ -33,7 +32,6 @@ from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
 CELLS_PER_PAGE: Final = 50
-ENTRIES_PER_PAGE: Final = 50
 
 _ROLES: Final = {
     "lb": "Load balancer",
@@ -125,19 +123,6 @@ class ClusterPages(AdminPages):
         request.setHeader(b"content-disposition", b'attachment; filename="value.bin"')
         return cell.value
 
-    async def audit_log(self, request: WebRequest) -> bytes:
-        older = request.query.text("older", "")
-        if not older.isascii() or len(older) > 100:
-            raise WebError(400, "Invalid page address.")
-        page = await self._cloud.audit.page(older, ENTRIES_PER_PAGE)
-        return self._page(
-            request,
-            "audit",
-            page=page,
-            pending=self._cloud.audit.pending,
-            time_text=_time_text,
-        )
-
     async def ask(self, request: WebRequest, node_id: str, action: str, problem: str = "") -> bytes:
         """Return the confirmation page of an action."""
         effect = await self._context.administration.describe_effect(node_id, _action(action))
@@ -200,7 +185,3 @@ def _done(request: WebRequest) -> str:
     """Return the confirmation of the action that redirected here, or an empty text."""
     done = _DONE.get(request.query.text("done", ""))
     return f"{done} {request.query.text('server', '')[:64]}." if done else ""
-
-
-def _time_text(unix_s: float) -> str:
-    return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%d %H:%M:%S")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import AsyncGenerator, Mapping
 from typing import Any, ClassVar
 
 from penncloud.web.core.context import Pages
@@ -17,10 +17,28 @@ class AdminPages(Pages):
 
     def _page(self, request: WebRequest, template: str, problem: str = "", **values: Any) -> bytes:
         """Render `admin/TEMPLATE.html`."""
-        common: dict[str, Any] = {
+        values = self._common_values(request, template) | values
+        return self._context.page(request, f"admin/{template}.html", problem, **values)
+
+    async def _long_page(self, request: WebRequest, template: str, **values: Any) -> bytes:
+        values = self._common_values(request, template) | values
+        return await self._context.long_page(request, f"admin/{template}.html", **values)
+
+    def _common_values(self, request: WebRequest, template: str) -> dict[str, Any]:
+        return {
             "tab": self.tab or template,
             # PostgreSQL has no tablets that an administrator could manage.
             "has_tablets": not self._context.cluster.store.url,
             "done": self.done.get(request.query.text("done", ""), ""),
         }
-        return self._context.page(request, f"admin/{template}.html", problem, **common | values)
+
+
+async def send_csv_file(
+    request: WebRequest, name: str, pieces: AsyncGenerator[bytes, None]
+) -> None:
+    # Before the headers, so that an early failure gets an ordinary response.
+    first = await anext(pieces)
+    request.setHeader("content-type", "text/csv; charset=utf-8")
+    request.setHeader("content-disposition", f'attachment; filename="{name}"')
+    await request.send(first)
+    await request.send_all(pieces)

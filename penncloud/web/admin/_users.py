@@ -8,7 +8,8 @@ from penncloud.platform.sizes import BadSize, parse_quota, quota_text
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.identity.accounts import BadName, NameTaken
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
-from penncloud.web.admin._layout import AdminPages
+from penncloud.services.joining.user_list import users_as_csv
+from penncloud.web.admin._layout import AdminPages, send_csv_file
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
@@ -49,6 +50,9 @@ class UserPages(AdminPages):
             next=shown[-1] if len(names) > len(shown) else "",
         )
 
+    async def download(self, request: WebRequest) -> None:
+        await send_csv_file(request, "users.csv", users_as_csv(self._cloud))
+
     async def _names(self, search: str, after: str) -> list[str]:
         """Return the names that contain a text and follow `after`: more than a page if there are."""
         accounts = self._cloud.accounts
@@ -75,7 +79,7 @@ class UserPages(AdminPages):
             name=name,
             link=link,
             invitations=await self._cloud.invitations.all(),
-            sign_up=self._context.config.sign_up,
+            sign_up=await self._cloud.settings.sign_up(),
             min_characters=MIN_CHARACTERS,
         )
 

@@ -8,7 +8,16 @@ from __future__ import annotations
 from functools import cache
 from typing import Any
 
-from penncloud.web.api import _addresses, _groups, _links, _oidc, _operations, _tokens, _users
+from penncloud.web.api import (
+    _addresses,
+    _groups,
+    _joining,
+    _links,
+    _oidc,
+    _operations,
+    _tokens,
+    _users,
+)
 from penncloud.web.api._description import describe
 from penncloud.web.core.api import ROOT, error_body
 from penncloud.web.core.application import Application, json_response
@@ -19,7 +28,15 @@ from penncloud.web.core.request import WebRequest
 def mount(app: Application, context: WebContext) -> None:
     app.set_error_body(ROOT, error_body)
     own = (_users.own_api, _groups.own_api, _tokens.api)
-    for api in (*own, _users.api, _groups.api, _addresses.api, _links.api, _operations.api):
+    for api in (
+        *own,
+        _users.api,
+        _groups.api,
+        _joining.api,
+        _addresses.api,
+        _links.api,
+        _operations.api,
+    ):
         api.mount(app, context)
     _oidc.own_api.mount(app, context)
     _oidc.api.mount(app, context)

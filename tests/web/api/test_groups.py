@@ -78,3 +78,42 @@ class ManagerTests(GroupCase):
         self.assertEqual(await self.ada.refusal("PUT", f"{self.path}/ada"), (404, "no_such_group"))
         self.assertEqual((await self.ada.call("GET", "/account/groups"))["groups"], [])
         self.assertEqual((await self.group()).members, ("grace",))
+
+
+class PageTests(GroupCase):
+    async def browser(self, name):
+        browser = self.frontend.browser()
+        await browser.log_in(name)
+        return browser
+
+    async def test_administrator_changes_members_and_settings(self):
+        admin = await self.browser("admin")
+        await admin.post("/admin/groups/lab/add", {"members": "Linus"})
+        await admin.post("/admin/groups/lab/remove", {"member": "grace"})
+        form = {
+            "description": "",
+            "managers": "linus",
+            "outside": "kim@uni.example",
+            "quota": "2",
+            "folder": "on",
+        }
+        answer = await admin.post("/admin/groups/lab/settings", form | {"readers": "grace"})
+        self.assertIn("is not a member of lab", answer.text)
+        self.assertIn('value="kim@uni.example"', answer.text)
+        await admin.post("/admin/groups/lab/settings", form | {"readers": "ada"})
+        group = await self.group()
+        self.assertEqual(
+            (group.members, group.managers, group.readers, group.outside, group.quota),
+            (("ada", "linus"), ("linus",), ("ada",), ("kim@uni.example",), 2 * 10**9),
+        )
+        self.assertEqual((group.has_folder, group.has_mailbox), (True, False))
+
+    async def test_only_managers_change_members(self):
+        for name, seen, changed in (("grace", 200, 403), ("linus", 404, 404), ("ada", 200, 303)):
+            browser = await self.browser(name)
+            page = await browser.get("/account/groups/lab")
+            self.assertEqual((page.status, "Add members" in page.text), (seen, name == "ada"))
+            for action, form in (("add", {"members": "linus"}), ("remove", {"member": "grace"})):
+                answer = await browser.post(f"/account/groups/lab/{action}", form)
+                self.assertEqual(answer.status, changed)
+        self.assertEqual((await self.group()).members, ("ada", "linus"))

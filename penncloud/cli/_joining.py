@@ -1,0 +1,142 @@
+"""`penncloud user import`, and the address of the cloud in the links of invitations."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cluster import add_cluster_options
+from penncloud.cli._command import (
+    DONE,
+    FAILED,
+    add_command,
+    add_json_option,
+    format_json,
+    format_table,
+)
+from penncloud.deploy.configuration import public_url, read_topology
+from penncloud.deploy.layout import Layout
+from penncloud.platform.config import read_file
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.base.csv_tables import decode_table
+from penncloud.services.cloud import Cloud
+from penncloud.services.joining.feature import JoiningFeature
+from penncloud.services.joining.imports import ImportOptions, ImportReport
+from penncloud.services.joining.people_lists import MAX_LIST_BYTES, BadList
+from penncloud.services.joining.plans import ImportedPerson
+
+
+def add_import_command(actions: Any) -> None:
+    parser = add_command(
+        actions,
+        "import",
+        "create accounts for a list of people, and invite them",
+        _import,
+        details="The file has mail addresses, or is a CSV table with columns such as username, name, email"
+        " and groups. Prints the links with which people choose their passwords. Importing again changes"
+        " nothing. A bad row stops no other; the exit code is then 1.",
+        example="penncloud user import lab.csv --group lab --dry-run",
+    )
+    parser.add_argument("file", metavar="FILE", help='the list; "-" for stdin')
+    parser.add_argument("--dry-run", action="store_true", help="only show what would happen")
+    parser.add_argument(
+        "--group", action="append", default=[], help="add everybody to this group; can be repeated"
+    )
+    parser.add_argument("--no-mail", action="store_true", help="do not send the links by mail")
+    parser.add_argument(
+        "--invite-again", action="store_true", help="make new links for those without a password"
+    )
+    add_url_option(parser)
+    add_json_option(parser)
+    parser.add_argument("--csv", action="store_true", help="print a table for a spreadsheet")
+    add_cluster_options(parser)
+
+
+def add_url_option(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--url",
+        metavar="URL",
+        help="address of the cloud in browsers (default: that of a local cluster, or lb_url in --config)",
+    )
+
+
+def cloud_url(arguments: argparse.Namespace) -> str:
+    """Return the address of the cloud in browsers. Raises ConfigurationError."""
+    if arguments.url:
+        return str(arguments.url).strip()
+    if arguments.config and (url := read_file(arguments.config).get("http", {}).get("lb_url")):
+        return str(url)
+    layout = Layout.at(arguments.data)
+    topology = None if arguments.coordinators or arguments.config else read_topology(layout)
+    if topology is None:
+        raise ConfigurationError("use --url with the address of the cloud in browsers")
+    return public_url(layout, topology)
+
+
+def _import(arguments: argparse.Namespace) -> int:
+    if arguments.coordinators:
+        raise ConfigurationError("the coordinators do not know the domains; use --data or --config")
+    text = decode_table(_read(arguments.file))
+    groups = [name for each in arguments.group for name in each.split(",") if name.strip()]
+    options = ImportOptions(groups, not arguments.no_mail, arguments.invite_again)
+
+    async def run(cloud: Cloud) -> int:
+        imports = cloud.feature(JoiningFeature).imports
+        if arguments.dry_run:
+            report = await imports.preview(text, options)
+        else:
+            report = await imports.run(actor(), text, options, cloud_url(arguments))
+        if arguments.json:
+            print(format_json(**msgspec.structs.asdict(report)))
+        elif arguments.csv:
+            sys.stdout.buffer.write(report.as_csv())
+        else:
+            _print(report, is_preview=arguments.dry_run)
+        for each in report.people:
+            if each.problem:
+                print(_printable(f"line {each.line}: {each.problem}"), file=sys.stderr)
+        return FAILED if report.count("error") else DONE
+
+    return with_cloud(arguments, run)
+
+
+def _read(path: str) -> bytes:
+    """Raises BadList, ConfigurationError."""
+    try:
+        with sys.stdin.buffer if path == "-" else Path(path).open("rb") as file:
+            data = file.read(MAX_LIST_BYTES + 1)
+    except OSError as error:
+        raise ConfigurationError(f"cannot read {path}: {error.strerror}") from error
+    if len(data) > MAX_LIST_BYTES:
+        raise BadList("the list is too long; divide it")
+    return data
+
+
+def _print(report: ImportReport, *, is_preview: bool) -> None:
+    header = ("ACTION", "USER", "NAME", "EMAIL", "JOINS", "INVITATION")
+    print(format_table(header, [_row(each) for each in report.people if not each.problem]))
+    if report.new_groups:
+        print(f"New groups: {', '.join(report.new_groups)}")
+    if report.unused_columns:
+        print(_printable(f"Ignored columns: {', '.join(report.unused_columns)}"))
+    counts = map(report.count, ("create", "update", "unchanged", "error"))
+    print("{} new, {} changed, {} unchanged, {} left out.".format(*counts))
+    if is_preview:
+        print("This was a dry run: nothing has been changed.")
+
+
+def _row(person: ImportedPerson) -> list[str]:
+    means = "mail" if person.mailed else "link" if person.invited else ""
+    invitation = f"{means} {person.link}".strip()
+    cells = person.username, person.full_name, person.email, ",".join(person.groups), invitation
+    return [person.action, *(_printable(each) or "-" for each in cells)]
+
+
+def _printable(text: str) -> str:
+    """Return a text from the file without characters that control a terminal."""
+    return "".join(each if each.isprintable() else " " for each in text)

@@ -1,0 +1,44 @@
+"""`penncloud audit`: the audit log."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from typing import Any, Final
+
+from penncloud.cli._cloud import with_cloud
+from penncloud.cli._cluster import add_cluster_options
+from penncloud.cli._command import DONE, add_command, format_table
+from penncloud.services.base.audit import AUDIT_KINDS
+from penncloud.services.cloud import Cloud
+
+_SHOWN: Final = 50
+
+
+def add_to(commands: Any) -> None:
+    parser = add_command(
+        commands,
+        "audit",
+        "show the actions of administrators, sign-ups and logins",
+        _run,
+        details=f"Prints the latest {_SHOWN} entries.",
+    )
+    parser.add_argument(
+        "--kind", choices=AUDIT_KINDS, default="all", help="which entries (default: all)"
+    )
+    parser.add_argument("--csv", action="store_true", help="print the whole log for a spreadsheet")
+    add_cluster_options(parser)
+
+
+def _run(arguments: argparse.Namespace) -> int:
+    async def show(cloud: Cloud) -> int:
+        if arguments.csv:
+            async for piece in cloud.audit.as_csv(arguments.kind):
+                sys.stdout.buffer.write(piece)
+        else:
+            entries = (await cloud.audit.page("", _SHOWN, arguments.kind)).entries
+            header = ("TIME (UTC)", "USER", "ACTION", "TARGET", "OUTCOME")
+            print(format_table(header, [each.row for each in entries]))
+        return DONE
+
+    return with_cloud(arguments, show)

@@ -1,0 +1,1 @@
+"""How people join: imports of lists, with invitations."""

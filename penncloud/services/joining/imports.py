@@ -1,0 +1,178 @@
+"""Imports of people: creates accounts without passwords, fills groups, and invites everybody who is new.
+
+An import only adds. Each step can be repeated, and the last one for a person is storing the link. So after a
+crash, the same list completes the import; at worst, somebody gets a second mail.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import paced
+from penncloud.services.base.concurrency import TaskPool
+from penncloud.services.base.csv_tables import write_rows
+from penncloud.services.common import Common
+from penncloud.services.identity.administration import reset_link
+from penncloud.services.identity.invitations import VALID_S
+from penncloud.services.joining.invited_addresses import InvitedAddresses
+from penncloud.services.joining.people_lists import read_people
+from penncloud.services.joining.plans import ImportedPerson, Planner
+
+_PEOPLE_AT_ONCE: Final = 8
+_MAIL: Final = """Hello {label},
+
+you have a new account at {cloud}. Your username is {name}.
+
+Choose your password within two weeks:
+
+{link}
+
+If the link has expired, ask for a new one at {cloud}/forgot
+"""
+
+# Sends a mail: address, subject and text.
+Send = Callable[[str, str, str], Awaitable[None]]
+
+
+class ImportReport(msgspec.Struct):
+    """The people in the order of the list, the groups that are created, and the headings that are ignored."""
+
+    people: list[ImportedPerson]
+    new_groups: list[str]
+    unused_columns: list[str]
+
+    def count(self, action: str) -> int:
+        return sum(each.action == action for each in self.people)
+
+    def as_csv(self) -> bytes:
+        """Return a table from which a spreadsheet can make letters with the links."""
+        header = ("username", "name", "email", "link", "result", "problem", "line")
+        rows = (
+            (one.username, one.full_name, one.email, one.link, one.action, one.problem, one.line)
+            for one in self.people
+        )
+        return write_rows([header, *rows])
+
+
+@frozen
+class ImportOptions:
+    """groups: for everybody, as typed. invites_again: see `Planner`."""
+
+    groups: Sequence[str] = ()
+    sends_mail: bool = True
+    invites_again: bool = False
+
+
+@frozen
+class Imports:
+    """Methods raise BadList and Unavailable, and BadName or NameTaken for a group in the options."""
+
+    _common: Common
+    _send: Send
+
+    async def preview(self, text: str, options: ImportOptions) -> ImportReport:
+        """Return what `run` would do with a list, see `read_people`."""
+        common = self._common
+        listed = await common.environment.run_in_thread(read_people, text, common.cluster.domains)
+        planner = Planner(common, listed.people, invites_again=options.invites_again)
+        groups = await planner.groups(options.groups)
+        people = [
+            await planner.plan(one, groups)
+            async for one in paced(common.environment, listed.people)
+        ]
+        for each in people:
+            each.mailed = options.sends_mail and each.invited and bool(each.email)
+        return ImportReport(people, planner.new_groups, listed.unused_columns)
+
+    async def run(
+        self, actor: str, text: str, options: ImportOptions, cloud_url: str
+    ) -> ImportReport:
+        """Import a list. What fails for one person is in the report, and does not stop the others."""
+        report = await self.preview(text, options)
+        changed = [each for each in report.people if each.action in ("create", "update")]
+        if not changed:
+            return report
+        audit = self._common.audit
+        entry = await audit.start(actor, "import people", f"list of {len(report.people)}")
+        await _for_each(changed, lambda person: self._write_account(actor, person))
+        # Somebody else may have taken a name meanwhile, and must not get the groups of its further rows.
+        failed = {each.username: each.problem for each in changed if each.problem}
+        for each in changed:
+            if each.username in failed:
+                each.fail(failed[each.username])
+        await self._fill_groups(actor, changed, report.new_groups)
+        invited = [each for each in changed if each.invited]
+        await _for_each(invited, lambda person: self._invite(person, cloud_url.rstrip("/")))
+        created, updated, errors = map(report.count, ("create", "update", "error"))
+        await audit.finish(entry, f"{created} created, {updated} changed, {errors} failed")
+        return report
+
+    async def _write_account(self, actor: str, person: ImportedPerson) -> None:
+        common, name = self._common, person.username
+        if person.action == "create":
+            await common.accounts.create_invited(name, person.email)
+            await common.audit.record(actor, "create account", name)
+        elif person.invited:
+            # This also ends the earlier link, which may have gone to a wrong address.
+            await common.accounts.set_recovery_address(name, person.email)
+            await common.audit.record(actor, "invite again", name)
+        if person.invited:
+            await InvitedAddresses(common.table).set(name, person.email)
+        if person.full_name:
+            await common.people.update(name, full_name=person.full_name)
+
+    async def _fill_groups(
+        self, actor: str, people: Sequence[ImportedPerson], new_groups: Sequence[str]
+    ) -> None:
+        admin = self._common.user_admin
+        joining: dict[str, list[ImportedPerson]] = {}
+        for person in people:
+            for group in () if person.problem else person.groups:
+                joining.setdefault(group, []).append(person)
+        for group, members in joining.items():
+            try:
+                if group in new_groups:
+                    await admin.create_group(actor, group)
+                await admin.add_members(actor, group, [each.username for each in members])
+            except PennCloudError as error:
+                for each in members:
+                    each.fail(error)
+
+    async def _invite(self, person: ImportedPerson, cloud_url: str) -> None:
+        name, token = person.username, self._common.environment.entropy(24).hex()
+        link = reset_link(cloud_url, name, token)
+        if person.mailed:
+            text = _MAIL.format(
+                label=person.full_name or name, name=name, cloud=cloud_url, link=link
+            )
+            await self._send(person.email, f"Your account at {self._common.cluster.domain}", text)
+        await self._common.accounts.put_reset_token(name, token, VALID_S)
+        person.link = link
+
+
+async def _for_each(
+    people: Sequence[ImportedPerson], step: Callable[[ImportedPerson], Awaitable[None]]
+) -> None:
+    """Do a step for some people at a time. When the store is unavailable, the rest fails without waiting."""
+    outage: PennCloudError | None = None
+
+    async def attempt(person: ImportedPerson) -> None:
+        nonlocal outage
+        if outage is not None:
+            return person.fail(outage)
+        try:
+            await step(person)
+        except PennCloudError as error:
+            person.fail(error)
+            if error.retryable:
+                outage = error
+
+    pool = TaskPool(_PEOPLE_AT_ONCE)
+    for each in people:
+        await pool.start(attempt, each)
+    await pool.finish()

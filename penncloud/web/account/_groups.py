@@ -1,0 +1,58 @@
+"""The pages of a user's groups, on which managers add and remove members."""
+
+from __future__ import annotations
+
+from penncloud.services.identity.accounts import BadName, NoSuchAccount
+from penncloud.services.identity.groups import NoSuchGroup
+from penncloud.services.identity.own_groups import NotAllowed, OwnGroups
+from penncloud.services.identity.user_names import AmbiguousNames, user_names
+from penncloud.web.core.application import Application, ErrorStatuses, see_other
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import sentence
+from penncloud.web.core.group_members import DONE, members_page
+from penncloud.web.core.request import WebRequest
+
+
+def mount(app: Application, context: WebContext) -> None:
+    pages = _GroupPages(context)
+    errors: ErrorStatuses = {NoSuchGroup: 404, NotAllowed: 403}
+    app.route("/account/groups")(pages.groups)
+    app.route("/account/groups/<name>", errors=errors)(pages.show)
+    app.route("/account/groups/<name>/add", methods=["POST"], errors=errors)(pages.add)
+    app.route("/account/groups/<name>/remove", methods=["POST"], errors=errors)(pages.remove)
+
+
+class _GroupPages(Pages):
+    async def groups(self, request: WebRequest) -> bytes:
+        groups = await self._own(request).all()
+        return self._context.page(request, "account/groups.html", groups=groups)
+
+    async def show(self, request: WebRequest, name: str, problem: str = "") -> bytes:
+        group = await self._own(request).get(name)
+        return self._context.page(
+            request,
+            "account/group.html",
+            problem,
+            group=group,
+            members=await members_page(request, self._cloud.people, group),
+            typed=request.form().text("members", "") if problem else "",
+            done=DONE.get(request.query.text("done", ""), ""),
+        )
+
+    async def add(self, request: WebRequest, name: str) -> bytes:
+        try:
+            users = user_names(request.form().text("members"), self._context.cluster.domains)
+            await self._own(request).add_members(name, users)
+        except (AmbiguousNames, NoSuchAccount) as error:
+            return await self.show(request, name, sentence(error))
+        return see_other(request, f"/account/groups/{name}?done=add")
+
+    async def remove(self, request: WebRequest, name: str) -> bytes:
+        try:
+            await self._own(request).remove_member(name, request.form().text("member"))
+        except BadName as error:
+            return await self.show(request, name, sentence(error))
+        return see_other(request, f"/account/groups/{name}?done=remove")
+
+    def _own(self, request: WebRequest) -> OwnGroups:
+        return OwnGroups(self._cloud.groups, self._cloud.user_admin, request.login.name)

@@ -1,0 +1,28 @@
+"""Admin page "Audit log"."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from penncloud.services.base.audit import AUDIT_KINDS, AuditKind
+from penncloud.web.admin._layout import AdminPages, send_csv_file
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+
+ENTRIES_PER_PAGE: Final = 50
+
+
+class AuditPages(AdminPages):
+    async def show(self, request: WebRequest) -> bytes:
+        older, kind = request.query.text("older", ""), _kind(request)
+        if not older.isascii() or len(older) > 100:
+            raise WebError(400, "Invalid page address.")
+        page = await self._cloud.audit.page(older, ENTRIES_PER_PAGE, kind)
+        return self._page(request, "audit", page=page, kind=kind, pending=self._cloud.audit.pending)
+
+    async def download(self, request: WebRequest) -> None:
+        await send_csv_file(request, "audit-log.csv", self._cloud.audit.as_csv(_kind(request)))
+
+
+def _kind(request: WebRequest) -> AuditKind:
+    return next((each for each in AUDIT_KINDS if each == request.query.text("kind", "")), "all")

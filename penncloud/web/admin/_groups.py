@@ -1,0 +1,83 @@
+"""The admin page of a group: its members, their roles, and what the group has."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from penncloud.platform.sizes import BadSize, parse_quota, quota_text
+from penncloud.services.base.addresses import BadAddress
+from penncloud.services.base.migrations import UpgradePending
+from penncloud.services.identity.accounts import BadName, NoSuchAccount
+from penncloud.services.identity.groups import BadGroup, GroupChanges
+from penncloud.services.identity.user_names import AmbiguousNames, user_names
+from penncloud.web.admin._layout import AdminPages
+from penncloud.web.core.application import see_other
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import Form
+from penncloud.web.core.group_members import DONE, members_page
+from penncloud.web.core.request import WebRequest
+
+_DONE: Final = {**DONE, "created": "Group created.", "settings": "Settings saved."}
+_REFUSALS: Final = (
+    AmbiguousNames,
+    BadAddress,
+    BadGroup,
+    BadName,
+    BadSize,
+    NoSuchAccount,
+    UpgradePending,
+)
+
+
+class GroupPages(AdminPages):
+    tab = "addresses"
+    done = _DONE
+
+    async def show(self, request: WebRequest, name: str, problem: str = "") -> bytes:
+        """Show a group. After a problem, the form still has what was entered."""
+        cloud = self._cloud
+        group = await cloud.groups.get(self._user_name(name))
+        return self._page(
+            request,
+            "group",
+            problem,
+            group=group,
+            members=await members_page(request, cloud.people, group),
+            people=await cloud.people.get_many([*group.managers, *group.readers]),
+            quota=quota_text(group.quota),
+            usage=await cloud.quotas.usage(group.name),
+            entered=request.form() if problem else Form({}),
+        )
+
+    async def change(self, request: WebRequest, name: str, action: str) -> bytes:
+        admin, actor, form = self._cloud.user_admin, request.login.name, request.form()
+        name = self._user_name(name)
+        try:
+            match action:
+                case "add":
+                    await admin.add_members(actor, name, self._names(form, "members"))
+                case "remove":
+                    await admin.remove_members(actor, name, [form.text("member")])
+                case "settings":
+                    await admin.update_group(actor, name, self._settings(form))
+                case _:
+                    raise WebError(404, "There is no page at this address.")
+        except _REFUSALS as error:
+            return await self.show(request, name, sentence(error))
+        return see_other(request, f"/admin/groups/{name}?done={action}")
+
+    def _settings(self, form: Form) -> GroupChanges:
+        """Raises AmbiguousNames, BadSize."""
+        return GroupChanges(
+            description=form.text("description").strip()[:1000],
+            managers=self._names(form, "managers"),
+            readers=self._names(form, "readers"),
+            outside=self._names(form, "outside"),
+            has_folder="folder" in form.fields,
+            has_mailbox="mailbox" in form.fields,
+            members_only="members_only" in form.fields,
+            quota=parse_quota(form.text("quota").strip() or "default"),
+        )
+
+    def _names(self, form: Form, field: str) -> list[str]:
+        return user_names(form.text(field), self._context.cluster.domains)

@@ -1,0 +1,98 @@
+"""Admin page "Invite people": a pasted list or a CSV file, its preview, and the result with the links."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import re
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.base.csv_tables import NotATable, decode_table
+from penncloud.services.identity.accounts import BadName, NameTaken
+from penncloud.services.joining.feature import JoiningFeature
+from penncloud.services.joining.imports import ImportOptions, ImportReport
+from penncloud.services.joining.people_lists import MAX_LIST_BYTES, BadList
+from penncloud.web.admin._layout import AdminPages
+from penncloud.web.core.errors import sentence
+from penncloud.web.core.forms import MultipartFormParser, PartBegins, PartData
+from penncloud.web.core.request import WebRequest
+
+# A list can grow when it is converted to UTF-8, and the form can have a file besides.
+MAX_BODY_BYTES: Final = 4 * MAX_LIST_BYTES
+
+
+@frozen
+class _Entered:
+    text: str = ""
+    groups: str = ""
+    sends_mail: bool = True
+    invites_again: bool = False
+
+    @property
+    def options(self) -> ImportOptions:
+        groups = [each for each in re.split(r"[,;]", self.groups[:1000]) if each.strip()]
+        return ImportOptions(groups, self.sends_mail, self.invites_again)
+
+    @property
+    def digest(self) -> str:
+        """Tells whether the form was changed after its preview."""
+        return hashlib.sha256(repr(self).encode()).hexdigest()
+
+
+class ImportPages(AdminPages):
+    tab = "users"
+
+    def form(self, request: WebRequest) -> bytes:
+        entered = _Entered(groups=request.query.text("groups", ""))
+        return self._page(request, "import", entered=entered, report=None)
+
+    async def submit(self, request: WebRequest) -> bytes:
+        """Import a list if exactly this form has been previewed, and otherwise show its preview."""
+        fields = _fields(request)
+        file = fields.pop("file", b"")
+        texts = {name: value.decode(errors="replace") for name, value in fields.items()}
+        request.check_csrf(texts.get("csrf", ""))
+
+        def with_text(text: str) -> _Entered:
+            text = re.sub(r"\r{0,2}\n|\r", "\n", text)
+            return _Entered(text, texts.get("groups", ""), "mail" in texts, "again" in texts)
+
+        imports = self._cloud.feature(JoiningFeature).imports
+        entered = with_text(texts.get("list", ""))
+        try:
+            if file:
+                entered = with_text(
+                    await self._context.environment.run_in_thread(decode_table, file)
+                )
+            if texts.get("previewed") != entered.digest:
+                report = await imports.preview(entered.text, entered.options)
+                return await self._report_page(request, entered, report, is_done=False)
+            report = await imports.run(
+                request.login.name, entered.text, entered.options, self._context.config.lb_url
+            )
+        except (BadList, NotATable, BadName, NameTaken) as error:
+            return self._page(request, "import", sentence(error), entered=entered, report=None)
+        return await self._report_page(request, entered, report, is_done=True)
+
+    async def _report_page(
+        self, request: WebRequest, entered: _Entered, report: ImportReport, *, is_done: bool
+    ) -> bytes:
+        # The links are not stored, so the page itself has to contain their file.
+        links = base64.b64encode(report.as_csv()).decode() if is_done else ""
+        return await self._long_page(
+            request, "import", entered=entered, report=report, is_done=is_done, links=links
+        )
+
+
+def _fields(request: WebRequest) -> dict[str, bytes]:
+    """Return the fields and files of a multipart form. Raises WebError."""
+    parts: dict[str, list[bytes]] = {}
+    pieces: list[bytes] = []
+    for event in MultipartFormParser(request.getHeader("content-type") or "").feed(request.data):
+        if isinstance(event, PartBegins):
+            pieces = parts[event.name] = []
+        elif isinstance(event, PartData):
+            pieces.append(event.data)
+    return {name: b"".join(each) for name, each in parts.items()}

@@ -1,0 +1,45 @@
+"""Admin page "Settings": who can sign up, and the default quota."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from penncloud.platform.sizes import BadSize, parse_quota, quota_text
+from penncloud.services.identity.cloud_settings import SIGN_UP_MODES
+from penncloud.web.admin._layout import AdminPages
+from penncloud.web.core.application import see_other
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+
+_DONE: Final = {"saved": "Settings saved."}
+
+
+class SettingsPages(AdminPages):
+    done = _DONE
+
+    async def show(self, request: WebRequest, problem: str = "") -> bytes:
+        """Show the settings. After a problem, the form still has what was entered."""
+        settings = self._cloud.settings
+        stored = await settings.stored()
+        quota = stored.default_quota_bytes
+        values = {
+            "sign_up": stored.sign_up or "",
+            "quota": "" if quota is None else quota_text(quota),
+        }
+        if problem:
+            values = {name: request.form().text(name, "") for name in values}
+        return self._page(request, "settings", problem, settings=settings, **values)
+
+    async def save(self, request: WebRequest) -> bytes:
+        form = request.form()
+        mode = next((each for each in SIGN_UP_MODES if each == form.text("sign_up")), None)
+        if mode is None and form.text("sign_up"):
+            raise WebError(400, "Invalid request.")
+        try:
+            quota = parse_quota(form.text("quota").strip() or "default")
+        except BadSize as error:
+            return await self.show(request, sentence(error))
+        await self._cloud.settings.change(
+            request.login.name, sign_up=mode, default_quota_bytes=quota
+        )
+        return see_other(request, "/admin/settings?done=saved")

@@ -1,0 +1,106 @@
+"""Endpoints for imports of people, the settings of the cloud, and the audit log."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from penncloud.services.base.audit import AuditKind
+from penncloud.services.base.csv_tables import NotATable, decode_table
+from penncloud.services.base.times import utc_time
+from penncloud.services.identity.api_tokens import ADMIN_SCOPE
+from penncloud.services.identity.cloud_settings import Settings, SignUp
+from penncloud.services.joining.feature import JoiningFeature
+from penncloud.services.joining.imports import ImportOptions, ImportReport
+from penncloud.services.joining.people_lists import MAX_LIST_BYTES, BadList
+from penncloud.web.api._groups import UPGRADE_PENDING
+from penncloud.web.api._users import BAD_NAME, NAME_TAKEN
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Base64, Body, Name, Page, Paging, Refusal
+
+api = Endpoints(ADMIN_SCOPE)
+
+
+class UserImport(Body, frozen=True):
+    """A list of addresses or a CSV table, either as `text`, or as a `file` in any charset.
+
+    Everybody also joins the `groups`. With `invite_again`, those who have no password yet get a new link.
+    """
+
+    text: str = ""
+    file: Base64 = b""
+    groups: Annotated[list[Name], Meta(max_length=100)] = []
+    send_mail: bool = True
+    invite_again: bool = False
+    dry_run: bool = False
+
+
+class SettingsChange(Body, frozen=True):
+    """Missing fields stay as they are. With null, the configuration applies again."""
+
+    sign_up: SignUp | UnsetType | None = UNSET
+    default_quota_bytes: Annotated[int, Meta(ge=0, le=10**18)] | UnsetType | None = UNSET
+
+
+class AuditRecord(msgspec.Struct):
+    """For a sign-up or login, `target` is the client's network address."""
+
+    time: datetime
+    actor: str
+    action: str
+    target: str
+    outcome: str
+
+
+@api.route(
+    "POST",
+    "/user-imports",
+    Refusal(409, "bad_list", (BadList, NotATable)),
+    BAD_NAME,
+    NAME_TAKEN,
+    max_body_bytes=lambda _: 2 * MAX_LIST_BYTES,
+)
+async def import_users(call: Call, body: UserImport) -> ImportReport:
+    """Create accounts for a list of people, add them to groups and invite them.
+
+    Repeating it changes nothing. A bad row stops no other; the response names it.
+    """
+    if body.text and body.file:
+        raise BadList("give either a text or a file")
+    imports = call.cloud.feature(JoiningFeature).imports
+    text = body.text or await call.cloud.environment.run_in_thread(decode_table, body.file)
+    options = ImportOptions(body.groups, body.send_mail, body.invite_again)
+    if body.dry_run:
+        return await imports.preview(text, options)
+    return await imports.run(call.user, text, options, call.context.config.lb_url)
+
+
+@api.route("GET", "/settings")
+async def get_settings(call: Call) -> Settings:
+    """Return the settings that replace `sign_up` and `quota_gb` of the configuration."""
+    return await call.cloud.settings.stored()
+
+
+@api.route("PATCH", "/settings", UPGRADE_PENDING)
+async def change_settings(call: Call, body: SettingsChange) -> Settings:
+    """Change who can sign up, or the default quota."""
+    given: Any = {
+        key: each for key, each in msgspec.structs.asdict(body).items() if each is not UNSET
+    }
+    return await call.cloud.settings.change(call.user, **given)
+
+
+@api.route("GET", "/audit", items="entries")
+async def list_audit_log(call: Call, paging: Paging, kind: AuditKind = "all") -> Page[AuditRecord]:
+    """List the actions of administrators, the sign-ups and the logins, the newest first."""
+    page = await call.cloud.audit.page(paging.after, paging.limit, kind)
+    return Page(
+        [
+            AuditRecord(utc_time(each.at), each.actor, each.action, each.target, each.outcome)
+            for each in page.entries
+        ],
+        page.older,
+    )

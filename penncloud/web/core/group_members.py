@@ -1,0 +1,32 @@
+"""The list of a group's members, which administrators and members see. Its template has the same name."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.identity.groups import Group
+from penncloud.services.identity.people import People
+from penncloud.services.identity.profiles import Person
+from penncloud.web.core.request import WebRequest
+
+PER_PAGE: Final = 100
+# Confirmations of the list's forms.
+DONE: Final = {"add": "Members added.", "remove": "Member removed."}
+
+
+@frozen
+class MembersPage:
+    """`last` is the argument `after` of the next page, or ""."""
+
+    people: list[Person]
+    last: str
+
+
+async def members_page(request: WebRequest, people: People, group: Group) -> MembersPage:
+    after = request.query.text("after", "")
+    following = [name for name in group.members if name > after]
+    shown = following[:PER_PAGE]
+    found = await people.get_many(shown)
+    return MembersPage([found[name] for name in shown], shown[-1] if following[PER_PAGE:] else "")

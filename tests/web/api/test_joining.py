@@ -1,0 +1,250 @@
+"""Imports of people, the settings of the cloud, and exported lists."""
+
+import base64
+import html
+import re
+from urllib.parse import parse_qsl, urlsplit
+
+from penncloud.platform.config import Cluster, Http
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.cloud_settings import KEPT_S
+from penncloud.store.table import Unavailable
+from tests.web.api.case import DAY_S, ApiCase
+
+LIST = """username,name,email,groups
+,Jürgen Müller,J.Müller@uni.example,"Lab, Team Blue"
+kim,Kim Lee,kim@uni.example,lab
+bad name,,bad@uni.example,other
+ada,Ada Lovelace,,lab
+kim,,,board
+"""
+
+
+class JoiningCase(ApiCase):
+    async def run_import(self, text, **options):
+        return (await self.admin.call("POST", "/user-imports", {"text": text, **options}))["people"]
+
+    async def actions(self, text, **options):
+        return [(one["action"], one["username"]) for one in await self.run_import(text, **options)]
+
+    async def mails(self):
+        """Return the texts that wait for other mail servers, by their recipients."""
+        mail = self.cloud.mail
+        return {
+            item.recipients[0].address: (await mail.bodies.read_all(item.message_id, 9999)).decode()
+            for item in await mail.queue_list.following("", 100)
+        }
+
+    async def accept(self, link, password="my own horse"):
+        browser, query = self.frontend.browser(), urlsplit(link).query
+        await browser.get(f"/reset?{query}")
+        form = dict(parse_qsl(query), new=password, again=password)
+        return (await browser.post("/reset", form)).status
+
+    async def console(self):
+        browser = self.frontend.browser()
+        await browser.log_in("admin")
+        return browser
+
+    def count_writes(self):
+        """Return a list that gets the row of each later write, except those of logins with tokens."""
+        rows, kind = [], type(self.frontend.table)
+        mutate = kind.mutate
+
+        def counted(table, row, *arguments, **options):
+            rows.extend([row] if row != b"user/admin" else [])
+            return mutate(table, row, *arguments, **options)
+
+        self.patch(kind, "mutate", counted)
+        return rows
+
+
+class ImportTests(JoiningCase):
+    async def test_people_get_accounts_groups_and_invitations(self):
+        file = base64.b64encode(LIST.replace("J.Müller", "J.Mueller").encode("cp1252")).decode()
+        report = await self.admin.call("POST", "/user-imports", {"file": file})
+        people = report["people"]
+        self.assertEqual(
+            [(one["line"], one["action"], one["username"]) for one in people],
+            [
+                *((2, "create", "j.mueller"), (3, "create", "kim"), (4, "error", "bad name")),
+                *((5, "update", "ada"), (6, "update", "kim")),
+            ],
+        )
+        self.assertEqual(
+            {group.name: group.members for group in await self.cloud.groups.all()},
+            {"lab": ("ada", "j.mueller", "kim"), "team-blue": ("j.mueller",), "board": ("kim",)},
+        )
+        user = await self.admin.call("GET", "/users/j.mueller")
+        self.assertEqual((user["full_name"], user["invited"]), ("Jürgen Müller", True))
+        mails = await self.mails()
+        self.assertEqual(set(mails), {"J.Mueller@uni.example", "kim@uni.example"})
+        link = people[1]["link"]
+        self.assertIn(link[-20:], mails["kim@uni.example"].replace("=\r\n", ""))
+        self.assertEqual((await self.frontend.browser().log_in("kim", "!invited")).status, 403)
+        self.now += 13 * DAY_S
+        self.assertEqual(await self.accept(link, "password1"), 400)
+        self.assertEqual([await self.accept(link) for _ in "12"], [303, 410])
+        self.assertEqual((await self.frontend.browser().log_in("kim", "my own horse")).status, 303)
+        self.now += 2 * DAY_S
+        self.assertEqual(await self.accept(people[0]["link"]), 410)
+        entries = (await self.admin.call("GET", "/audit?kind=logins"))["entries"]
+        self.assertLessEqual(
+            {"sign up by invitation", "log in with a browser (Unknown device)"},
+            {each["action"] for each in entries if each["actor"] == "kim"},
+        )
+
+    async def test_preview_and_second_import_write_nothing(self):
+        await self.admin.call("GET", "/users")
+        writes = self.count_writes()
+        preview = await self.run_import(LIST, dry_run=True)
+        self.assertEqual(writes, [])
+        done = await self.run_import(LIST)
+        self.assertEqual([one | {"link": ""} for one in done], preview)
+        await self.accept(done[0]["link"])
+        await self.cloud.accounts.set_recovery_address("j.muller", "other@uni.example")
+        writes.clear()
+        self.assertEqual({each for each, _ in await self.actions(LIST)}, {"unchanged", "error"})
+        self.assertEqual(writes, [])
+
+    async def test_similar_addresses_are_different_people(self):
+        """Nobody gets the groups of another person, also not by claiming their address."""
+        await self.cloud.accounts.set_recovery_address("ada", "ada@a.example")
+        text = "kim@a.example\nkim@b.example\nKIM@a.example\nada@a.example\nroot@a.example\n12@a.example"
+        self.assertEqual(
+            await self.actions(text, groups=["lab"]),
+            [
+                *(("create", "kim"), ("create", "kim2"), ("unchanged", "kim")),
+                *(("error", ""), ("error", "root"), ("create", "u12")),
+            ],
+        )
+        self.assertEqual(
+            await self.actions("kim@c.example, kim@b.example"),
+            [("create", "kim3"), ("unchanged", "kim2")],
+        )
+        self.assertEqual((await self.cloud.groups.get("lab")).members, ("kim", "kim2", "u12"))
+
+    async def test_links_without_mail_and_new_links(self):
+        [first] = await self.run_import("username,email\nkim,kmi@uni.example", send_mail=False)
+        self.assertEqual(await self.mails(), {})
+        [corrected] = await self.run_import("username,email\nkim,kim@uni.example")
+        self.assertEqual(list(await self.mails()), ["kim@uni.example"])
+        [again] = await self.run_import("kim", invite_again=True)
+        statuses = [await self.accept(each["link"]) for each in (first, corrected, again)]
+        self.assertEqual(statuses, [410, 410, 303])
+        text = "username,email\nkim,thief@uni.example"
+        self.assertEqual(await self.actions(text, invite_again=True), [("unchanged", "kim")])
+
+    async def test_interrupted_import_is_completed_by_the_next(self):
+        await self.admin.call("GET", "/users")
+        kind = type(self.frontend.table)
+        mutate, left = kind.mutate, 0
+
+        async def failing(*arguments, **options):
+            nonlocal left
+            if (left := left - 1) < 0:
+                raise Unavailable("no answer")
+            return await mutate(*arguments, **options)
+
+        self.patch(kind, "mutate", failing)
+        for number in range(40):
+            name, left = f"p{number}x", number
+            text = f"name,email,groups\nKim,{name}@uni.example,g{number}"
+            await self.admin.send("POST", "/user-imports", {"text": text})
+            left = 1000
+            [(action, username)] = await self.actions(text)
+            user = await self.admin.call("GET", f"/users/{username}")
+            self.assertEqual(
+                (username, user["full_name"], user["groups"]), (name, "Kim", [f"g{number}"])
+            )
+            self.assertIn(f"{name}@uni.example", await self.mails())
+            if action == "unchanged":
+                return
+        self.fail("the import has more writes than were tried")
+
+    async def test_address_is_forgotten_with_the_account(self):
+        await self.run_import("username,email\nlee,kim@uni.example")
+        await self.cloud.deletions.start("lee", actor="admin")
+        await self.cloud.deletions.complete("lee")
+        self.assertEqual(await self.actions("kim@uni.example"), [("create", "kim")])
+
+    async def test_only_for_administrators(self):
+        ada = self.frontend.browser()
+        await ada.log_in("ada")
+        for path in ("import", "settings", "users.csv", "audit.csv", "groups/lab"):
+            self.assertEqual((await ada.get(f"/admin/{path}")).status, 403)
+        for path in ("import", "settings", "groups/lab/add"):
+            self.assertEqual((await ada.post(f"/admin/{path}")).status, 403)
+
+
+class PageTests(JoiningCase):
+    async def post(self, browser, **fields):
+        body = b"".join(
+            b'--b\r\nContent-Disposition: form-data; name="%b"\r\n\r\n%b\r\n'
+            % (name.encode(), value)
+            for name, value in {"csrf": browser.csrf.encode(), **fields}.items()
+        )
+        headers = {"content-type": "multipart/form-data; boundary=b"}
+        return await browser.send("POST", "/admin/import", body + b"--b--\r\n", headers)
+
+    async def test_only_what_was_previewed_is_imported(self):
+        admin = await self.console()
+        page = (await self.post(admin, file=LIST.encode("utf-16"))).text
+        self.assertIn("2 new accounts", page)
+        text = html.unescape(re.search(r"<textarea[^>]*>\n([^<]*)", page)[1]).encode()
+        digest = re.search(r'name="previewed" value="(\w+)"', page)[1].encode()
+        await self.post(admin, list=text + b"lee,,,", previewed=digest)
+        self.assertEqual(
+            (await self.post(admin, list=text, previewed=digest, csrf=b"")).status, 403
+        )
+        self.assertFalse(await self.cloud.accounts.exists("kim"))
+        page = (await self.post(admin, list=text.replace(b"\n", b"\r\n"), previewed=digest)).text
+        self.assertIn("/reset?name=kim&amp;token=", page)
+        self.assertIn("save it as CSV", (await self.post(admin, file=b"PK\x03\x04")).text)
+
+    async def test_exported_lists_have_no_formulas_and_import_unchanged(self):
+        await self.run_import(LIST + 'eve,"=HYPERLINK(1);+2",-eve@uni.example,')
+        await self.cloud.user_admin.invite("admin", "@SUM(1)", "")
+        admin = await self.console()
+        self.assertIn(",invite,'@SUM(1),done\r\n", (await admin.get("/admin/audit.csv")).text)
+        users = (await admin.get("/admin/users.csv")).text
+        self.assertIn("eve,'=HYPERLINK(1);'+2,'-eve@uni.example,,invited,no,", users)
+        writes = self.count_writes()
+        self.assertEqual([each for each, _ in await self.actions(users)], ["unchanged"] * 6)
+        self.assertEqual(writes, [])
+
+
+class SettingsTests(JoiningCase):
+    cluster = Cluster(quota_gb=1)
+    config = Http(id="http-1", port=0, sign_up="closed")
+
+    async def state(self):
+        """Return whether the login page offers signing up, whether that works, and the quota of ada."""
+        visitor = self.frontend.browser()
+        is_offered = "/signup" in (await visitor.get("/login")).text
+        self.now += 1
+        works = (await visitor.sign_up(f"u{self.now:.0f}")).status == 303
+        return is_offered, works, (await self.ada.call("GET", "/account"))["storage"]["limit_bytes"]
+
+    async def test_settings_replace_the_configuration_until_they_are_removed(self):
+        self.assertEqual(await self.state(), (False, False, 10**9))
+        admin = await self.console()
+        self.assertEqual(
+            (await admin.post("/admin/settings", {"sign_up": "open", "quota": "x"})).status, 400
+        )
+        await admin.post("/admin/settings", {"sign_up": "open", "quota": "none"})
+        self.assertEqual(await self.state(), (True, True, 0))
+        settings = await self.admin.call("PATCH", "/settings", {"sign_up": None})
+        self.assertEqual(settings, {"sign_up": None, "default_quota_bytes": 0})
+        self.assertEqual(await self.state(), (False, False, 0))
+
+    async def test_other_servers_follow(self):
+        other = Cloud(self.cloud.table, self.cloud.environment, self.cluster)
+        self.assertEqual((await other.quotas.usage("ada")).quota, 10**9)
+        await self.admin.call(
+            "PATCH", "/settings", {"default_quota_bytes": 5, "sign_up": "invitation"}
+        )
+        self.assertEqual(await other.settings.sign_up(), "invitation")
+        await self.admin.call("PATCH", "/settings", {"default_quota_bytes": 7})
+        self.now += KEPT_S
+        self.assertEqual((await other.quotas.usage("ada")).quota, 7)
