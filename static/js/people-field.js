@@ -24,10 +24,15 @@ addEventListener("mousedown", () => {
   });
 }, true);
 
-/** Return whether a text ends with a comma that ends an entry. In `Lee, Kim <kim@example.org>`, the first one does not. */
-function isComplete(text) {
-  const isInQuotes = text.replaceAll('\\"', "").split('"').length % 2 === 0;
-  return SEPARATED.test(text) && !isInQuotes && (/@|;\s*$/.test(text) || !/^\s*\p{Lu}/u.test(text));
+/** Return a text up to the last comma that ends an entry. In `Lee, Kim <kim@example.org>`, the first one does not. */
+function completePart(text) {
+  let end = 0;
+  for (const { 0: piece, index } of text.matchAll(/(?:"(?:[^"\\]|\\.)*"|[^",;])*[,;]\s*/gy)) {
+    if (/[@;]/.test(piece) || !/^\s*\p{Lu}/u.test(piece)) {
+      end = index + piece.length;
+    }
+  }
+  return text.slice(0, end);
 }
 
 class PeopleField extends HTMLElement {
@@ -93,15 +98,14 @@ class PeopleField extends HTMLElement {
     return [...values, this.#input.value].filter((each) => each.trim()).join(", ");
   }
 
-  /** Turn the text in the input into chips, and show what is wrong. Return a promise. */
-  check() {
-    this.#checking = this.#checking.then(() => this.#check());
+  /** Turn the text in the input into chips, and show what is wrong. Return a promise. `part` selects the text. */
+  check(part = (text) => text) {
+    this.#checking = this.#checking.then(() => this.#check(part(this.#input.value)));
     return this.#checking;
   }
 
-  async #check() {
+  async #check(text) {
     const input = this.#input;
-    const text = input.value;
     if (!text.trim() || input.readOnly) {
       return;
     }
@@ -161,9 +165,12 @@ class PeopleField extends HTMLElement {
   #suggestOrCheck() {
     const text = this.#input.value;
     const isFocused = document.activeElement === this.#input;
-    if (!isFocused || isComplete(text)) {
-      this.#close();
+    if (!isFocused) {
       this.check();
+    } else if (completePart(text)) {
+      this.#close();
+      // Not while the user corrects something in the middle.
+      this.check((now) => (this.#input.selectionStart === now.length ? completePart(now) : ""));
     } else if (text.trim()) {
       clearTimeout(this.#timer);
       this.#latest += 1;
@@ -233,7 +240,9 @@ class PeopleField extends HTMLElement {
     } else if (key === "Backspace" && !this.#input.value && !event.repeat && this.#chips.lastElementChild) {
       this.#edit(this.#chips.lastElementChild);
     } else {
-      if (key === "Enter") {
+      if (key === "Enter" && this.#input.value.trim() && !this.#input.readOnly) {
+        // The user may go on typing before the chip is there.
+        this.#input.value = `${this.#input.value.replace(SEPARATED, "")}, `;
         this.#close();
         this.check(); // A form that Enter submits has the text.
       }

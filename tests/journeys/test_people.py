@@ -1,0 +1,58 @@
+"""A person sets a name, a photo and a zone; a colleague finds her in the field for people."""
+
+from __future__ import annotations
+
+from io import BytesIO
+
+from PIL import Image
+from playwright.sync_api import expect
+
+from tests.journeys.journey import Journey
+
+NAME = "Ysolde Übelacker"
+
+
+class PeopleJourney(Journey):
+    def test_colleague_is_chosen_by_a_word_of_her_name(self):
+        ysolde, writer = self.new_user("yu7"), self.new_user("quirin")
+        page, photo = ysolde.page, BytesIO()
+        Image.new("RGB", (300, 400), "teal").save(photo, "PNG")
+        page.goto(self.origin(ysolde) + "/account")
+        page.get_by_role("link", name="Change profile").click()
+        page.get_by_label("Full name").fill(NAME)
+        page.get_by_label("Time zone").fill("tokyo")
+        page.locator("[name=photo]").set_input_files(
+            {"name": "me.png", "mimeType": "image/png", "buffer": photo.getvalue()}
+        )
+        page.get_by_role("button", name="Save").click()
+        expect(page.locator(".portrait img")).to_have_js_property("naturalWidth", 512)
+        self.check_page(ysolde)
+
+        page = writer.page
+        page.goto(self.origin(writer) + "/mail/compose")
+        to, chips = page.get_by_label("To", exact=True), page.locator(".chip bdi")
+        to.press_sequentially("quirin, no-such-person, ubel")
+        expect(page.get_by_role("option", name=NAME)).to_have_attribute("aria-selected", "true")
+        self.check_page(writer)
+        page.keyboard.press("Enter")
+        expect(chips).to_have_text(["quirin", "no-such-person", NAME])
+        expect(to).to_have_attribute("aria-invalid", "true")
+        page.get_by_role("button", name="Remove no-such-person").click()
+        page.keyboard.press("Backspace")
+        expect(to).to_have_value(f"{NAME} <yu7@penncloud>")
+        page.get_by_label("Subject").fill("For Ysolde")
+        expect(chips).to_have_text(["quirin", NAME])
+        page.get_by_role("button", name="Send").click()
+        expect(page.get_by_role("status").filter(has_text="Message sent")).to_be_visible()
+        page.goto(self.origin(writer) + "/mail/sent")
+        expect(page.get_by_text(f"To quirin, {NAME}")).to_be_visible()
+
+        page.goto(self.origin(writer) + "/chat")
+        ysolde.page.goto(self.origin(ysolde) + "/chat")
+        ysolde.page.get_by_label("Message", exact=True).fill("Greetings from Tokyo")
+        ysolde.page.keyboard.press("Enter")
+        seen = page.locator(".message").filter(has_text="Greetings from Tokyo")
+        expect(seen.locator(".author")).to_have_text(NAME)
+        expect(seen.locator("img")).to_have_js_property("naturalWidth", 128)
+        own = ysolde.page.locator(".message[data-cursor]").filter(has_text="Greetings from Tokyo")
+        self.assertRegex(own.locator("time").get_attribute("title"), r"GMT\+9|JST")
