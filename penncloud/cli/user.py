@@ -14,6 +14,7 @@ from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, add_command, add_group, add_json_option, format_json
 from penncloud.cli._joining import add_import_command, add_url_option, cloud_url
 from penncloud.cli._leaving import add_user_commands
+from penncloud.cli._profile import add_profile_command
 from penncloud.platform.sizes import GB, parse_quota, quota_text
 from penncloud.platform.typed_text import read_password
 from penncloud.services.cloud import Cloud
@@ -25,6 +26,8 @@ def add_to(commands: Any) -> None:
     actions = add_group(commands, "user", "manage accounts")
     from_stdin = "The password is read from the terminal or from stdin."
     add = add_command(actions, "add", "create an account", _add, details=from_stdin)
+    add.add_argument("--full-name", metavar="TEXT", default="", help='such as "Ada Lovelace"')
+    profile = add_profile_command(actions)
     passwd = add_command(
         actions,
         "passwd",
@@ -92,7 +95,7 @@ def add_to(commands: Any) -> None:
     invite.add_argument("--note", default="", help="for administrators, such as the person's name")
     for parser in (reset, invite):
         add_url_option(parser)
-    with_name = (add, passwd, disable, admin, quota, app_password, reset, reset_two_factor)
+    with_name = (add, profile, passwd, disable, admin, quota, app_password, reset, reset_two_factor)
     for parser in with_name:
         parser.add_argument("name", metavar="NAME", help="name or mail address of the account")
         parser.set_defaults(run=partial(_run_with_name, parser.get_default("run")))
@@ -110,7 +113,10 @@ def _run_with_name(run: Callable[[argparse.Namespace], int], arguments: argparse
 def _add(arguments: argparse.Namespace) -> int:
     password = read_password(arguments.name)
     return change_cloud(
-        arguments, lambda cloud, by: cloud.user_admin.create_user(by, arguments.name, password)
+        arguments,
+        lambda cloud, by: cloud.user_admin.create_user(
+            by, arguments.name, password, arguments.full_name
+        ),
     )
 
 

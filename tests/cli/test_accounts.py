@@ -48,6 +48,20 @@ class CommandCase(SynchronousTestCase):
         return output.getvalue()
 
 
+class ProfileTests(CommandCase):
+    def test_profile_is_changed_and_shown(self) -> None:
+        self.successResultOf(self.world.cloud.accounts.create_without_password("ada"))
+        self.run_command("user", "profile", "Ada", "--full-name=Ada King", "--time-zone=london")
+        shown = self.run_command("user", "profile", "ada")
+        self.assertEqual(shown, "full name: Ada King\ntime zone: Europe/London\nphoto: none\n")
+        self.assertEqual(
+            json.loads(self.run_command("user", "profile", "ada", "--time-zone=", "--json")),
+            {"name": "ada", "full_name": "Ada King", "time_zone": "", "has_photo": False},
+        )
+        with self.assertRaises(ConfigurationError):
+            self.run_command("user", "profile", "ada", "--photo=missing.jpg")
+
+
 class LinkTests(CommandCase):
     def test_address_of_a_local_cluster(self) -> None:
         """Links for users begin with the address of the load balancer, unless there is another one."""

@@ -22,6 +22,7 @@ penncloud status
 
 # Accounts and mail
 penncloud user invite
+penncloud user profile ada --full-name "Ada Lovelace" --time-zone Europe/London
 penncloud user quota ada --set 1
 penncloud user reset ada
 penncloud user reset-two-factor ada

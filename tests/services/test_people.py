@@ -123,7 +123,7 @@ class DirectoryTests(TestCase):
     async def test_disabled_users_are_searched_but_not_suggested(self):
         await self.cloud.user_admin.set_enabled("admin", "jm", False)
         self.assertEqual(await self.found("jur"), [])
-        self.assertEqual([each.name for each in await self.people.search("jur", 10)], ["jm"])
+        self.assertEqual([x.name for x in (await self.people.search("jur", 10)).people], ["jm"])
         await self.cloud.user_admin.set_enabled("admin", "jm", True)
         self.assertEqual(await self.found("jur"), ["jm"])
 

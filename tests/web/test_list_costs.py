@@ -265,4 +265,4 @@ class AdministrationTests(CostCase):
             page = html.unescape(await self.send("GET", address))
             found += re.findall(r'href="/admin/users/(user\d+)"', page)
             address = "".join(re.findall(r'rel="next" href="([^"]+)"', page))
-        self.assertEqual(found, ["user12", "user2", "user20", "user21"])
+        self.assertEqual(found, ["user2", "user20", "user21"])

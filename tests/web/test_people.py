@@ -95,6 +95,25 @@ class ProfileTests(ApiCase):
         user = await self.admin.call("GET", "/users/grace")
         self.assertEqual((user["full_name"], user["time_zone"]), ("Grace H", "Asia/Tokyo"))
 
+    async def test_administrators_create_and_find_users_by_their_full_names(self):
+        admin = await self.browser("admin")
+        await admin.get("/admin/add-user")
+        form = {"name": "jm", "password": "correct horse"}
+        self.assertEqual(
+            (await admin.post("/admin/add-user", form | {"full_name": "a@b"})).status, 400
+        )
+        await admin.post("/admin/add-user", form | {"full_name": JUERGEN})
+        await self.admin.call("POST", "/users", form | {"name": "al", "full_name": "Anna Müllner"})
+        await self.cloud.groups.create("mull")
+        self.patch(_users, "MAX_NATURAL", 2)
+        for text, names in (("M%C3%9CLL", ["al", "jm"]), ("mull+jur", ["jm"]), ("gra", ["grace"])):
+            page = (await admin.get(f"/admin/users?q={text}")).text
+            self.assertEqual(re.findall(r'class="user" href="/admin/users/(\w+)', page), names)
+            self.assertNotIn("More users may match", page)
+        self.assertIn(ESCAPED, (await admin.get("/admin/users/jm")).text)
+        self.patch(_users, "MAX_FOUND", 1)
+        self.assertIn("More users may match", (await admin.get("/admin/users?q=mull")).text)
+
     async def test_api_changes_and_finds_a_profile(self):
         change = {"full_name": JUERGEN, "photo": base64.b64encode(picture()).decode()}
         changed = await self.ada.call("PATCH", "/account/profile", change)
@@ -260,8 +279,10 @@ class FieldTests(MailCase):
 
     async def test_full_name_stands_for_its_only_user(self):
         self.assertEqual(
-            await self.chips("/people/users", "alice; muller jurgen"), ["alice", "bob"]
+            await self.chips("/people/users", "alice; Muller Jurgen"), ["alice", "bob"]
         )
+        await self.frontend.context.cloud.people.update("alice", full_name="Bob Jury")
+        self.assertEqual(await self.chips("/people/owners", "bob jury"), ["bob", "jury"])
         await self.frontend.context.cloud.people.update("alice", full_name="Jurgen Muller")
         self.assertEqual(await self.chips("/people/users", "Jürgen Müller"), ["!jürgen", "!müller"])
 
@@ -288,6 +309,7 @@ class DirectoryCostTests(CostCase):
             "suggestions": ("Anna", "GET", "/people/owners?q=ann"),
             "recipients": ("Müller", "GET", "/mail/recipients?q=anna+mu"),
             "chat": ("Anna Other", "GET", "/chat"),
+            "search": ("Müller", "GET", "/admin/users?q=mull"),
         }
 
     async def test_names_and_searches_cost_the_same_with_more_users(self):

@@ -29,7 +29,7 @@ class TypedFieldsTests(ClientCase):
         page = (await self.admin.get("/admin/addresses")).text
         board = await self.context.cloud.groups.get("board")
         self.assertEqual(board.members, ("ada", "grace", "linus"))
-        self.assertIn('value="board ada"', page)
+        self.assertIn('value="board, ada"', page)
 
     async def test_a_refused_list_is_kept_as_it_was_typed(self):
         for members, reason in (

@@ -94,6 +94,14 @@ class StoredPhoto:
 
 
 @frozen
+class Found:
+    """The result of a search. `is_incomplete`: each word is so common that others may match, too."""
+
+    people: list[Person]
+    is_incomplete: bool = False
+
+
+@frozen
 class People:
     """The profiles of all users. Every method raises Unavailable."""
 
@@ -205,7 +213,7 @@ class People:
         is_group = await self._table.get(GROUPS, name.encode()) is not None
         return Person(name, is_group=True) if is_group else None
 
-    async def search(self, text: str, limit: int) -> list[Person]:
+    async def search(self, text: str, limit: int) -> Found:
         """Return the users and groups in whose names each word of a text begins a word, by their labels.
 
         It reads up to `limit` cells for each word, in one request. Disabled users are included.
@@ -213,7 +221,7 @@ class People:
         text = text[:_MAX_TYPED_CHARS]
         typed = words_of(text)
         if not typed:
-            return []
+            return Found([])
         beginnings = dict.fromkeys(("".join(typed), *typed[:_MAX_TYPED_WORDS]))
         prefixes = [WORD_PREFIX + each.encode() for each in beginnings]
         ranges = [Range(prefix, prefix_stop(prefix), limit) for prefix in prefixes]
@@ -224,13 +232,14 @@ class People:
             names = await self._accounts.find_names(fold(text).strip(), limit)
             people |= await self.get_many(name for name in names if name not in people)
         found = [each for each in people.values() if is_match(typed, each.name, each.full_name)]
-        return sorted(found, key=lambda each: (fold(each.label), each.name))
+        found.sort(key=lambda each: (fold(each.label), each.name))
+        return Found(found, all(page.more for page in pages[1:] or pages))
 
     async def suggest(self, text: str, *, with_groups: bool = False) -> list[Person]:
         """Return the users, and perhaps the groups, that somebody may mean who has typed a text."""
         found = [
             each
-            for each in await self.search(text, _CANDIDATES)
+            for each in (await self.search(text, _CANDIDATES)).people
             if not each.is_disabled and (with_groups or not each.is_group)
         ]
         typed = fold(text[:_MAX_TYPED_CHARS]).strip()
@@ -240,5 +249,5 @@ class People:
     async def named(self, full_name: str) -> list[Person]:
         """Return the enabled users with this full name, whatever its case, accents and order."""
         words = sorted(words_of(full_name))
-        found = await self.search(full_name, _CANDIDATES)
+        found = (await self.search(full_name, _CANDIDATES)).people
         return [x for x in found if not x.is_disabled and sorted(words_of(x.full_name)) == words]

@@ -51,6 +51,7 @@ class AddressPages(AdminPages):
         cloud, starts = self._cloud, _starts(request)
         groups = await cloud.groups.following(starts.get("groups", ""), PER_PAGE + 1)
         aliases = await cloud.mail.aliases.following(starts.get("aliases", ""), PER_PAGE + 1)
+        people = await cloud.people.get_many(name for each in aliases for name in each.targets)
         return self._page(
             request,
             "addresses",
@@ -59,6 +60,7 @@ class AddressPages(AdminPages):
             aliases=sorted(aliases[:PER_PAGE], key=lambda alias: natural_key(str(alias))),
             last_group=groups[PER_PAGE - 1].name if len(groups) > PER_PAGE else "",
             last_alias=str(aliases[PER_PAGE - 1]) if len(aliases) > PER_PAGE else "",
+            targets={str(each): [people[name] for name in each.targets] for each in aliases},
             starts=starts,
             title=self._title,
             entered=entered or {},

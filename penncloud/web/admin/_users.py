@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from penncloud.platform.sizes import BadSize, parse_quota, quota_text
 from penncloud.services.base.natural_order import natural_key
 from penncloud.services.identity.accounts import BadName, NameTaken
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
+from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.joining.user_list import users_as_csv
 from penncloud.web.admin._layout import AdminPages, send_csv_file
 from penncloud.web.core.application import see_other
@@ -18,6 +20,8 @@ from penncloud.web.core.request import WebRequest
 PER_PAGE: Final = 50
 # More users are listed in the order of the store, with `user10` before `user2`, so that a page reads few.
 MAX_NATURAL: Final = 500
+# Words of the directory that a search reads for each typed word.
+MAX_FOUND: Final = 250
 _DONE: Final = {
     "created": "Account created.",
     "disable": "Account disabled. The user has been logged out.",
@@ -38,36 +42,37 @@ class UserPages(AdminPages):
     done = _DONE
 
     async def users(self, request: WebRequest) -> bytes:
-        """Return the table of users, whose names contain the argument `q`."""
+        """Return the table of users, who match the argument `q`."""
         search = self._user_name(request.query.text("q", ""))
-        names = await self._names(search, request.query.text("after", ""))
+        after = request.query.text("after", "")
+        found = await self._cloud.people.search(search, MAX_FOUND)
+        names = await self._names(search, [x.name for x in found.people if not x.is_group], after)
         shown = names[:PER_PAGE]
         return self._page(
             request,
             "users",
             users=await self._cloud.user_admin.users(shown),
             search=search,
+            is_incomplete=found.is_incomplete,
             next=shown[-1] if len(names) > len(shown) else "",
         )
 
     async def download(self, request: WebRequest) -> None:
         await send_csv_file(request, "users.csv", users_as_csv(self._cloud))
 
-    async def _names(self, search: str, after: str) -> list[str]:
-        """Return the names that contain a text and follow `after`: more than a page if there are."""
+    async def _names(self, search: str, found: Sequence[str], after: str) -> list[str]:
+        """Return the usernames that follow `after`: more than a page if there are.
+
+        `found` is what the directory has for `search`. Among few users, any part of a username counts, too.
+        """
         accounts = self._cloud.accounts
         names = await accounts.find_names("", MAX_NATURAL + 1)
         if len(names) <= MAX_NATURAL:
-            start = natural_key(after)
-            return sorted(
-                (n for n in names if search in n and natural_key(n) > start), key=natural_key
-            )
-        found: list[str] = []
-        limit = MAX_NATURAL if search else PER_PAGE + 1
-        while len(found) <= PER_PAGE and (names := await accounts.find_names("", limit, after)):
-            found += [name for name in names if search in name]
-            after = names[-1]
-        return found
+            found = [*found, *(name for name in names if search in name)]
+        elif not search:
+            return await accounts.find_names("", PER_PAGE + 1, after)
+        start = natural_key(after)
+        return sorted({name for name in found if natural_key(name) > start}, key=natural_key)
 
     async def new(
         self, request: WebRequest, problem: str = "", name: str = "", link: str = ""
@@ -77,6 +82,7 @@ class UserPages(AdminPages):
             "new_user",
             problem,
             name=name,
+            full_name=request.form().text("full_name", ""),
             link=link,
             invitations=await self._cloud.invitations.all(),
             sign_up=await self._cloud.settings.sign_up(),
@@ -89,10 +95,12 @@ class UserPages(AdminPages):
         name = self._user_name(form.text("name", ""))
         try:
             await self._cloud.user_admin.create_user(
-                request.login.name, name, form.text("password", "")
+                request.login.name, name, form.text("password", ""), form.text("full_name", "")
             )
         except (BadName, BadPassword, NameTaken) as error:
             return await self.new(request, name=name, problem=str(error))
+        except BadProfile as error:
+            return await self.new(request, name=name, problem=sentence(error))
         return see_other(request, f"/admin/users/{name}?done=created")
 
     async def invite(self, request: WebRequest) -> bytes:
@@ -121,6 +129,7 @@ class UserPages(AdminPages):
             link=link,
             quota=request.form().text("quota") if problem else quota_text(user.account.quota),
             account=user.account,
+            who=user.person,
             last_login=user.last_login,
             groups=user.groups,
             all_groups=sorted((group.name for group in all_groups), key=natural_key),

@@ -11,6 +11,7 @@ from penncloud.services.identity.accounts import AccountLeaving, BadName, NameTa
 from penncloud.services.identity.administration import AlwaysAdministrator, OwnAccount, User
 from penncloud.services.identity.api_tokens import ACCOUNT_SCOPE, ADMIN_SCOPE, ApiToken, NoSuchToken
 from penncloud.services.identity.passwords import MAX_BYTES, MIN_CHARACTERS, BadPassword
+from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.leaving.deletions import DeletionRefused
 from penncloud.services.leaving.status import DeletionStatus
 from penncloud.web.core.api import Call, Endpoints
@@ -42,6 +43,7 @@ _Quota = Annotated[int, Meta(ge=0, le=10**18)]
 class NewUser(Body, frozen=True):
     name: NewName
     password: _Password
+    full_name: Annotated[str, Meta(max_length=1000)] = ""
 
 
 class UserChange(Body, frozen=True):
@@ -74,10 +76,20 @@ async def list_users(call: Call, paging: Paging) -> Page[User]:
     return Page([each.public for each in await call.cloud.user_admin.users(page.items)], page.after)
 
 
-@api.route("POST", "/users", BAD_NAME, NAME_TAKEN, _BAD_PASSWORD, status=201)
+@api.route(
+    "POST",
+    "/users",
+    BAD_NAME,
+    NAME_TAKEN,
+    _BAD_PASSWORD,
+    Refusal(409, "bad_profile", BadProfile),
+    status=201,
+)
 async def create_user(call: Call, body: NewUser) -> User:
     """Create a user."""
-    await call.cloud.user_admin.create_user(call.user, call.name(body.name), body.password)
+    await call.cloud.user_admin.create_user(
+        call.user, call.name(body.name), body.password, body.full_name
+    )
     return await get_user(call, body.name)
 
 

@@ -50,7 +50,8 @@ async def with_usernames(context: WebContext, text: str) -> str:
     if "@" in text or len(pieces) > MAX_ENTRIES:
         return text
     for index, piece in enumerate(pieces):
-        if len(piece.split()) > 1 or not piece.isascii():
+        # Words in lower case are usernames, whatever somebody has chosen as a full name.
+        if not piece.isascii() or (len(piece.split()) > 1 and not piece.islower()):
             named = await context.cloud.people.named(piece)
             if len(named) == 1:
                 pieces[index] = named[0].name
