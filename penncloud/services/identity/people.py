@@ -142,7 +142,9 @@ class People:
             return None
         column, kind = (_LARGE_PHOTO, "image/jpeg") if is_large else (_SMALL_PHOTO, "image/png")
         profile, cell = await self._table.get_many(user_row(name), [PROFILE, column])
-        return cell and StoredPhoto(decode_person(name, profile).photo, kind, cell.value)
+        if cell is None:
+            return None
+        return StoredPhoto(decode_person(name, profile).photo, kind, cell.value)
 
     async def update(
         self, name: str, *, full_name: str | UnsetType = UNSET, time_zone: str | UnsetType = UNSET
@@ -202,7 +204,7 @@ class People:
             return
         copies = dict.fromkeys(directory_columns(name, new.full_name), new.encoded) if new else {}
         gone = [x for x in directory_columns(name, old.full_name) if x not in copies] if old else []
-        changes = [*map(DeleteCell, gone), *starmap(PutCell, copies.items())]
+        changes: list[SubOperation] = [*map(DeleteCell, gone), *starmap(PutCell, copies.items())]
         await self._table.mutate(PEOPLE, [IfVersion(column, copy.version if copy else 0), *changes])
 
     async def _present(self, name: str) -> Person | None:

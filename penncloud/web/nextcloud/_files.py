@@ -134,7 +134,7 @@ class SyncedFiles(DavFiles):
     # These are empty unless they were requested. `shared_ids` has the files and folders by share type.
     shared_ids: Mapping[int, Collection[str]] = {}
     restore_id = ""
-    people = Persons()
+    people: Persons = Persons()
     _is_prepared = False
 
     def add_headers(self, resource: File) -> None:

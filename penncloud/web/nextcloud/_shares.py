@@ -129,7 +129,7 @@ class ShareRoutes(Pages):
         """Return the users and groups that the user may mean with what is typed so far."""
         text = self._user_name(request.query.text("search", ""))
         if text:
-            people = await self._cloud.people.search(text, _SUGGESTED)
+            people = (await self._cloud.people.search(text, _SUGGESTED)).people
         else:
             names = await self._cloud.accounts.find_names("", _SUGGESTED)
             people = list((await self._cloud.people.get_many(names)).values())
