@@ -11,12 +11,12 @@ from attrs import evolve, frozen
 from penncloud.imap.binary import encode_binary_parts
 from penncloud.imap.command import Command
 from penncloud.imap.connection import Connection, Literal
-from penncloud.imap.context import ImapContext, find_folder_by_name
+from penncloud.imap.context import ImapContext
 from penncloud.imap.keywords import check_added_messages, check_keywords
 from penncloud.imap.syntax import Arguments, BadCommand, Refused
 from penncloud.platform.long_bytes import join_pieces
 from penncloud.services.mail.line_ends import LineEnds
-from penncloud.services.mail.mailbox import Mailbox
+from penncloud.services.mail.teamwork import add_from_program
 
 # Time for the client to send more of a message.
 _UPLOAD_TIMEOUT_S: Final = 120.0
@@ -29,7 +29,7 @@ class AppendCommand:
 
     _context: ImapContext
     _connection: Connection
-    _mailbox: Mailbox
+    _user: str
 
     async def execute(self, command: Command) -> str:
         name, flags, date = _parse_arguments(command.arguments)
@@ -37,21 +37,28 @@ class AppendCommand:
         if literal is None:
             raise BadCommand("missing message")
         check_keywords(frozenset(), flags)
-        status = await find_folder_by_name(self._mailbox, name, "TRYCREATE")
-        await check_added_messages(self._context.listings, self._mailbox, status, flags)
+        found = (await self._context.namespaces(self._user, name)).find(name, "TRYCREATE")
+        found.access.check_editable()
+        mailbox, status = found.mailbox, found.status
+        await check_added_messages(self._context.listings, mailbox, status, flags)
         if literal.remaining > self._context.max_message_bytes:
             limit = self._context.max_message_bytes
             raise Refused(f"[TOOBIG] The message is larger than {limit} bytes")
         if not literal.remaining:
             raise Refused("[CANNOT] The message is empty")
-        await self._context.quotas.check(self._mailbox.name, literal.remaining)
-        holding = self._context.reader.holding(self._mailbox.name)
+        await self._context.quotas.check(mailbox.name, literal.remaining)
+        holding = self._context.reader.holding(self._user)
         async with (
             holding if _needs_encoding(literal) else nullcontext(),
-            self._mailbox.storing(self._receive(literal)) as stored,
+            mailbox.storing(self._receive(literal)) as stored,
         ):
             new_entry = evolve(stored, flags=flags, date=date)
-            uid = await self._mailbox.additions.add(status.folder.id, new_entry)
+            if found.access.is_shared:
+                # The client decides how long the upload takes.
+                (await self._context.mail.shared.open(mailbox.name, self._user)).check_editable()
+                uid = await add_from_program(mailbox, status.folder.id, new_entry)
+            else:
+                uid = await mailbox.additions.add(status.folder.id, new_entry)
         return f"[APPENDUID {status.folder.created} {uid}] Done"
 
     async def _receive(self, literal: Literal) -> AsyncIterator[bytes]:

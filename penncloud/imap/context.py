@@ -7,16 +7,13 @@ from typing import Final
 from twisted.internet.interfaces import IOpenSSLServerConnectionCreator
 
 from penncloud.imap.fetch import MessageReader
-from penncloud.imap.syntax import Refused
+from penncloud.imap.namespaces import Namespaces
 from penncloud.platform.config import Imap
 from penncloud.platform.connection_table import client_key
 from penncloud.services.base.fair_queue import FairQueue
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import Account
-from penncloud.services.mail.folders import same_name
 from penncloud.services.mail.listings import Listings
-from penncloud.services.mail.mailbox import Mailbox
-from penncloud.services.mail.mailbox_reader import FolderStatus
 
 # Fewer than `Passwords` lets one client have waiting.
 _CONCURRENT_LOGINS: Final = 16
@@ -53,21 +50,5 @@ class ImapContext:
             lambda: self.authenticator.log_in_program(name, password, address),
         )
 
-
-async def find_folder_by_name(
-    mailbox: Mailbox, name: str, code: str = "NONEXISTENT", *, is_selectable: bool = True
-) -> FolderStatus:
-    """Return the folder with this name. Raises Refused with this response code.
-
-    `is_selectable`: ignore folders that cannot contain messages.
-    """
-    found = [
-        status
-        for status in await mailbox.folders()
-        if same_name(status.folder.name, name)
-        and (status.folder.is_selectable or not is_selectable)
-    ]
-    if not found:
-        raise Refused(f"[{code}] This mailbox does not exist")
-    # Version 0.3 could create folders whose names differ only in their spelling.
-    return min(found, key=lambda status: status.folder.name != name)
+    async def namespaces(self, user: str, *names: str) -> Namespaces:
+        return await Namespaces.read(self.mail.shared, user, names)

@@ -7,11 +7,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from attrs import frozen
-from msgspec.structs import replace
 
 from penncloud.imap.command import Command, Methods
 from penncloud.imap.connection import Connection
-from penncloud.imap.context import ImapContext, find_folder_by_name
+from penncloud.imap.context import ImapContext
 from penncloud.imap.listing import (
     ListedName,
     ListRequest,
@@ -20,10 +19,10 @@ from penncloud.imap.listing import (
     parse_lsub,
     parse_status_items,
 )
-from penncloud.imap.syntax import Arguments, Refused, format_mailbox
-from penncloud.services.mail.folders import INBOX, MAX_NAME_CHARS, SEPARATOR, Folder, normal_name
-from penncloud.services.mail.mailbox import Mailbox
-from penncloud.services.mail.mailbox_reader import FolderStatus
+from penncloud.imap.namespaces import NamedFolder, Namespaces
+from penncloud.imap.syntax import Arguments, Refused, format_mailbox, quote
+from penncloud.services.mail.folders import INBOX, MAX_NAME_CHARS, SEPARATOR
+from penncloud.services.mail.shared_mailboxes import MailboxAccess
 
 
 @frozen
@@ -32,7 +31,7 @@ class FolderCommands:
 
     _context: ImapContext
     _connection: Connection
-    mailbox: Mailbox
+    _user: str
 
     def methods(self) -> Methods:
         return {
@@ -50,65 +49,78 @@ class FolderCommands:
             "SETQUOTA": self._set_quota,
         }
 
+    async def _namespaces(self, *names: str) -> Namespaces:
+        return await self._context.namespaces(self._user, *names)
+
     # -- changes ------------------------------------------------------------------------------------
 
     async def _create(self, command: Command) -> None:
         name = _parse_folder_name(command.arguments)
         command.arguments.end()
-        folder = await self.mailbox.folder_list.create(normal_name(name), is_subscribed=False)
-        await self._report_spelling(name, folder)
+        namespaces = await self._namespaces(name)
+        access, inner = namespaces.for_new(name)
+        await access.mailbox.folder_list.create(inner, is_subscribed=False)
+        await self._report_spelling(namespaces.prefix(access) + inner, name)
 
-    async def _report_spelling(self, name: str, folder: Folder) -> None:
+    async def _report_spelling(self, name: str, used: str) -> None:
         """Tell the client if its name for a folder was normalized (RFC 9051, 6.3.9.7)."""
-        if self._connection.is_rev2 and name != folder.name:
-            await self.list_one(folder, name)
+        if self._connection.is_rev2 and name != used:
+            await self.list_one(name, used)
 
     async def _delete(self, command: Command) -> None:
         name = _parse_folder_name(command.arguments)
         command.arguments.end()
-        folder = await self._find(name)
-        await self.mailbox.delete_folder(folder.id)
-        await self.mailbox.subscriptions.keep(folder)
+        found = _editable(await self._namespaces(name), name)
+        await found.mailbox.delete_folder(found.folder.id)
+        if not found.access.is_shared:
+            await found.mailbox.subscriptions.keep(found.folder)
 
     async def _rename(self, command: Command) -> None:
         name = _parse_folder_name(command.arguments)
         new_name = _parse_folder_name(command.arguments)
         command.arguments.end()
-        folder = await self._find(name)
-        if folder.id == INBOX:
+        namespaces = await self._namespaces(name, new_name)
+        found = _editable(namespaces, name)
+        mailbox, (access, inner) = found.mailbox, namespaces.for_new(new_name)
+        if access.owner != mailbox.name:
+            raise Refused("[CANNOT] A folder stays with its owner. Move its messages instead")
+        if found.folder.id == INBOX:
             # The inbox stays with the folders in it, and its messages move (RFC 9051, 6.3.6).
-            folder = await self.mailbox.folder_list.create(normal_name(new_name))
-            uids = [each.uid async for each in self.mailbox.flags(INBOX)]
-            await self.mailbox.move(INBOX, uids, folder.id)
+            folder = await mailbox.folder_list.create(inner)
+            uids = [each.uid async for each in mailbox.flags(INBOX)]
+            await mailbox.move(INBOX, uids, folder.id)
         else:
-            await self.mailbox.folder_list.rename(folder.id, normal_name(new_name))
-            folder = replace(folder, name=normal_name(new_name))
-        await self._report_spelling(new_name, folder)
+            await mailbox.folder_list.rename(found.folder.id, inner)
+        await self._report_spelling(namespaces.prefix(access) + inner, new_name)
 
     async def _subscribe(self, command: Command) -> None:
         name = _parse_folder_name(command.arguments)
         command.arguments.end()
-        await self.mailbox.folder_list.subscribe((await self._find(name)).id, is_subscribed=True)
+        namespaces = await self._namespaces(name)
+        if not namespaces.is_level(name):  # Programs subscribe to the parents, too.
+            await namespaces.subscribe(
+                namespaces.find(name, is_selectable=False), is_subscribed=True
+            )
 
     async def _unsubscribe(self, command: Command) -> None:
         """This succeeds for any name, because programs send it after DELETE and RENAME."""
         name = _parse_folder_name(command.arguments)
         command.arguments.end()
         if len(name) <= MAX_NAME_CHARS:
-            await self.mailbox.subscriptions.forget(name)
+            await self._context.mail.mailbox(self._user).subscriptions.forget(name)
+        namespaces = await self._namespaces(name)
         with suppress(Refused):
-            await self.mailbox.folder_list.subscribe(
-                (await self._find(name)).id, is_subscribed=False
+            await namespaces.subscribe(
+                namespaces.find(name, is_selectable=False), is_subscribed=False
             )
-
-    async def _find(self, name: str) -> Folder:
-        return (await find_folder_by_name(self.mailbox, name, is_selectable=False)).folder
 
     # -- lists --------------------------------------------------------------------------------------
 
     async def _namespace(self, command: Command) -> None:
         command.arguments.end()
-        await self._connection.say('* NAMESPACE (("" "/")) NIL NIL')
+        root = (await self._namespaces()).shared_root
+        shared = f'(("{root}/" "/"))' if root else "NIL"
+        await self._connection.say(f'* NAMESPACE (("" "/")) NIL {shared}')
 
     async def _list(self, command: Command) -> None:
         command.arguments.space()
@@ -117,40 +129,36 @@ class FolderCommands:
             # The client asks for the separator (RFC 9051, 6.3.9).
             await self._say_listed("LIST", "", ("\\Noselect",))
             return
-        statuses = {status.folder.id: status for status in await self.mailbox.folders()}
+        namespaces = await self._namespaces()
+        by_name = {each.name: each for each in namespaces.folders()}
         criteria = " ".join(f'"{each}"' for each in sorted(request.selection)).encode()
-        for each in await self._list_names(statuses.values(), request):
+        for each in await self._list_names(namespaces, request):
             extension = b' ("CHILDINFO" (%b))' % criteria if each.has_selected_children else b""
             await self._say_listed("LIST", each.name, each.attributes, extension)
             folder = each.folder
             if request.status and each.is_selected and folder and folder.is_selectable:
-                await self._send_status(each.name, statuses[folder.id], request.status)
+                await self._send_status(each.name, by_name[each.name], request.status)
 
     async def _lsub(self, command: Command) -> None:
         command.arguments.space()
         request = parse_lsub(command.arguments)
-        for each in await self._list_names(await self.mailbox.folders(), request):
+        for each in await self._list_names(await self._namespaces(), request):
             # Here \Noselect also marks a name that is not subscribed (RFC 3501, 6.3.9).
             attributes = each.attributes if each.is_selected else ("\\Noselect", "\\HasChildren")
             await self._say_listed("LSUB", each.name, attributes)
 
-    async def _list_names(
-        self, statuses: Iterable[FolderStatus], request: ListRequest
-    ) -> list[ListedName]:
-        folders = [status.folder for status in statuses]
-        subscribed = (
-            await self.mailbox.subscriptions.names(folders) if request.needs_subscriptions else ()
-        )
+    async def _list_names(self, namespaces: Namespaces, request: ListRequest) -> list[ListedName]:
+        folders = [*(each.listed for each in namespaces.folders()), *namespaces.levels()]
+        subscribed = await namespaces.subscribed() if request.needs_subscriptions else ()
         return await self._context.environment.run_in_thread(
             list_names, folders, subscribed, request
         )
 
-    async def list_one(self, folder: Folder, name: str) -> None:
-        """Describe a folder for which the client has used this name (RFC 9051, 6.3.2)."""
-        extension = b"" if name == folder.name else b' ("OLDNAME" (%b))' % self._format_name(name)
-        request = ListRequest("", (folder.name,))
-        for each in await self._list_names(await self.mailbox.folders(), request):
-            if each.name == folder.name:  # As a pattern, the name may match others.
+    async def list_one(self, name: str, used: str) -> None:
+        """Describe a folder for which the client has used another name, or the same (RFC 9051, 6.3.2)."""
+        extension = b"" if used == name else b' ("OLDNAME" (%b))' % self._format_name(used)
+        for each in await self._list_names(await self._namespaces(name), ListRequest("", (name,))):
+            if each.name == name:  # As a pattern, the name may match others.
                 await self._say_listed("LIST", each.name, each.attributes, extension)
 
     async def _say_listed(
@@ -169,9 +177,10 @@ class FolderCommands:
         arguments.space()
         items = parse_status_items(arguments)
         arguments.end()
-        await self._send_status(name, await find_folder_by_name(self.mailbox, name), items)
+        await self._send_status(name, (await self._namespaces(name)).find(name), items)
 
-    async def _send_status(self, name: str, status: FolderStatus, items: tuple[str, ...]) -> None:
+    async def _send_status(self, name: str, found: NamedFolder, items: tuple[str, ...]) -> None:
+        mailbox, status = found.mailbox, found.status
         values = {
             "MESSAGES": status.messages,
             "UIDNEXT": status.last_uid + 1,
@@ -181,53 +190,71 @@ class FolderCommands:
             "APPENDLIMIT": self._context.max_message_bytes,
         }
         if not {"SIZE", "DELETED", "DELETED-STORAGE"}.isdisjoint(items):
-            listing = await self._context.listings.read(self.mailbox, status)
+            listing = await self._context.listings.read(mailbox, status)
             deleted = listing.with_flag("\\Deleted")
             values["SIZE"], values["DELETED"] = listing.message_bytes, len(deleted)
             if "DELETED-STORAGE" in items:  # RFC 9208, 4.1.4
-                messages = self.mailbox.messages(status.folder.id, deleted)
+                messages = mailbox.messages(status.folder.id, deleted)
                 size = sum([entry.size async for _, entry in messages])
                 values["DELETED-STORAGE"] = _kibibytes(size)
         if "HIGHESTMODSEQ" in items:
             self._connection.enabled.add("CONDSTORE")  # RFC 7162, 3.1
         if "RECENT" in items:
-            values["RECENT"] = await self._count_recent(status)
+            values["RECENT"] = await self._count_recent(found)
         text = " ".join(f"{item} {values[item]}" for item in items)
         await self._connection.say(b"* STATUS %b (%b)" % (self._format_name(name), text.encode()))
 
-    async def _count_recent(self, status: FolderStatus) -> int:
+    async def _count_recent(self, found: NamedFolder) -> int:
+        mailbox, status = found.mailbox, found.status
         if not status.listed_uid:
             return status.messages
         if status.listed_uid >= status.last_uid:
             return 0
-        uids = (await self._context.listings.read(self.mailbox, status)).uids
+        uids = (await self._context.listings.read(mailbox, status)).uids
         return len(uids) - bisect_right(uids, status.listed_uid)
 
     # -- quotas -------------------------------------------------------------------------------------
 
     async def _get_quota_root(self, command: Command) -> None:
-        """All folders have the same quota, in the root "", also future ones (RFC 9208, 4.1.2)."""
+        """All folders of an owner have the same quota, also future ones (RFC 9208, 4.1.2).
+
+        The root of the user's is "", and that of a group's has the name of the group.
+        """
         command.arguments.space()
         name = command.arguments.mailbox()
         command.arguments.end()
-        await self._connection.say(b'* QUOTAROOT %b ""' % self._format_name(name))
-        await self._send_quota()
+        access = (await self._namespaces(name)).owner_of(name)
+        await self._connection.say(b"* QUOTAROOT %b %b" % (self._format_name(name), _root(access)))
+        await self._send_quota(access)
 
     async def _get_quota(self, command: Command) -> None:
         command.arguments.space()
-        root = command.arguments.astring()
+        root = command.arguments.astring().decode("ascii", "replace")
         command.arguments.end()
-        if root:
+        if root == self._user:
             raise Refused("[NONEXISTENT] This quota root does not exist")
-        await self._send_quota()
+        await self._send_quota(await self._context.mail.shared.open(root or self._user, self._user))
 
-    async def _send_quota(self) -> None:
-        usage = await self._context.quotas.usage(self.mailbox.name)
+    async def _send_quota(self, access: MailboxAccess) -> None:
+        usage = await self._context.quotas.usage(access.owner)
         limit = f"STORAGE {_kibibytes(usage.total)} {usage.quota // 1024}" if usage.quota else ""
-        await self._connection.say(f'* QUOTA "" ({limit})')
+        await self._connection.say(b"* QUOTA %b (%b)" % (_root(access), limit.encode()))
 
     async def _set_quota(self, command: Command) -> None:
         raise Refused("[NOPERM] Only administrators can change quotas")
+
+
+def _editable(namespaces: Namespaces, name: str) -> NamedFolder:
+    """Return a folder that the user may rename or delete. Raises Refused, ReadOnlyMailbox."""
+    if namespaces.is_level(name):
+        raise Refused("[NOPERM] This name only contains the mailboxes of groups")
+    found = namespaces.find(name, is_selectable=False)
+    found.access.check_editable()
+    return found
+
+
+def _root(access: MailboxAccess) -> bytes:
+    return quote(access.owner if access.is_shared else "")
 
 
 def _kibibytes(size_bytes: int) -> int:

@@ -22,6 +22,7 @@ _CRITERIA: Final = frozenset({"SUBSCRIBED", "SPECIAL-USE"})
 _SELECTION: Final = (*_CRITERIA, "REMOTE", "RECURSIVEMATCH")
 _RETURN: Final = (*_CRITERIA, "CHILDREN")
 _MAX_PATTERNS: Final = 100
+_MAX_PREFIX_CHARS: Final = 50  # see `Namespaces.prefix`
 
 STATUS_ITEMS: Final = frozenset(
     {
@@ -120,9 +121,9 @@ def parse_lsub(arguments: Arguments) -> ListRequest:
 
 
 def _check_patterns(reference: str, patterns: Sequence[str]) -> None:
-    # The longest name, and a separator and a wildcard.
+    # The longest name in the mailbox of a group, and a separator and a wildcard.
     longest = max(map(len, (reference, *patterns)))
-    if len(patterns) > _MAX_PATTERNS or longest > MAX_NAME_CHARS + 2:
+    if len(patterns) > _MAX_PATTERNS or longest > _MAX_PREFIX_CHARS + MAX_NAME_CHARS + 2:
         raise BadCommand(
             f"too many or too long patterns: at most {_MAX_PATTERNS}, each as long as a name"
         )

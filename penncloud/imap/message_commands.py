@@ -10,7 +10,7 @@ from attrs import define, field
 
 from penncloud.imap.command import Command, Methods
 from penncloud.imap.connection import Connection, ConnectionLost
-from penncloud.imap.context import ImapContext, find_folder_by_name
+from penncloud.imap.context import ImapContext
 from penncloud.imap.fetch import FetchedMessage, Item, parse_items
 from penncloud.imap.keywords import (
     check_added_messages,
@@ -18,6 +18,7 @@ from penncloud.imap.keywords import (
     check_keywords,
     room_in_folder,
 )
+from penncloud.imap.namespaces import NamedFolder
 from penncloud.imap.selected import ClientState, SelectedFolder
 from penncloud.imap.syntax import (
     SYSTEM_FLAGS,
@@ -31,10 +32,12 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.bodies import NoSuchMessage
-from penncloud.services.mail.folders import Folder
+from penncloud.services.mail.exchange import MailFolder
 from penncloud.services.mail.mailbox import FLAGS_PER_MUTATION
 from penncloud.services.mail.mailbox_cells import SEEN, Entry, message_size
 from penncloud.services.mail.mailbox_reader import MessageFlags
+from penncloud.services.mail.shared_mailboxes import MailboxAccess
+from penncloud.services.mail.teamwork import changed_by_member
 
 DELETED: Final = "\\Deleted"
 # Responses that are prepared at the same time, the largest messages for which this is done, and the most
@@ -56,6 +59,7 @@ class MessageCommands:
     _context: ImapContext
     _connection: Connection
     selected: SelectedFolder
+    access: MailboxAccess
     _described_flags: int = field(
         default=0, init=False
     )  # how many of `flags_in_use` the client knows
@@ -83,8 +87,19 @@ class MessageCommands:
         return await paced_sequence_set(self._context.environment, numbers)
 
     def _check_writable(self) -> None:
+        self.access.check_editable()
         if self.selected.is_read_only:
-            raise Refused("[READ-ONLY] The mailbox was opened with EXAMINE")
+            raise Refused("[READ-ONLY] The mailbox was opened only for reading")
+
+    async def check_access(self) -> None:
+        """Follow the user's present right to a shared folder. Raises NoSuchMailbox."""
+        if not self.access.is_shared:
+            return
+        self.access = await self._context.mail.shared.open(self.access.owner, self.access.user)
+        if not self.access.can_edit and not self.selected.is_read_only:
+            self.selected.is_read_only = True
+            await self._connection.say("* OK [READ-ONLY] You can only read this mailbox now")
+            await self.describe_flags()
 
     # -- changes ------------------------------------------------------------------------------------
 
@@ -199,7 +214,8 @@ class MessageCommands:
         arguments.space()
         flags = arguments.flags()
         arguments.end()
-        selected, change = self.selected, _flags_change(sign, flags)
+        member = self.access.user if self.access.is_shared else ""
+        selected, change = self.selected, _flags_change(sign, flags, member)
         if sign != "-" and not flags <= SYSTEM_FLAGS:
             # First for all messages, so that a refused command changes none.
             present = await self._flags_present(uids)
@@ -254,29 +270,27 @@ class MessageCommands:
     async def _copy(self, command: Command) -> str | None:
         uids, target = await self._parse_transfer(command)
         selected = self.selected
-        size = 0
-        async for _, entry in selected.mailbox.messages(selected.id, uids):
-            size += entry.size
-        await self._context.quotas.check(selected.mailbox.name, size)
-        new_uids = await selected.mailbox.copy(selected.id, uids, target.id)
+        source = MailFolder(selected.mailbox, selected.id)
+        new_uids = await self._context.mail.exchange.copy(source, uids, target.place)
         return f"{await self._copy_code(target, new_uids)} Done" if new_uids else None
 
     async def _move(self, command: Command) -> str | None:
         self._check_writable()
         uids, target = await self._parse_transfer(command)
-        new_uids = await self.selected.mailbox.move(self.selected.id, uids, target.id)
+        source = MailFolder(self.selected.mailbox, self.selected.id)
+        new_uids = await self._context.mail.exchange.move(source, uids, target.place)
         if not new_uids:
             return None
         # The client must know the new UIDs before the messages disappear (RFC 6851, 4.3).
         await self._connection.say(f"* OK {await self._copy_code(target, new_uids)} Moved")
         return await self._report_removal()
 
-    async def _copy_code(self, target: Folder, new_uids: dict[int, int]) -> str:
+    async def _copy_code(self, target: NamedFolder, new_uids: dict[int, int]) -> str:
         """Return the response code with the new UIDs of messages by their old ones."""
         old, new = await self._sequence_set(new_uids), await self._sequence_set(new_uids.values())
-        return f"[COPYUID {target.created} {old} {new}]"
+        return f"[COPYUID {target.folder.created} {old} {new}]"
 
-    async def _parse_transfer(self, command: Command) -> tuple[Sequence[int], Folder]:
+    async def _parse_transfer(self, command: Command) -> tuple[Sequence[int], NamedFolder]:
         """Read the arguments of COPY or MOVE. Return the UIDs of the messages, and the target.
 
         Raises Refused if the target cannot take their keywords.
@@ -285,12 +299,12 @@ class MessageCommands:
         command.arguments.space()
         name = command.arguments.mailbox()
         command.arguments.end()
-        status = await find_folder_by_name(self.selected.mailbox, name, "TRYCREATE")
-        selected = self.selected
-        if status.folder.id != selected.id:
+        target = (await self._context.namespaces(self.access.user, name)).find(name, "TRYCREATE")
+        target.access.check_editable()
+        if (target.mailbox.name, target.folder.id) != (self.access.owner, self.selected.id):
             flags = {flag for each in await self._flags_present(uids) for flag in each}
-            await check_added_messages(self._context.listings, selected.mailbox, status, flags)
-        return uids, status.folder
+            await check_added_messages(self._context.listings, target.mailbox, target.status, flags)
+        return uids, target
 
     # -- fetch --------------------------------------------------------------------------------------
 
@@ -361,11 +375,7 @@ class MessageCommands:
         batch: list[AsyncIterator[bytes]] = []
         # Only decoded content is held in memory. Other content is sent while it is read.
         is_decoded = any(item.name.startswith("BINARY") for item in items)
-        holding = (
-            self._context.reader.holding(self.selected.mailbox.name)
-            if is_decoded
-            else nullcontext()
-        )
+        holding = self._context.reader.holding(self.access.user) if is_decoded else nullcontext()
         sections = sum(item.section is not None for item in items)
         async for flags, entry in self._read_messages(uids, items):
             number = self.selected.number_of(flags.uid)
@@ -444,8 +454,13 @@ async def _format_response(
     yield b")\r\n"
 
 
-def _flags_change(sign: str, flags: frozenset[str]) -> Callable[[frozenset[str]], frozenset[str]]:
-    """Return what STORE does to the flags of a message, which raises Refused. Flags are case-insensitive."""
+def _flags_change(
+    sign: str, flags: frozenset[str], member: str
+) -> Callable[[frozenset[str]], frozenset[str]]:
+    """Return what STORE does to the flags of a message, which raises Refused. Flags are case-insensitive.
+
+    `member` is the user if the mailbox is that of a group.
+    """
     by_lower = {flag.lower(): flag for flag in flags}
 
     def change(old: frozenset[str]) -> frozenset[str]:
@@ -457,4 +472,4 @@ def _flags_change(sign: str, flags: frozenset[str]) -> Callable[[frozenset[str]]
         check_keywords(old, new)
         return new
 
-    return change
+    return (lambda old: changed_by_member(old, change(old), member)) if member else change

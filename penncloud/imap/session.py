@@ -16,10 +16,11 @@ from twisted.internet.protocol import connectionDone
 from twisted.logger import Logger
 from twisted.python.failure import Failure
 
+from penncloud.imap.acl import AclCommands
 from penncloud.imap.append import AppendCommand
 from penncloud.imap.command import Command, Method, parse_command
 from penncloud.imap.connection import Connection, ConnectionLost, Literal, TooLong
-from penncloud.imap.context import ImapContext, find_folder_by_name
+from penncloud.imap.context import ImapContext
 from penncloud.imap.folder_commands import FolderCommands
 from penncloud.imap.message_commands import MessageCommands
 from penncloud.imap.open_connections import ImapConnections
@@ -39,7 +40,8 @@ from penncloud.services.mail.folders import (
     HasChildren,
     NoSuchFolder,
 )
-from penncloud.services.mail.mailbox import Mailbox
+from penncloud.services.mail.mailbox_storage import MailboxClosed
+from penncloud.services.mail.shared_mailboxes import NoSuchMailbox, ReadOnlyMailbox
 from penncloud.store.table import Subscription, Unavailable
 
 # Time for a client to log in.
@@ -55,7 +57,7 @@ _MAX_DISCARDED_BYTES: Final = 1024**3
 _EXTENSIONS: Final = (
     "IMAP4rev1 IMAP4rev2 LITERAL+ SASL-IR ENABLE ID IDLE NAMESPACE CHILDREN UNSELECT UIDPLUS MOVE CONDSTORE"
     " QRESYNC ESEARCH SEARCHRES SORT THREAD=REFERENCES LIST-EXTENDED LIST-STATUS SPECIAL-USE STATUS=SIZE"
-    " QUOTA QUOTA=RES-STORAGE BINARY UTF8=ACCEPT"
+    " QUOTA QUOTA=RES-STORAGE BINARY UTF8=ACCEPT ACL RIGHTS=texk"
 )
 _CAN_ENABLE: Final = {
     name.upper(): name for name in ("CONDSTORE", "QRESYNC", "IMAP4rev2", "UTF8=ACCEPT")
@@ -65,6 +67,9 @@ _RESPONSE_CODES: Final[Sequence[tuple[type[PennCloudError], str]]] = (
     (HasChildren, "HASCHILDREN"),
     (BadFolder, "CANNOT"),
     (NoSuchFolder, "NONEXISTENT"),
+    (NoSuchMailbox, "NONEXISTENT"),
+    (MailboxClosed, "NONEXISTENT"),
+    (ReadOnlyMailbox, "NOPERM"),
     (QuotaExceeded, "OVERQUOTA"),
     (NoSuchMessage, "EXPUNGEISSUED"),
     (TooManyAttempts, "LIMIT"),
@@ -72,6 +77,8 @@ _RESPONSE_CODES: Final[Sequence[tuple[type[PennCloudError], str]]] = (
 )
 # After these commands, changes are reported even if the store has not notified this server yet.
 _ADDS_MESSAGES: Final = frozenset({"NOOP", "APPEND", "COPY", "UID COPY"})
+# These commands neither read nor change the selected folder.
+_LEAVES_FOLDER: Final = frozenset({"SELECT", "EXAMINE", "UNSELECT", "LOGOUT"})
 # Message numbers must not change during these commands (RFC 9051, 7.5.1; RFC 5256, 3).
 _KEEPS_NUMBERS: Final = frozenset({"FETCH", "STORE", "SEARCH", "SORT", "THREAD"})
 
@@ -96,12 +103,12 @@ class ImapSession(Connection):
         self._is_encrypted = is_encrypted
         self._is_closing = False
         self._errors = 0
-        self._mailbox: Mailbox | None = None
+        self._user = ""  # who has logged in
         self._login_again: tuple[str, str] | None = None  # username and password
         self._next_check_s = 0.0
         self._folders: FolderCommands | None = None
         self._messages: MessageCommands | None = None
-        self._subscription: Subscription | None = None
+        self._subscriptions: list[Subscription] = []
         self._has_changes = False
         self._idle: Deferred[None] | None = None  # fired when IDLE has something to do
 
@@ -140,7 +147,7 @@ class ImapSession(Connection):
     async def _run(self) -> None:
         await self.say(f"* OK [CAPABILITY {self._capabilities()}] PennCloud is ready")
         while not self._is_closing:
-            timeout_s = self._context.config.idle_timeout_s if self._mailbox else _LOGIN_TIMEOUT_S
+            timeout_s = self._context.config.idle_timeout_s if self._user else _LOGIN_TIMEOUT_S
             try:
                 command, literal = await self.read_command(timeout_s)
             except TooLong as error:
@@ -163,6 +170,8 @@ class ImapSession(Connection):
         try:
             if command.tag == "*":
                 raise BadCommand("invalid tag")
+            if command.name not in _LEAVES_FOLDER:
+                await self._check_membership()
             text = await self._find_method(command.name)(command)
             response = f"OK {text or 'Done'}"
             if not had_condstore and command.name not in ("SELECT", "EXAMINE"):
@@ -212,7 +221,8 @@ class ImapSession(Connection):
                 "SELECT": self._select,
                 "EXAMINE": self._select,
                 "IDLE": self._wait_for_changes,
-                "APPEND": AppendCommand(self._context, self, self._folders.mailbox).execute,
+                "APPEND": AppendCommand(self._context, self, self._user).execute,
+                **AclCommands(self._context, self, self._user).methods(),
                 **self._folders.methods(),
             }
         if self._messages is not None:
@@ -241,7 +251,7 @@ class ImapSession(Connection):
         """Skip the rest of a refused message. Return False if it is too large, and close the connection."""
         if literal.is_waiting or literal.is_complete:
             return True
-        limit = _MAX_DISCARDED_BYTES if self._mailbox else self._context.max_message_bytes
+        limit = _MAX_DISCARDED_BYTES if self._user else self._context.max_message_bytes
         if literal.remaining > limit:
             self.say_bye("[TOOBIG] The message is too large")
             return False
@@ -271,7 +281,7 @@ class ImapSession(Connection):
 
     def _capabilities(self) -> str:
         found = f"{_EXTENSIONS} APPENDLIMIT={self._context.max_message_bytes}"
-        if self._mailbox is not None:
+        if self._user:
             return found
         if self._context.certificate is not None and not self._is_encrypted:
             found += " STARTTLS"
@@ -280,7 +290,7 @@ class ImapSession(Connection):
     async def _check_tls(self, command: Command) -> None:
         """STARTTLS: TLS begins after the response."""
         command.arguments.end()
-        if self._context.certificate is None or self._is_encrypted or self._mailbox is not None:
+        if self._context.certificate is None or self._is_encrypted or self._user:
             raise BadCommand("TLS cannot be started now")
 
     def _start_tls(self) -> None:
@@ -324,7 +334,7 @@ class ImapSession(Connection):
 
     def _check_login(self) -> None:
         """Raise an error if the client cannot log in now."""
-        if self._mailbox is not None:
+        if self._user:
             raise BadCommand("already logged in")
         if not self._can_log_in:
             raise Refused("[PRIVACYREQUIRED] Use TLS to log in")
@@ -343,8 +353,8 @@ class ImapSession(Connection):
             self.say_bye("Too many connections")
         self._login_again = name, password
         self._next_check_s = self._context.environment.reactor.seconds() + _CHECK_INTERVAL_S
-        self._mailbox = delivery.mailbox(account.name)
-        self._folders = FolderCommands(self._context, self, self._mailbox)
+        self._user = account.name
+        self._folders = FolderCommands(self._context, self, self._user)
         return f"[CAPABILITY {self._capabilities()}] Logged in"
 
     def check_login(self, names: Collection[str]) -> None:
@@ -389,9 +399,20 @@ class ImapSession(Connection):
 
     def _unselect(self) -> None:
         self._messages = None
-        if self._subscription is not None:
-            self._subscription.stop()
-            self._subscription = None
+        while self._subscriptions:
+            self._subscriptions.pop().stop()
+
+    async def _check_membership(self) -> None:
+        """Close the connection if the selected folder belongs to a group that the user has left.
+
+        IMAP has no other way to take a folder from a client. Raises NoSuchMailbox then, and Unavailable.
+        """
+        try:
+            if self._messages is not None:
+                await self._messages.check_access()
+        except NoSuchMailbox:
+            self.say_bye("You no longer have access to the selected mailbox")
+            raise
 
     async def _try_to_report_changes(self) -> None:
         """Report changes, or do it after a later command if the mailbox is unavailable.
@@ -408,9 +429,10 @@ class ImapSession(Connection):
 
     async def _report_changes(self) -> None:
         self._has_changes = False
-        if self._messages is not None:
+        if (messages := self._messages) is not None:
             try:
-                await self._messages.report_changes()
+                await self._check_membership()
+                await messages.report_changes()
             except Unavailable:
                 self._has_changes = True
                 raise
@@ -426,24 +448,26 @@ class ImapSession(Connection):
 
     async def _select(self, command: Command) -> str:
         assert self._folders is not None
-        mailbox = self._folders.mailbox
         name, client_state = self._parse_select(command.arguments)
         if self._messages is not None:
             self._unselect()
             await self.say("* OK [CLOSED] Closed the previous mailbox")
-        status = await find_folder_by_name(mailbox, name)
-        is_read_only = command.name == "EXAMINE"
+        found = (await self._context.namespaces(self._user, name)).find(name)
+        mailbox, status = found.mailbox, found.status
+        is_read_only = command.name == "EXAMINE" or not found.access.can_edit  # RFC 4314, 5.2
         # Watch first, so that no change is missed.
-        self._subscription = mailbox.watch(self._on_change)
+        self._subscriptions = [mailbox.watch(self._on_change)]
+        if found.access.is_shared:
+            self._subscriptions.append(self._context.mail.shared.watch_members(self._on_change))
         try:
             selected = await SelectedFolder.load(
                 self._context.listings, mailbox, status, is_read_only=is_read_only
             )
-            self._messages = MessageCommands(self._context, self, selected)
+            self._messages = MessageCommands(self._context, self, selected, found.access)
             await self._messages.describe_flags()
             await self._describe_folder(status.folder, selected)
             if self.is_rev2:
-                await self._folders.list_one(status.folder, name)
+                await self._folders.list_one(found.name, name)
             if client_state is not None and client_state.uid_validity == status.folder.created:
                 await self._messages.resynchronise(client_state)
         except BaseException:
@@ -493,7 +517,10 @@ class ImapSession(Connection):
         # The order matters: the client can end the command while its login is checked.
         while await self._has_access() and not line.called:
             if self._has_changes:
-                await self._report_changes()
+                try:
+                    await self._report_changes()
+                except NoSuchMailbox:
+                    break  # The connection is being closed, which ends `line`.
                 continue
             self._idle = Deferred()
             notice = self.callLater(_IDLE_NOTICE_S, self._wake_idle)

@@ -26,6 +26,19 @@ namespace inbox {{
 {folders}
 }}
 """
+_SHARED = """
+mail_plugins = acl imap_acl
+plugin {{
+  acl = vfile:{home}/rights
+}}
+namespace groups {{
+  type = public
+  prefix = Shared/
+  separator = /
+  location = sdbox:{home}/groups
+{folders}
+}}
+"""
 _FOLDER = "  mailbox {0} {{\n    special_use = \\{0}\n    auto = subscribe\n  }}"
 _TOKEN = re.compile(
     rb' *(?:([()])|"((?:[^"\\]|\\.)*)"|~?\{(\d+)\}\r\n|((?:\[[^\]]*\]|[^ ()"\r\n])+))'
@@ -117,13 +130,22 @@ def penncloud(port):
 
 
 @contextmanager
-def dovecot():
-    """Talk to a Dovecot with the folders of a new mailbox of ours. It needs no login and no port."""
+def dovecot(shared=None):
+    """Talk to a Dovecot with the folders of a new mailbox of ours. It needs no login and no port.
+
+    `shared` has the names of folders below Shared/, with the user's rights.
+    """
     # Not below the test's directory, which Dovecot's user may not be able to read.
     with tempfile.TemporaryDirectory(prefix="penncloud-dovecot-") as home:
         folders = map(_FOLDER.format, ("Archive", "Drafts", "Junk", "Sent", "Trash"))
         configuration = Path(home, "dovecot.conf")
-        configuration.write_text(_CONFIGURATION.format(home=home, folders="\n".join(folders)))
+        text = _CONFIGURATION.format(home=home, folders="\n".join(folders))
+        if shared:
+            folders = (f"  mailbox {name} {{\n    auto = create\n  }}" for name in shared)
+            text += _SHARED.format(home=home, folders="\n".join(folders))
+            rights = (f"Shared/{name}* user=bob {letters}\n" for name, letters in shared.items())
+            Path(home, "rights").write_text("".join(rights))
+        configuration.write_text(text)
         user = "dovecot" if os.geteuid() == 0 else None  # It refuses to read mail as root.
         if user:
             shutil.chown(home, user, user)

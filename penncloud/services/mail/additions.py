@@ -56,6 +56,7 @@ class NewEntry:
     reference: ReferenceKind = "inbox"
     flags: frozenset[str] = frozenset()
     date: float | None = None  # Unix seconds; None: now
+    moved: tuple[str, str] | None = None  # see `Entry`
 
 
 class Additions:
@@ -164,6 +165,7 @@ class Additions:
             reference=new_entry.reference,
             sent=summary.sent,
             added=None if new_entry.date is None else now,
+            moved=new_entry.moved,
             fields=summary.fields,
         )
         return [

@@ -6,6 +6,8 @@ continued, for example because the browser was closed, are completed by the upke
 
 Changes can be undone exactly, because the id of the change is in the messages that it has moved, and in the
 change log of the mailbox for those that it has marked.
+
+A move to another mailbox is not completed by the upkeep, because the user may have lost their right by then.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.long_work import Pace
+from penncloud.services.mail.exchange import Exchange, MailFolder
 from penncloud.services.mail.folders import DRAFTS, SENT, TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import BULK, FLAGGED, MAX_UID, SEEN
@@ -68,7 +71,7 @@ class BulkChange(msgspec.Struct, frozen=True, omit_defaults=True):
     """
 
     action: Literal["move", "delete", "read", "unread", "starred", "unstarred"]
-    target: str = ""  # folder of "move"
+    target: str = ""  # folder of "move", or OWNER/FOLDER in another mailbox
     messages: Annotated[list[tuple[str, Uid]], msgspec.Meta(max_length=MAX_SELECTED)] = []
     folder: str = ""
     last_uid: Uid = 0
@@ -101,9 +104,13 @@ _Step = tuple[Sequence[_Part], BulkChange]
 
 
 class BulkChanges:
-    """Changes of one user's mailbox."""
+    """Changes of one mailbox. `other` is the mailbox of the target, if that is another one."""
 
-    def __init__(self, mailbox: Mailbox, search: MailSearch) -> None:
+    def __init__(
+        self, mailbox: Mailbox, search: MailSearch, exchange: Exchange, other: Mailbox | None = None
+    ) -> None:
+        self._exchange = exchange
+        self._other = other
         self._environment = mailbox.row.environment
         self._mailbox = mailbox
         self._search = search
@@ -112,16 +119,23 @@ class BulkChanges:
     async def start(self, change: BulkChange) -> BulkChange:
         """Return a new change with an id. Raises NoSuchFolder."""
         folders = {each.folder.id: each for each in await self._mailbox.folders()}
-        used = {change.folder, change.target, *(folder_id for folder_id, _ in change.messages)}
-        if not used - {""} <= folders.keys():
+        target = self._folder(change, change.target)
+        others = {x.folder.id: x for x in await self._other.folders()} if self._other else folders
+        used = {change.folder, *(folder_id for folder_id, _ in change.messages)}
+        if not used - {""} <= folders.keys() or (change.target and target.id not in others):
             raise NoSuchFolder("this folder does not exist")
         return replace(
             change,
             id=self._environment.entropy(16).hex(),
             modseq=max(each.mailbox_version for each in folders.values()),
-            target_uid=folders[change.target].last_uid if change.target else 0,
+            target_uid=others[target.id].last_uid if change.target else 0,
             total=folders[change.folder].messages if change.folder else len(change.messages),
         )
+
+    def _folder(self, change: BulkChange, name: str) -> MailFolder:
+        if self._other is not None and name == change.target:
+            return MailFolder(self._other, name.rpartition("/")[2])
+        return MailFolder(self._mailbox, name)
 
     async def run(self, change: BulkChange, seconds: float = 0) -> BulkChange:
         """Continue a change for about this time, at least by one step. Return its progress.
@@ -142,7 +156,7 @@ class BulkChanges:
                 break
         else:
             change = replace(change, done=await self._count(change), is_complete=True)
-        if not change.messages:
+        if not change.messages and self._other is None:
             await self._store(change)
         return change
 
@@ -153,7 +167,8 @@ class BulkChanges:
         """
         if change.is_undo or change.action != "move" or change.done >= change.total:
             return change.done
-        entries = self._mailbox.entries(change.target, change.target_uid + 1)
+        target = self._folder(change, change.target)
+        entries = target.mailbox.entries(target.id, change.target_uid + 1)
         moved = [entry.moved async for _, entry in entries]
         return sum(each is not None and each[0] == change.id for each in moved)
 
@@ -186,7 +201,8 @@ class BulkChanges:
     ) -> None:
         operation = "" if change.is_undo else change.id
         if change.action == "move":
-            await self._mailbox.move(folder_id, uids, target, operation=operation)
+            source = self._folder(change, folder_id)
+            await self._exchange.move(source, uids, self._folder(change, target), operation)
         elif change.action == "delete":
             await self._mailbox.delete(folder_id, uids)
         else:
@@ -246,7 +262,8 @@ class BulkChanges:
     async def _undo_move(self, change: BulkChange) -> AsyncIterator[_Step]:
         uids: dict[str, list[int]] = defaultdict(list)
         first = max(change.next_uid, change.target_uid + 1)
-        async for uid, entry in self._mailbox.entries(change.target, first):
+        target = self._folder(change, change.target)
+        async for uid, entry in target.mailbox.entries(target.id, first):
             if entry.moved and entry.moved[0] == change.id:
                 uids[entry.moved[1]].append(uid)
             if sum(map(len, uids.values())) == _MESSAGES_PER_STEP:

@@ -20,11 +20,12 @@ from penncloud.services.base.concurrency import TaskPool, gather
 from penncloud.services.common import Common
 from penncloud.services.identity.grants import Right, member_right
 from penncloud.services.identity.groups import Group, find_group
+from penncloud.services.identity.names import GROUPS
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import SHARED, UNSUBSCRIBED
 from penncloud.services.mail.mailbox_reader import Overview
 from penncloud.services.mail.mailbox_storage import MailboxClosed
-from penncloud.store.table import DeleteCell, PutCell
+from penncloud.store.table import DeleteCell, PutCell, Subscription
 
 _ANNOUNCED: Final = b"announced"
 _MEMBERS_AT_ONCE: Final = 8
@@ -118,6 +119,10 @@ class SharedMailboxes:
         if not group.has_mailbox and not any(each.messages for each in overview.folders):
             return None
         return ListedMailbox(MailboxAccess(mailbox, user, group), overview)
+
+    def watch_members(self, callback: Callable[[int], None]) -> Subscription:
+        """Call `callback` whenever `open` may give another answer."""
+        return self._common.table.watch(GROUPS, callback)
 
     async def follow_group(self, name: str) -> None:
         """Show a mailbox to all members when it is switched on for the first time."""

@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from penncloud.services.mail.bulk_changes import MARKS, BulkChange
+from penncloud.services.mail.exchange import MailFolder
 from penncloud.services.mail.folders import TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox_cells import FLAGGED, MAX_UID
 from penncloud.services.mail.search.query import BadQuery
@@ -20,7 +21,7 @@ from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._filters import folder_name
 from penncloud.web.mail._layout import MailPages
-from penncloud.web.mail._places import place_of
+from penncloud.web.mail._places import Place, place_of
 
 # Messages on a page of a list. One form changes at most as many.
 MESSAGES_PER_PAGE: Final = 50
@@ -36,15 +37,30 @@ class ChangePages(MailPages):
         target = form.text("to", "") or form.text("other", "")
         if target in ("", folder_id):
             raise WebError(400, "Messages cannot be moved to this folder.")
+        other, target_id = await self._target(request, target)
+        source = MailFolder(self._mailbox(request), folder_id)
         try:
-            moved = await self._mailbox(request).move(folder_id, selected(request), target)
+            moved = await self._cloud.mail.exchange.move(
+                source, selected(request), MailFolder(other.access.mailbox, target_id)
+            )
         except NoSuchFolder as error:
             raise WebError(404, "There is no such folder.") from error
         if form.text("undo", ""):
-            return see_other(request, place_of(request).folder_path(target))
+            return see_other(request, other.folder_path(target_id))
         uids = "-".join(map(str, moved.values()))
         done = f"?to={target}&moved={uids}" if moved else ""
         return see_other(request, place_of(request).folder_path(folder_id) + done)
+
+    async def _target(self, request: WebRequest, text: str) -> tuple[Place, str]:
+        """Return the mailbox and the folder that `Place.target` has named, if the user may add to it."""
+        owner, _, folder_id = text.rpartition("/")
+        if not owner:
+            return place_of(request), folder_id
+        if owner == place_of(request).owner:
+            raise WebError(400, "Messages cannot be moved to this folder.")
+        access = await self._cloud.mail.shared.open(owner, request.login.name)
+        access.check_editable()
+        return Place(access), folder_id
 
     async def delete(self, request: WebRequest) -> bytes:
         """Delete messages in the trash, after a confirmation."""
@@ -77,7 +93,9 @@ class ChangePages(MailPages):
         if not (change.id or change.messages or change.folder or change.query):
             raise WebError(400, "No messages are selected.")
         mailbox = self._mailbox(request)
-        changes = self._cloud.mail.bulk_changes(mailbox)
+        other, target_id = await self._target(request, change.target)
+        is_other = other.owner != mailbox.name
+        changes = self._cloud.mail.bulk_changes(mailbox, other.access.mailbox if is_other else None)
         try:
             is_new = not change.id
             if is_new:
@@ -93,16 +111,14 @@ class ChangePages(MailPages):
         undo = replace(
             change, is_undo=True, is_complete=False, total=change.done, done=0, next_uid=0
         )
-        folders = await mailbox.folders()
+        folders = await other.access.mailbox.folders()
+        name = next((folder_name(x.folder) for x in folders if x.folder.id == target_id), "")
         return self._context.page(
             request,
             "mail/changed.html",
             change=change,
             next=undo if change.is_complete else change,
-            target=next(
-                (folder_name(each.folder) for each in folders if each.folder.id == change.target),
-                "",
-            ),
+            target=f"{name} of {other.owner}" if is_other else name,
         )
 
     async def star(self, request: WebRequest, folder_id: str) -> bytes:

@@ -1,0 +1,156 @@
+"""The names of a user's folders and of those of the user's groups (RFC 2342).
+
+The folders of the group GROUP are below `Shared/GROUP/`. For a user who has a folder with the name `Shared`,
+the namespace is `Shared (2)`, so no folder hides another one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import Final
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.imap.syntax import Refused
+from penncloud.services.base.concurrency import gather
+from penncloud.services.mail.exchange import MailFolder
+from penncloud.services.mail.folders import SEPARATOR, Folder, normal_name, same_name, unused_name
+from penncloud.services.mail.mailbox import Mailbox
+from penncloud.services.mail.mailbox_reader import FolderStatus
+from penncloud.services.mail.shared_mailboxes import ListedMailbox, MailboxAccess, SharedMailboxes
+
+_SHARED: Final = "Shared"
+
+
+@frozen
+class NamedFolder:
+    """A folder with its name for the client."""
+
+    access: MailboxAccess
+    status: FolderStatus
+    name: str
+
+    @property
+    def mailbox(self) -> Mailbox:
+        return self.access.mailbox
+
+    @property
+    def folder(self) -> Folder:
+        return self.status.folder
+
+    @property
+    def place(self) -> MailFolder:
+        return MailFolder(self.mailbox, self.folder.id)
+
+    @property
+    def listed(self) -> Folder:
+        """The folder in a list. Programs would take the special folders of a group for the user's."""
+        if not self.access.is_shared:
+            return self.folder
+        return replace(self.folder, name=self.name, role="")
+
+
+@frozen
+class Namespaces:
+    """The folders that a user has at one moment."""
+
+    _own: ListedMailbox
+    _shared: Sequence[ListedMailbox]
+
+    @classmethod
+    async def read(cls, mailboxes: SharedMailboxes, user: str, names: Sequence[str]) -> Namespaces:
+        """Read all folders, or at least those that decide about `names` if there are any."""
+        access = mailboxes.own(user)
+        own = ListedMailbox(access, await access.mailbox.overview())
+        needs_shared = not names or any(each.startswith(_SHARED) for each in names)
+        return cls(own, await mailboxes.of(user, own.overview) if needs_shared else ())
+
+    @property
+    def shared_root(self) -> str:
+        """The first level of the names of shared folders, or "" if the user has none."""
+        if not self._shared:
+            return ""
+        names = (each.folder.name.partition(SEPARATOR)[0] for each in self._own.overview.folders)
+        # Names that differ in case are different folders.
+        return unused_name(_SHARED, {x.casefold() for x in names if x.startswith(_SHARED)})
+
+    def prefix(self, access: MailboxAccess) -> str:
+        """Return what precedes the names of a mailbox's folders."""
+        return SEPARATOR.join((self.shared_root, access.owner, "")) if access.is_shared else ""
+
+    def folders(self) -> list[NamedFolder]:
+        return [each for mailbox in (self._own, *self._shared) for each in self._named(mailbox)]
+
+    def _named(self, mailbox: ListedMailbox) -> list[NamedFolder]:
+        access, prefix = mailbox.access, self.prefix(mailbox.access)
+        return [NamedFolder(access, x, prefix + x.folder.name) for x in mailbox.overview.folders]
+
+    def levels(self) -> list[Folder]:
+        """Return the names above the shared folders, as folders without messages."""
+        names = [self.prefix(each.access).removesuffix(SEPARATOR) for each in self._shared]
+        names += [self.shared_root] if names else []
+        return [Folder("", name, 0, is_selectable=False) for name in names]
+
+    def is_level(self, name: str) -> bool:
+        return any(each.name == name for each in self.levels())
+
+    def _locate(self, name: str) -> tuple[ListedMailbox | None, str]:
+        """Return the mailbox to which a name belongs, and the name in it."""
+        root, _, rest = name.partition(SEPARATOR)
+        if not root or root != self.shared_root:
+            return self._own, name
+        group, _, inner = rest.partition(SEPARATOR)
+        return next((x for x in self._shared if x.access.owner == group and inner), None), inner
+
+    def owner_of(self, name: str) -> MailboxAccess:
+        """Return the mailbox that would have a folder with this name, or else the user's."""
+        return (self._locate(name)[0] or self._own).access
+
+    def for_new(self, name: str) -> tuple[MailboxAccess, str]:
+        """Return the mailbox in which a folder can get this name, and the name there.
+
+        Raises Refused, ReadOnlyMailbox.
+        """
+        mailbox, inner = self._locate(name)
+        if mailbox is None:
+            raise Refused(f"[NOPERM] In {self.shared_root}, folders belong to one of your groups")
+        mailbox.access.check_editable()
+        return mailbox.access, normal_name(inner)
+
+    def find(
+        self, name: str, code: str = "NONEXISTENT", *, is_selectable: bool = True
+    ) -> NamedFolder:
+        """Return the folder with this name. Raises Refused with this response code.
+
+        `is_selectable`: ignore folders that cannot contain messages.
+        """
+        mailbox, inner = self._locate(name)
+        found = [
+            each
+            for each in (self._named(mailbox) if mailbox else ())
+            if same_name(each.folder.name, inner)
+            and (each.folder.is_selectable or not is_selectable)
+        ]
+        if not found:
+            # It could not be created in the mailbox of somebody else (RFC 9051, 6.3.12).
+            raise Refused(f"[{code if mailbox else 'NONEXISTENT'}] This mailbox does not exist")
+        # Version 0.3 could create folders whose names differ only in their spelling.
+        return min(found, key=lambda each: each.folder.name != inner)
+
+    async def subscribed(self) -> Collection[str]:
+        """Return the normal names that are subscribed. Shared folders are, until the user changes that."""
+        subscriptions = self._own.access.mailbox.subscriptions
+        names = await subscriptions.names(each.folder for each in self._own.overview.folders)
+        hidden = await gather(subscriptions.hidden(each.access.owner) for each in self._shared)
+        for mailbox, ids in zip(self._shared, hidden, strict=True):
+            shown = (each for each in self._named(mailbox) if each.folder.id not in ids)
+            names.update(normal_name(each.name) for each in shown if each.folder.is_selectable)
+        return names
+
+    async def subscribe(self, found: NamedFolder, *, is_subscribed: bool) -> None:
+        own = self._own.access.mailbox
+        if found.access.is_shared:
+            await own.subscriptions.show(found.mailbox, found.folder.id, is_shown=is_subscribed)
+        else:
+            await own.folder_list.subscribe(found.folder.id, is_subscribed=is_subscribed)
