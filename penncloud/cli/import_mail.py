@@ -17,7 +17,6 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.typed_text import read_stdin_line
 from penncloud.services.cloud import Cloud
-from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.mail.imports.files import MailFiles
 from penncloud.services.mail.imports.imap import ImapAccount
 from penncloud.services.mail.imports.importer import Counts
@@ -28,7 +27,9 @@ _MAX_NOTES: Final = 100
 
 
 def add_to(commands: Any) -> None:
-    sources = add_group(commands, "import", "move existing mail into a user's mailbox")
+    sources = add_group(
+        commands, "import", "move existing mail into the mailbox of a user or group"
+    )
     repeat = (
         "Run the command again after an interruption, or to import new messages:"
         " no message is added twice."
@@ -52,7 +53,9 @@ def add_to(commands: Any) -> None:
         example="penncloud import imap ada --host imap.example.com --login ada@example.com",
     )
     for parser in (mbox, maildir, imap):
-        parser.add_argument("user", metavar="USER", help="name or address of the account here")
+        parser.add_argument(
+            "user", metavar="USER", help="name or address of the account or group here"
+        )
     for parser in (mbox, maildir):
         parser.add_argument("path", metavar="PATH", type=Path, help="file, archive or directory")
         parser.add_argument(
@@ -105,8 +108,7 @@ def _import(arguments: argparse.Namespace, source: Source, path: Path | None = N
     user = get_user_name(arguments, arguments.user)
 
     async def run(cloud: Cloud) -> int:
-        if not await cloud.accounts.exists(user):
-            raise NoSuchAccount(f"There is no account {user}.")
+        await cloud.mail.shared.check_owner(user)
         counts = await cloud.mail.importer(user, _Progress()).run(source)
         if path is not None and counts == Counts():
             print(_printable(f"{path} contains no messages"))

@@ -18,6 +18,7 @@ from attrs import frozen
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import TaskPool, gather
 from penncloud.services.common import Common
+from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.grants import Right, member_right
 from penncloud.services.identity.groups import Group, find_group
 from penncloud.services.identity.names import GROUPS
@@ -97,6 +98,18 @@ class SharedMailboxes:
         if group is None or user not in group.members or not await self._has_or_had_one(group):
             raise NoSuchMailbox
         return MailboxAccess(self._mailbox(owner), user, group)
+
+    async def check_owner(self, name: str) -> None:
+        """Raise NoSuchAccount unless this is the name of a user, or of a group whose members see its mail."""
+        if await self._common.accounts.exists(name):
+            return
+        group = await find_group(self._common.table, name)
+        if group is None:
+            raise NoSuchAccount(f"There is no account {name}.")
+        if not await self._has_or_had_one(group):
+            raise NoSuchAccount(
+                f"The group {name} has no mailbox. Switch it on with “penncloud group set {name} --mailbox”."
+            )
 
     async def all(self, user: str) -> list[ListedMailbox]:
         """Return the user's own mailbox, and then those of groups in the order of their names."""

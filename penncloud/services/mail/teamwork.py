@@ -1,7 +1,7 @@
 """Who has sent and answered the messages in the mailbox of a group, and the one copy in its folder Sent.
 
 The names of members are keywords of the messages, such as `$answered-by-ada`. So they are moved, copied,
-exported and reported to mail programs like all flags. Only the server sets them.
+exported and reported to mail programs like all flags. Mail programs cannot set or remove them there.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.folders import SENT
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import ReferenceKind
+from penncloud.services.mail.mailbox_reader import MessageFlags
 from penncloud.services.mail.summary import Summary
 
 ANSWERED: Final = "\\Answered"
@@ -51,10 +52,12 @@ def _answered(flags: frozenset[str], user: str) -> frozenset[str]:
 
 async def record_sent(mailbox: Mailbox, user: str, sent: NewEntry) -> None:
     """Keep what a member has sent as the group, and mark the message that it answers. Can be repeated."""
-    summary = sent.summary
-    if await _copy_in_sent(mailbox, summary, "inbox") is None:
-        await mailbox.additions.add(SENT, evolve(sent, flags=sent.flags | {SENT_BY + user}))
+    summary, author = sent.summary, frozenset({SENT_BY + user})
+    saved = await _copy_in_sent(mailbox, summary, "inbox")
+    if saved is None:
+        await mailbox.additions.add(SENT, evolve(sent, flags=sent.flags | author))
     else:  # The mail program has saved its copy first.
+        await mailbox.change_flags(SENT, [saved.uid], author.union)
         await mailbox.references.release_unused("sent", sent.id)
     is_receipt = "multipart/report" in summary.fields.lower()
     if summary.is_automatic or is_receipt or _FORWARDED.match(summary.subject):
@@ -73,17 +76,17 @@ async def add_from_program(mailbox: Mailbox, folder_id: str, new_entry: NewEntry
     if folder_id == SENT:
         ours = await _copy_in_sent(mailbox, new_entry.summary, "sent")
         if ours is not None:
-            return await mailbox.replace(SENT, evolve(new_entry, flags=flags | ours), "sent")
+            return await mailbox.replace(SENT, evolve(new_entry, flags=flags | ours.flags), "sent")
     return await mailbox.additions.add(folder_id, evolve(new_entry, flags=flags))
 
 
 async def _copy_in_sent(
     mailbox: Mailbox, summary: Summary, kind: ReferenceKind
-) -> frozenset[str] | None:
+) -> MessageFlags | None:
     """Return the flags of a copy of the message in Sent, if there is one with this kind of reference."""
     uids = await mailbox.find(SENT, summary.message_id, kind) if summary.message_id else []
     found = [
-        known.flags
+        known
         async for known, entry in mailbox.messages(SENT, uids)
         # Some scripts give all their messages the same Message-ID.
         if (entry.subject, entry.snippet) == (summary.subject, summary.snippet)

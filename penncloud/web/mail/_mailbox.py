@@ -77,7 +77,6 @@ class MailboxPages(MessagePages):
             before = ""  # A link to a list of version 0.2.
         if before and not _POSITION.fullmatch(before):
             raise WebError(400, "Invalid message position.")
-        target = request.query.text("to", "")
         sent = request.query.text("sent", "")
         mailbox = self._mailbox(request)
         overview, (messages, more) = await both(
@@ -86,8 +85,7 @@ class MailboxPages(MessagePages):
         # A mailbox of version 0.2 is empty until `overview` has converted it.
         if not messages:
             messages, more = await mailbox.page(folder_id, before=before, limit=MESSAGES_PER_PAGE)
-        folders = overview.folders
-        folder = _find(folders, folder_id)
+        folder = _find(overview.folders, folder_id)
         return await self._panes(
             request,
             "mail/list.html",
@@ -104,7 +102,7 @@ class MailboxPages(MessagePages):
             can_undo=bool(sent)
             and await self._cloud.mail.outbox.is_waiting(request.login.name, sent),
             moved=[uid for uid in request.query.text("moved", "").split("-") if uid.isdecimal()],
-            moved_to=next((each for each in folders if each.folder.id == target), None),
+            moved_to=request.query.text("to", ""),
             expire_days=EXPIRE_DAYS if folder_id in (JUNK, TRASH) else None,
         )
 

@@ -24,7 +24,7 @@ class SearchPages(MailPages):
 
     async def search(self, request: WebRequest) -> bytes:
         text = request.query.text("q", "")
-        before = _position(request.query.text("before", ""))
+        before = parse_position(request.query.text("before", ""))
         mailbox = self._mailbox(request)
         result: SearchResult | None = None
         problem = ""
@@ -59,7 +59,7 @@ class SearchPages(MailPages):
         )
 
 
-def _position(text: str) -> Document | None:
+def parse_position(text: str) -> Document | None:
     """Parse the position where a page of results begins."""
     if not text:
         return None
