@@ -271,14 +271,14 @@ class MessageCommands:
         uids, target = await self._parse_transfer(command)
         selected = self.selected
         source = MailFolder(selected.mailbox, selected.id)
-        new_uids = await self._context.mail.exchange.copy(source, uids, target.place)
+        new_uids = await self._context.mail.shared.exchange.copy(source, uids, target.place)
         return f"{await self._copy_code(target, new_uids)} Done" if new_uids else None
 
     async def _move(self, command: Command) -> str | None:
         self._check_writable()
         uids, target = await self._parse_transfer(command)
         source = MailFolder(self.selected.mailbox, self.selected.id)
-        new_uids = await self._context.mail.exchange.move(source, uids, target.place)
+        new_uids = await self._context.mail.shared.exchange.move(source, uids, target.place)
         if not new_uids:
             return None
         # The client must know the new UIDs before the messages disappear (RFC 6851, 4.3).

@@ -25,7 +25,7 @@ class BulkChangesTests(TestCase):
         self.world = world = MailWorld()
         self.box = world.local_delivery.mailbox("bob")
         search = MailSearch(self.box, world.bodies)
-        self.changes = BulkChanges(self.box, search, world.mail.exchange)
+        self.changes = BulkChanges(self.box, search)
 
     async def deliver(self, count: int, folder: str = "inbox", subject: str = "news") -> None:
         for _ in range(count):

@@ -280,7 +280,7 @@ class SelectionTests(SearchCase):
     """All results of a search can be selected and changed."""
 
     async def move_to_trash(self, change: BulkChange) -> list[str]:
-        changes = BulkChanges(self.box, self.search, self.world.mail.exchange)
+        changes = BulkChanges(self.box, self.search)
         change = await changes.start(change)
         while not change.is_complete:
             change = await changes.run(change)

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
-from typing import Annotated, Final, Literal
+from typing import Annotated, Final, Literal, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -103,13 +103,19 @@ _Part = tuple[str, Sequence[int], str]
 _Step = tuple[Sequence[_Part], BulkChange]
 
 
+class OtherMailbox(NamedTuple):
+    """The mailbox to which messages are moved, and what moves them."""
+
+    mailbox: Mailbox
+    exchange: Exchange
+
+
 class BulkChanges:
     """Changes of one mailbox. `other` is the mailbox of the target, if that is another one."""
 
     def __init__(
-        self, mailbox: Mailbox, search: MailSearch, exchange: Exchange, other: Mailbox | None = None
+        self, mailbox: Mailbox, search: MailSearch, other: OtherMailbox | None = None
     ) -> None:
-        self._exchange = exchange
         self._other = other
         self._environment = mailbox.row.environment
         self._mailbox = mailbox
@@ -120,7 +126,9 @@ class BulkChanges:
         """Return a new change with an id. Raises NoSuchFolder."""
         folders = {each.folder.id: each for each in await self._mailbox.folders()}
         target = self._folder(change, change.target)
-        others = {x.folder.id: x for x in await self._other.folders()} if self._other else folders
+        others = (
+            {x.folder.id: x for x in await target.mailbox.folders()} if self._other else folders
+        )
         used = {change.folder, *(folder_id for folder_id, _ in change.messages)}
         if not used - {""} <= folders.keys() or (change.target and target.id not in others):
             raise NoSuchFolder("this folder does not exist")
@@ -134,7 +142,7 @@ class BulkChanges:
 
     def _folder(self, change: BulkChange, name: str) -> MailFolder:
         if self._other is not None and name == change.target:
-            return MailFolder(self._other, name.rpartition("/")[2])
+            return MailFolder(self._other.mailbox, name.rpartition("/")[2])
         return MailFolder(self._mailbox, name)
 
     async def run(self, change: BulkChange, seconds: float = 0) -> BulkChange:
@@ -200,9 +208,11 @@ class BulkChanges:
         self, change: BulkChange, folder_id: str, uids: Sequence[int], target: str
     ) -> None:
         operation = "" if change.is_undo else change.id
-        if change.action == "move":
+        if change.action == "move" and self._other is None:
+            await self._mailbox.move(folder_id, uids, target, operation=operation)
+        elif self._other is not None:
             source = self._folder(change, folder_id)
-            await self._exchange.move(source, uids, self._folder(change, target), operation)
+            await self._other.exchange.move(source, uids, self._folder(change, target), operation)
         elif change.action == "delete":
             await self._mailbox.delete(folder_id, uids)
         else:

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from attrs import evolve, frozen
 
 from penncloud.services.identity.quotas import Quotas
-from penncloud.services.mail.bodies import Bodies, NoSuchMessage
+from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.mailbox import ENTRIES_PER_MUTATION, Mailbox
 from penncloud.services.mail.mailbox_cells import Entry
 from penncloud.services.mail.mailbox_reader import MessageFlags
@@ -32,7 +32,6 @@ class MailFolder(NamedTuple):
 class Exchange:
     """The methods return the new UIDs by the old ones. They raise NoSuchFolder and QuotaExceeded."""
 
-    _bodies: Bodies
     _quotas: Quotas
 
     async def copy(
@@ -90,7 +89,7 @@ class Exchange:
     ) -> int | None:
         """Return the new UID, or None if an earlier attempt of the move has added the message."""
         async with (
-            aclosing(self._bodies.read(entry.id)) as content,
+            aclosing(source.mailbox.bodies.read(entry.id)) as content,
             target.mailbox.storing(content) as stored,
         ):
             new = evolve(

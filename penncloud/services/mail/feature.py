@@ -24,7 +24,6 @@ from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.bulk_changes import BulkChanges
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.drafts import Drafts
-from penncloud.services.mail.exchange import Exchange
 from penncloud.services.mail.export import export_mailbox
 from penncloud.services.mail.garbage_collector import COLLECTION, GarbageCollector
 from penncloud.services.mail.imports.importer import Importer, Observer
@@ -184,7 +183,6 @@ class MailFeature(Feature):
         self.bodies = Bodies(table, environment)
         self.delivery = LocalDelivery(common, self.bodies, self.aliases)
         self.shared = SharedMailboxes(common, self.mailbox)
-        self.exchange = Exchange(self.bodies, common.quotas)
         role = common.role
         self.queue = Queue(table, environment, role.id, common.incarnation)
         self.queue_list = QueueList(table, self.queue, common.migrations)
@@ -214,8 +212,8 @@ class MailFeature(Feature):
     def search(self, mailbox: MailboxReader) -> MailSearch:
         return MailSearch(mailbox, self.bodies)
 
-    def bulk_changes(self, mailbox: Mailbox, other: Mailbox | None = None) -> BulkChanges:
-        return BulkChanges(mailbox, self.search(mailbox), self.exchange, other)
+    def bulk_changes(self, mailbox: Mailbox) -> BulkChanges:
+        return BulkChanges(mailbox, self.search(mailbox))
 
     def importer(self, owner: str, observer: Observer) -> Importer:
         return Importer(self.delivery, owner, self._common.cluster.max_message_bytes, observer)

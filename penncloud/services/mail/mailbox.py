@@ -67,7 +67,7 @@ class Mailbox(MailboxReader):
 
     def __init__(self, row: MailboxRow, bodies: Bodies) -> None:
         super().__init__(row)
-        self._bodies = bodies
+        self.bodies = bodies
         self.folder_list = FolderList(row)
         self.references = References(row, bodies)
         self.additions = Additions(row, self.folder_list, self.references)
@@ -80,7 +80,7 @@ class Mailbox(MailboxReader):
     @asynccontextmanager
     async def storing(self, content: AsyncIterator[bytes]) -> AsyncIterator[NewEntry]:
         """Store the body of a message for this mailbox, and provide the entry that the block has to add."""
-        writer = await self._bodies.open()
+        writer = await self.bodies.open()
         head = bytearray()
         try:
             async for piece in content:

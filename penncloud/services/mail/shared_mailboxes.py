@@ -22,6 +22,7 @@ from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.grants import Right, member_right
 from penncloud.services.identity.groups import Group, find_group
 from penncloud.services.identity.names import GROUPS
+from penncloud.services.mail.exchange import Exchange
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import SHARED, UNSUBSCRIBED
 from penncloud.services.mail.mailbox_reader import Overview
@@ -86,6 +87,10 @@ class SharedMailboxes:
 
     _common: Common
     _mailbox: Callable[[str], Mailbox]
+
+    @property
+    def exchange(self) -> Exchange:
+        return Exchange(self._common.quotas)
 
     def own(self, user: str) -> MailboxAccess:
         return MailboxAccess(self._mailbox(user), user)

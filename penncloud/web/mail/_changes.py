@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from penncloud.services.mail.bulk_changes import MARKS, BulkChange
+from penncloud.services.mail.bulk_changes import MARKS, BulkChange, BulkChanges, OtherMailbox
 from penncloud.services.mail.exchange import MailFolder
 from penncloud.services.mail.folders import TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox_cells import FLAGGED, MAX_UID
@@ -40,7 +40,7 @@ class ChangePages(MailPages):
         other, target_id = await self._target(request, target)
         source = MailFolder(self._mailbox(request), folder_id)
         try:
-            moved = await self._cloud.mail.exchange.move(
+            moved = await self._cloud.mail.shared.exchange.move(
                 source, selected(request), MailFolder(other.access.mailbox, target_id)
             )
         except NoSuchFolder as error:
@@ -95,7 +95,9 @@ class ChangePages(MailPages):
         mailbox = self._mailbox(request)
         other, target_id = await self._target(request, change.target)
         is_other = other.owner != mailbox.name
-        changes = self._cloud.mail.bulk_changes(mailbox, other.access.mailbox if is_other else None)
+        mail = self._cloud.mail
+        elsewhere = OtherMailbox(other.access.mailbox, mail.shared.exchange) if is_other else None
+        changes = BulkChanges(mailbox, mail.search(mailbox), elsewhere)
         try:
             is_new = not change.id
             if is_new:
