@@ -133,8 +133,7 @@ class Namespaces:
             and (each.folder.is_selectable or not is_selectable)
         ]
         if not found:
-            # It could not be created in the mailbox of somebody else (RFC 9051, 6.3.12).
-            raise Refused(f"[{code if mailbox else 'NONEXISTENT'}] This mailbox does not exist")
+            raise Refused(f"[{code}] This mailbox does not exist")
         # Version 0.3 could create folders whose names differ only in their spelling.
         return min(found, key=lambda each: each.folder.name != inner)
 

@@ -28,7 +28,7 @@ class ImportTests(SynchronousTestCase):
 
 class FileImportTests(SynchronousTestCase):
     def setUp(self) -> None:
-        world = MailWorld(users=["ada"])
+        self.world = world = MailWorld(users=["ada"])
 
         def with_cloud(arguments, command):
             return self.successResultOf(Deferred.fromCoroutine(command(world.cloud)))
@@ -41,6 +41,20 @@ class FileImportTests(SynchronousTestCase):
         with contextlib.redirect_stdout(io.StringIO()) as output:
             code = run(["import", format_, user, str(self.path)])
         return code, output.getvalue().splitlines()
+
+    def test_group_needs_a_mailbox(self) -> None:
+        """Otherwise no member would see the messages."""
+        self.path.write_bytes(b"From \nSubject: hi\n\nhello\n")
+        groups = self.world.cloud.groups
+        self.successResultOf(groups.create("info"))
+        with contextlib.redirect_stderr(io.StringIO()) as errors:
+            self.assertNotEqual(self.command(user="info")[0], 0)
+        self.assertIn("group set info --mailbox", errors.getvalue())
+        self.successResultOf(groups.update("info", has_mailbox=True))
+        self.assertEqual(self.command(user="info")[0], 0)
+        self.assertEqual(
+            self.successResultOf(self.world.mail.mailbox("info").folder("inbox")).messages, 1
+        )
 
     def test_empty_file(self) -> None:
         """A file without messages is probably the wrong one."""

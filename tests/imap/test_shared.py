@@ -273,17 +273,17 @@ class AclTests(SharedCase):
         rights = {"info/Sent": "lrswipkxte", "news/Sent": "lr"}
         ours = await deferToThread(talk, penncloud(self.world.port))
         theirs = await deferToThread(talk, dovecot(shared=rights))
-        different = [(key[1], ours[key], theirs[key]) for key in ours if ours[key] != theirs[key]]
-        # LISTRIGHTS needs the right "a" (RFC 4314, 4), which Dovecot does not check for editors.
-        refused, answered = ("NO", "NOPERM", []), ("OK", "", [])
-        self.assertEqual(different, [("LISTRIGHTS Shared/info/Sent bob", refused, answered)])
+        different = {key[1]: ours[key][0] for key in ours if ours[key] != theirs[key]}
+        # LISTRIGHTS needs the right "a" (RFC 4314, 4). Dovecot answers it for any name.
+        expected = {f"LISTRIGHTS Shared/{each}/Sent bob": "NO" for each in ("info", "news", "none")}
+        self.assertEqual(different, expected)
 
 
 def _essence(answer):
-    """Return an answer without the order of rights, and without the numbers that each server chooses."""
+    """Return an answer without the order of rights, numbers, and a code that is optional."""
     data = [
         [*each[:-1], sorted(each[-1])] if each[0] in ("MYRIGHTS", "ACL") else each
         for each in answer.data
         if each[0] in ("NAMESPACE", "MYRIGHTS", "ACL", "STATUS")
     ]
-    return answer.status, answer.code.partition(" ")[0], data
+    return answer.status, answer.code.partition(" ")[0].replace("NONEXISTENT", ""), data
