@@ -47,9 +47,8 @@ class FileImportTests(SynchronousTestCase):
         self.path.write_bytes(b"From \nSubject: hi\n\nhello\n")
         groups = self.world.cloud.groups
         self.successResultOf(groups.create("info"))
-        with contextlib.redirect_stderr(io.StringIO()) as errors:
-            self.assertNotEqual(self.command(user="info")[0], 0)
-        self.assertIn("group set info --mailbox", errors.getvalue())
+        refusal = self.failureResultOf(self.world.mail.shared.check_owner("info"))
+        self.assertIn("group set info --mailbox", str(refusal.value))
         self.successResultOf(groups.update("info", has_mailbox=True))
         self.assertEqual(self.command(user="info")[0], 0)
         self.assertEqual(

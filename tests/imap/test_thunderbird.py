@@ -96,7 +96,10 @@ def _texts(sources):
 
 class RealThunderbirdTests(SynchronousTestCase):
     def test_reading_filing_and_writing(self):
-        """Thunderbird lists folders, reads, files, saves a draft, sends, and finds its copy in Sent."""
+        """Thunderbird lists folders, reads, files, saves a draft, sends, and finds its copy in Sent.
+
+        In the mailbox of a group, it answers as the group and takes the question to a folder of the user.
+        """
         if not shutil.which("thunderbird") or not shutil.which("ip"):
             raise SkipTest("thunderbird or iproute2 is not installed")
         # Only loopback, and all processes end with the first.
@@ -131,12 +134,24 @@ class RealThunderbirdTests(SynchronousTestCase):
                 "Sent": [("Grüße", "Bis Montag in Köln")],
             },
         )
+        (answer,) = _texts(result["ada"].pop("Shared/info/Sent"))
         self.assertEqual(
             {name: _texts(messages) for name, messages in result["ada"].items() if messages},
             {
                 "R&D Köln": ["12 euros"],
                 "Drafts": ["Noch nicht fertig"],
                 "Sent": ["Bis Montag in Köln"],
+                "Archive": ["When?"],
             },
         )
-        self.assertEqual(_texts(result["grace"]["INBOX"]), ["Bis Montag in Köln"])
+        self.assertEqual(_texts(result["grace"]["INBOX"]), ["Bis Montag in Köln", answer])
+        self.assertIn("From: info@lab.test", result["grace"]["INBOX"][1])
+        self.assertEqual(
+            {
+                name: [each["keywords"] for each in found]
+                for name, found in result["shared"].items()
+            },
+            {"INBOX": ["$answered-by-ada"], "Sent": ["$sent-by-ada"]},
+        )
+        self.assertIn("Delete Messages", result["rights"]["info"])
+        self.assertEqual(result["rights"]["news"], "Read, Lookup")

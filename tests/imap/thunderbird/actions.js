@@ -1,6 +1,6 @@
 // What a user does in Thunderbird, through its own services. Runs in its main window.
 /* global Cc, Ci, ChromeUtils, Services */
-/* exported logIn, listFolders, createFolder, readFolder, write, moveAll */
+/* exported logIn, listFolders, createFolder, readFolder, write, moveAll, answerAs, rightsIn */
 
 const { MailServices } = ChromeUtils.importESModule("resource:///modules/MailServices.sys.mjs");
 const account = MailServices.accounts.defaultAccount;
@@ -26,8 +26,9 @@ async function until(condition) {
   }
 }
 
+/** Returns a folder by its name on the server. */
 function findFolder(name) {
-  return root.descendants.find((each) => each.name === name);
+  return root.descendants.find((each) => each.QueryInterface(Ci.nsIMsgImapMailFolder).onlineName === name);
 }
 
 function logIn(password) {
@@ -68,14 +69,50 @@ function readSource(uri) {
   });
 }
 
-/** Returns subject and source of the messages in a folder. */
+/** Returns subject, source and keywords of the messages in a folder. */
 async function readFolder(name) {
   const folder = await update(name);
   const found = [];
   for (const message of [...folder.messages]) {
-    found.push({ subject: message.mime2DecodedSubject, source: await readSource(folder.getUriForMsg(message)) });
+    const source = await readSource(folder.getUriForMsg(message));
+    found.push({ subject: message.mime2DecodedSubject, source, keywords: message.getStringProperty("keywords") });
   }
   return found;
+}
+
+const findComposer = () => Services.wm.getMostRecentWindow("msgcompose");
+
+async function openComposer(parameters) {
+  MailServices.compose.OpenComposeWindowWithParams(null, parameters);
+  await until(() => findComposer()?.composeEditorReady);
+  return findComposer();
+}
+
+/** Answers the first message of a folder with a further identity, which saves its copies in `sent`. */
+async function answerAs(email, name, sent) {
+  const identity = MailServices.accounts.createIdentity();
+  Object.assign(identity, { email, fccFolderURI: findFolder(sent).URI });
+  account.addIdentity(identity);
+  const folder = await update(name);
+  const [message] = folder.messages;
+  const parameters = create("messengercompose/composeparams", Ci.nsIMsgComposeParams);
+  parameters.composeFields = create("messengercompose/composefields", Ci.nsIMsgCompFields);
+  Object.assign(parameters, { identity, type: Ci.nsIMsgCompType.Reply, originalMsgURI: folder.getUriForMsg(message) });
+  (await openComposer(parameters)).SendMessage();
+  await until(() => !findComposer());
+}
+
+/** Returns the rights that the properties of a folder show. */
+async function rightsIn(name) {
+  let rights = "";
+  const ignored = ["setFolderType", "setFolderTypeDescription", "showQuotaData", "setQuotaStatus", "setQuotaData"];
+  (await update(name)).fillInFolderProps({
+    ...Object.fromEntries(ignored.map((each) => [each, () => {}])),
+    setFolderPermissions(text) {
+      rights = text;
+    },
+  });
+  return rights;
 }
 
 /** Writes a message in a window, saves it as a draft, and sends it if `isSent`. */
@@ -85,10 +122,7 @@ async function write(to, subject, body, isSent) {
   Object.assign(parameters.composeFields, { to, subject, body });
   parameters.identity = account.defaultIdentity;
   parameters.format = Ci.nsIMsgCompFormat.PlainText;
-  MailServices.compose.OpenComposeWindowWithParams(null, parameters);
-  const find = () => Services.wm.getMostRecentWindow("msgcompose");
-  await until(() => find()?.composeEditorReady);
-  const composer = find();
+  const composer = await openComposer(parameters);
   const drafts = findFolder("Drafts");
   const count = drafts.getTotalMessages(false);
   const saved = new Promise((resolve) => composer.addEventListener("aftersave", resolve));
@@ -101,7 +135,7 @@ async function write(to, subject, body, isSent) {
   } else {
     composer.close();
   }
-  await until(() => !find() && (!isSent || drafts.getTotalMessages(false) === count));
+  await until(() => !findComposer() && (!isSent || drafts.getTotalMessages(false) === count));
 }
 
 async function moveAll(name, target) {

@@ -15,6 +15,7 @@ from tests.processes.cluster import RunningCluster
 from tests.waiting import PATIENCE_S
 
 _PASSWORD = "correct horse battery"
+_QUESTION = b"From: grace@lab.test\r\nMessage-ID: <q@lab.test>\r\nSubject: Hours\r\n\r\nWhen?\r\n"
 _PORTS = {"imap_port": 1143, "submission_port": 1587}
 
 
@@ -44,7 +45,12 @@ def main(directory):
     cloud.start()
     for user in ("ada", "grace"):
         cloud.penncloud("user", "add", user, stdin=_PASSWORD.encode())
+    for group, options in (("info", ()), ("news", ("--readers", "ada"))):
+        cloud.penncloud("group", "create", group)
+        cloud.penncloud("group", "add", group, "ada", "grace")
+        cloud.penncloud("group", "set", group, "--mailbox", *options)
     with _log_in("ada") as client:
+        client.append("Shared/info/INBOX", _QUESTION)
         for name in ("Bills & Taxes", "Büro/2026"):
             client.create_folder(name)
             client.subscribe_folder(name)
@@ -58,8 +64,21 @@ def main(directory):
         program.call("write", "grace@lab.test", "Später", "Noch nicht fertig", False)
         program.call("write", "grace@lab.test", "Grüße", "Bis Montag in Köln", True)
         shown |= {name: program.call("readFolder", name) for name in ("R&D Köln", "Sent", "Drafts")}
+        program.call("answerAs", "info@lab.test", "Shared/info/INBOX", "Shared/info/Sent")
+        shared = {
+            name: program.call("readFolder", f"Shared/info/{name}") for name in ("INBOX", "Sent")
+        }
+        rights = {
+            name: program.call("rightsIn", f"Shared/{name}/INBOX") for name in ("info", "news")
+        }
+        program.call("moveAll", "Shared/info/INBOX", "Archive")
+        program.call("readFolder", "Archive")
     stored = {user: _stored(user) for user in ("ada", "grace")}
-    print(json.dumps({"folders": folders, "shown": shown, **stored}))
+    print(
+        json.dumps(
+            {"folders": folders, "shown": shown, "shared": shared, "rights": rights, **stored}
+        )
+    )
 
 
 if __name__ == "__main__":
