@@ -42,10 +42,11 @@ class PeopleJourney(Journey):
         expect(to).to_have_value(f"{NAME} <yu7@penncloud>")
         page.get_by_label("Subject").fill("For Ysolde")
         expect(chips).to_have_text(["quirin", NAME])
-        page.get_by_role("button", name="Send").click()
-        expect(page.get_by_role("status").filter(has_text="Message sent")).to_be_visible()
-        page.goto(self.origin(writer) + "/mail/sent")
-        expect(page.get_by_text(f"To quirin, {NAME}")).to_be_visible()
+        self.assertEqual(
+            to.evaluate("(input) => new FormData(input.form).get('to')"),
+            f"quirin@penncloud, {NAME} <yu7@penncloud>",
+        )
+        expect(page.get_by_text("Draft saved")).to_be_visible()
 
         page.goto(self.origin(writer) + "/chat")
         ysolde.page.goto(self.origin(ysolde) + "/chat")

@@ -5,11 +5,13 @@ from __future__ import annotations
 from datetime import UTC, date
 from zoneinfo import ZoneInfo
 
+from hypothesis import example, given, settings, strategies
 from msgspec.structs import replace
 from twisted.internet.task import Clock
 from twisted.trial.unittest import TestCase
 
 from penncloud.platform.config import Cluster
+from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.base.migrations import DataVersion
 from penncloud.services.base.times import day_ending_at, end_of_day, local_text
 from penncloud.services.cloud import Cloud
@@ -23,7 +25,9 @@ from penncloud.services.identity.profiles import (
     check_full_name,
     check_time_zone,
 )
+from penncloud.services.identity.user_names import user_names
 from penncloud.services.mail.feature import SENDER_NAMES
+from penncloud.services.mail.typed_addresses import as_typed, read_typed
 from penncloud.store.table import Unavailable, delete_all
 from tests.services.unreliable_table import UnreliableTable
 from tests.web.frontend import QUICK, environment_for
@@ -51,6 +55,17 @@ class TypedProfileTests(TestCase):
     def test_names_that_are_refused(self):
         for typed in ("ada@example.org", "ada\uff20example.org", "a\0b", "\ud800", "x" * 101):
             self.assertRaises(BadProfile, check_full_name, typed)
+
+    @settings(max_examples=200, derandomize=True, deadline=None, database=None)
+    @given(strategies.text("abA山ﬁǅ ,;:\"“”\uff02\uff0c\\<>()[]'-\u200d", max_size=12))
+    @example("grace” “b")
+    @example("grace\uff02 \uff02b")
+    def test_no_full_name_adds_somebody_to_a_field(self, typed):
+        entry = NamedAddress(check_full_name(typed), "eve@x.org")
+        text = as_typed([NamedAddress("", "ada"), entry, NamedAddress("Kim", "kim@x.org")])
+        self.assertEqual(user_names(text, ["x.org"]), ["ada", "eve", "kim"], text)
+        found = [each.address for each in read_typed(text).entries]
+        self.assertEqual(found, ["ada", "eve@x.org", "kim@x.org"], text)
 
     def test_zones_are_typed_as_names_or_cities(self):
         for typed, zone in (

@@ -17,6 +17,8 @@ _QUOTES: Final = "\"'\u2018\u2019“”„«»"
 _BRACKETED: Final = re.compile(r"<([^<>@]*+@[^<>]*+)>|[(\[]([^()\[\]@]*+@[^()\[\]]*+)[)\]]")
 # A name in quotes before an address, which can contain commas.
 _QUOTED_NAME: Final = re.compile(r'["“„][^"“”„\n]{0,200}+["”“] *+(?=[<(\[])')
+# The same as the field for people writes it. Its owner can put any characters into it, also other quotes.
+_WRITTEN_NAME: Final = re.compile(r'(?<!\\)"(?:[^"\\\n]|\\.){0,400}+" *+(?=<)')
 
 
 class AmbiguousNames(PennCloudError):
@@ -56,7 +58,7 @@ def user_names(text: str, domains: Sequence[str]) -> list[str]:
 
     They are separated by spaces, commas, semicolons or lines.
     """
-    text = _QUOTED_NAME.sub(",", _visible(text).replace("、", ","))
+    text = _QUOTED_NAME.sub(",", _visible(_WRITTEN_NAME.sub(",", text)).replace("、", ","))
     parts = [part for part in re.split(r"[;\r\n]", text) if part.strip()]
     entries = (each for part in parts for each in _entries(part, domains, len(parts) > 1))
     return list(dict.fromkeys(name for each in entries if (name := user_name(each, domains))))
