@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import io
 import re
 import sys
 from collections.abc import Sequence
@@ -145,6 +146,9 @@ def _fail(error: object, code: int) -> int:
 
 def main() -> None:
     arguments = sys.argv[1:]
+    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.encoding.lower() != "utf-8":
+        # A name that the terminal cannot show must not stop the output of a change that is made.
+        sys.stdout.reconfigure(errors="replace")
     with loading_code():
         top = parser(arguments[0] if arguments else "")
     sys.exit(run_parser(top, arguments))

@@ -55,7 +55,7 @@ class AdminJourney(Journey):
         self._start(page, victim)
         expect(page.locator(f'tr[data-server="{victim}"]')).to_contain_text("Running")
 
-        page.goto(self.origin(admin) + "/admin/audit")
+        page.goto(self.origin(admin) + "/admin/audit?kind=actions")
         expect(page.locator("#audit")).to_contain_text(victim)
         self.assertEqual(self.audited(page)[:2], [("start", victim), ("stop", victim)])
         self.check_page(admin)

@@ -24,6 +24,7 @@ class TableTests(SynchronousTestCase):
             "First Name,Last Name,E-mail 1 - Label,E-mail 1 - Value\n"
             "Ada,Lovelace,* Work,ada@uni.example ::: other@uni.example",
             "Surname\tGiven name\tSähköposti\nLovelace\tAda\tmailto:ada@uni.example",
+            "Contact:,desk@uni.example\nName,Email\nAda Lovelace,ada@uni.example",
             "email\nAda Lovelace <ada@uni.example>\nemail",
             'name|login|email\n="Ada Lovelace"|N/A|ada@uni.example',
         ):
@@ -73,6 +74,10 @@ class PastedTests(SynchronousTestCase):
     def test_other_text_creates_nobody(self):
         found = read("members\nal,Ada,ada@uni.example,lab\nAda Lovelace <ada@uni.example>")
         self.assertEqual([found[0][0], found[1][0], found[2]], [1, 2, ADA])
+
+    def test_heading_between_two_lists_hides_nobody(self):
+        found = read("Ada Lovelace <ada@uni.example>\nEmail\nkim@uni.example")
+        self.assertEqual([found[0], found[1][0], found[2][2]], [ADA, 2, "kim@uni.example"])
 
     def test_usernames(self):
         self.assertEqual(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from itertools import islice, takewhile
+from itertools import islice
 from typing import Final
 
 from attrs import frozen
@@ -78,9 +78,8 @@ def read_people(text: str, domains: Sequence[str]) -> PeopleList:
     if len(text) > MAX_LIST_BYTES:
         raise BadList("the list is too long; divide it")
     rows = list(islice(read_rows(text), _MAX_TITLE_ROWS + MAX_PEOPLE + 1))
-    titles = takewhile(lambda row: "@" not in "".join(row.cells[1:]), rows[:_MAX_TITLE_ROWS])
-    header = max(titles, key=_known_headings, default=None)
-    if header is None or not _known_headings(header):
+    header = _find_header(rows[:_MAX_TITLE_ROWS])
+    if header is None:
         people, unused = list(islice(_pasted(text, domains), MAX_PEOPLE + 1)), []
     else:
         rows = [row for row in rows if row.line > header.line and row.cells != header.cells]
@@ -107,13 +106,21 @@ def _kind(heading: str) -> str:
     """Return a key of `_HEADINGS`, or ""."""
     plain = re.sub(r"[\W_]", "", fold(_REMARK.sub("", heading[:100])))
     found = (kind for kind, pattern in _HEADINGS.items() if pattern.fullmatch(plain))
-    return "" if "@" in heading else next(found, "")
+    return next(found, "")
 
 
-def _known_headings(row: Row) -> int:
-    if "@" in row.cells[0]:
-        return 0
-    return sum(bool(_kind(cell)) for cell in row.cells[:_MAX_COLUMNS])
+def _find_header(rows: Sequence[Row]) -> Row | None:
+    """Return the row with the most known headings. The rows above it are titles."""
+    header, most, has_addresses = None, 0, False
+    for row in rows:
+        cells = row.cells[:_MAX_COLUMNS]
+        known = sum(bool(_kind(cell)) for cell in cells)
+        has_address = any("@" in cell for cell in cells)
+        # A single word within a list of addresses must not hide those above it.
+        if known > max(most, has_addresses) and not has_address:
+            header, most = row, known
+        has_addresses |= has_address
+    return header
 
 
 def _column_kinds(header: Row, rows: Sequence[Row]) -> list[str]:

@@ -1,0 +1,56 @@
+"""A team joins: an import with its preview, an invitation, the group's page, and a manager."""
+
+import csv
+from pathlib import Path
+
+from playwright.sync_api import expect
+
+from tests.journeys.journey import PASSWORD, Journey
+
+ROSTER = """Choir 2026
+
+Vorname;Nachname;E-Mail;Gruppe
+Jördis;Köhler;joerdis@uni.example;Choir
+Tamsin;Okoye;tamsin@uni.example;
+Nobody;Here;no address;
+"""
+
+
+class JoiningTests(Journey):
+    def test_import_invitation_and_manager(self):
+        admin = self.administrator()
+        page, origin = admin.page, self.origin(admin)
+        page.goto(f"{origin}/admin/users")
+        page.get_by_role("link", name="Invite people").click()
+        file = {"name": "choir.csv", "mimeType": "text/csv", "buffer": ROSTER.encode("cp1252")}
+        page.get_by_label("Or a CSV file").set_input_files(file)
+        page.get_by_label("Send the invitations by mail").uncheck()
+        page.get_by_role("button", name="Preview").click()
+        expect(page.locator("#import")).to_contain_text("“no address” is not a mail address")
+        self.check_page(admin)
+        page.get_by_role("button", name="Import 2 rows").click()
+        with page.expect_download() as download:
+            page.get_by_role("link", name="Download links").click()
+        rows = csv.DictReader(Path(download.value.path()).read_text("utf-8-sig").splitlines())
+        link = next(row["link"] for row in rows if row["name"] == "Jördis Köhler")
+
+        page.goto(f"{origin}/admin/groups/choir")
+        page.get_by_label("Managers").fill("joerdis")
+        page.get_by_label("Team folder").check()
+        page.get_by_role("button", name="Save").click()
+        expect(page.locator("#member-list")).to_contain_text("Manager")
+        self.check_page(admin)
+
+        manager = self.new_visitor("joerdis")
+        page = manager.page
+        page.goto(link)
+        page.get_by_label("Password").first.fill(PASSWORD)
+        page.get_by_label("Repeat password").fill(PASSWORD)
+        page.get_by_role("button", name="Get started").click()
+        expect(page.get_by_role("heading", name="Hello")).to_be_visible()
+        page.goto(f"{self.origin(manager)}/account/groups")
+        page.get_by_role("link", name="choir").click()
+        page.get_by_label("Add members").fill("tamsin")
+        page.get_by_role("button", name="Add", exact=True).click()
+        expect(page.locator("#member-list")).to_contain_text("Tamsin Okoye")
+        self.check_page(manager)
