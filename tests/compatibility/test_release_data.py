@@ -20,12 +20,16 @@ from tests.compatibility.survey import digest, messages, survey
 from tests.processes.user import RequestFailed
 from tests.waiting import PATIENCE_S, wait_until
 
+# Release 0.3 has no full names, and shows usernames in these fields of a share.
+_FULL_NAMES = {"displayname_owner", "displayname_file_owner", "share_with_displayname"}
+
 
 def differences(old, new, path=""):
     """Yield where `new` lacks or changes something. Only JSON objects with "id" may get more keys."""
     if isinstance(old, dict) and isinstance(new, dict):
         for key in old.keys() if "id" in old else old.keys() | new.keys():
-            yield from differences(old.get(key), new.get(key), f"{path} > {key}")
+            if key not in _FULL_NAMES:
+                yield from differences(old.get(key), new.get(key), f"{path} > {key}")
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
         for index, pair in enumerate(zip(old, new, strict=True)):
             yield from differences(*pair, f"{path} > {index}")

@@ -24,7 +24,7 @@ class SharingJourney(Journey):
         dialog.get_by_label("Add people").fill("nobody")
         dialog.get_by_role("button", name="Share", exact=True).click()
         expect(dialog.get_by_role("alert")).to_contain_text("There is no user")
-        expect(dialog.get_by_label("Add people")).to_have_value("nobody")
+        dialog.get_by_role("button", name="Remove nobody").click()
         dialog.get_by_label("Add people").fill("max")
         dialog.get_by_label("Access", exact=True).select_option("edit")
         page.keyboard.press("Tab")

@@ -31,6 +31,16 @@ class RestoreTests(SharingCase):
         self.assertEqual(self.seen_by_bob("photos").size, 6)
         self.assertEqual(self.run_now(self.home.trashed()).entries, ())
 
+    def test_folders_are_joined_also_if_a_file_has_taken_their_name(self) -> None:
+        sun = self.upload(self.home, self.summer.id, "sun.jpg", b"sun")
+        deleted = [self.delete(each) for each in (self.file, sun, self.photos)]
+        self.upload(self.home, ROOT, "photos", b"p")
+        for trash_id in deleted:
+            self.restore(trash_id)
+        self.check(
+            {"photos": b"p", "photos (2)": {"summer": {"sea.jpg": b"sea", "sun.jpg": b"sun"}}}
+        )
+
     def test_new_files_do_not_join_a_restored_folder(self) -> None:
         file, folder = self.delete(self.file), self.delete(self.photos)
         self.upload(self.home, self.restore(file).folder, "private", b"p")

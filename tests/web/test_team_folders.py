@@ -5,7 +5,6 @@ from io import BytesIO
 from zipfile import ZipFile
 
 from penncloud.services.files.entries import ROOT
-from penncloud.services.leaving.deletions import NotConfirmed
 from penncloud.store.table import Unavailable
 from tests.harness.costs import CostCase
 from tests.harness.jobs import run_due_jobs
@@ -309,10 +308,32 @@ class SharingTests(TeamCase):
 
 
 class LifetimeTests(TeamCase):
-    async def delete(self, name, heir="", is_group=False):
-        deletions = self.cloud.deletions
-        await (deletions.start_group if is_group else deletions.start)(name, heir, actor="admin")
-        await deletions.complete(name)
+    async def setUp(self):
+        await super().setUp()
+        self.client = await self.admin()
+
+    async def delete_lab(self, heir=None):
+        await self.client.call("POST", "/groups/lab/deletion", {"transfer_to": heir})
+        await self.cloud.deletions.complete("lab")
+
+    async def test_link_of_a_deleted_member_does_not_return_with_the_name(self):
+        token = await self.link("bob", "/lab/data")
+        await self.client.call("DELETE", "/users/bob")
+        await self.cloud.deletions.complete("bob")
+        await self.cloud.deletions.release("bob", actor="admin")
+        self.now += 1
+        await self.cloud.accounts.create("bob", "correct horse")
+        await self.cloud.groups.add("lab", "bob")
+        self.assertEqual(await self.link_status(token), 404)
+        await self.api("bob").call("PATCH", f"/links/{token}", {})
+        self.assertEqual(await self.link_status(token), 200)
+
+    async def test_page_gives_the_files_of_a_leaver_to_a_team_folder(self):
+        await self.dav("sam", 201, "PUT", "cv", b"1")
+        console = await self.pages("admin")
+        await console.post("/admin/deletions/sam", {"heir": "Lab", "confirm": "sam"})
+        await self.cloud.deletions.complete("sam")
+        self.assertEqual(await self.names("rita", "lab/sam"), ["cv"])
 
     async def test_switching_off_suspends_all_access_and_keeps_everything(self):
         token = await self.link("ann", "/lab/data")
@@ -333,7 +354,7 @@ class LifetimeTests(TeamCase):
         await self.dav("ann", 204, "PUT", "thesis", b"new")
         await self.api("ann").call("POST", "/shares", {"path": "/thesis", "recipient": "sam"})
         token = await self.link("ann", "/thesis")
-        await (await self.admin()).call("DELETE", "/users/ann?transfer_to=lab")
+        await self.client.call("DELETE", "/users/ann?transfer_to=lab")
         await self.cloud.deletions.complete("ann")
         self.assertEqual(await self.names("rita", "lab"), ["ann", "data"])
         self.assertEqual(await self.property("rita", "lab", "oc:size"), "6")
@@ -347,14 +368,14 @@ class LifetimeTests(TeamCase):
         await self.cloud.groups.update("choir", has_folder=True)
         await self.dav("sam", 201, "PUT", "choir/empty", b"")
         for name in ("lab", "choir"):
-            with self.assertRaises(NotConfirmed):
-                await self.cloud.deletions.delete_group(name, actor="admin")
-        pieces = [each async for each in self.cloud.exports.zip("lab", actor="admin")]
-        self.assertEqual(
-            ZipFile(BytesIO(b"".join(pieces))).read("files/home/lab/data/run.csv"), b"1,2"
-        )
+            refusal = await self.client.refusal("DELETE", f"/groups/{name}")
+            self.assertEqual(refusal, (409, "group_has_data"))
+        for body in ({}, {"transfer_to": " "}):
+            await self.client.refusal("POST", "/groups/lab/deletion", body)
+        export = (await self.client.send("GET", "/groups/lab/export")).body
+        self.assertEqual(ZipFile(BytesIO(export)).read("files/home/lab/data/run.csv"), b"1,2")
         await self.link("ann", "/lab")
-        await self.delete("lab", is_group=True)
+        await self.delete_lab()
         self.assertEqual(await self.cloud.files.tree("ann").mounts(), {})
         for row in (b"files/lab", b"link-index"):
             self.assertFalse((await self.table.scan(row)).cells)
@@ -363,7 +384,7 @@ class LifetimeTests(TeamCase):
         await self.api("ann").call("POST", "/shares", {"path": "/lab", "recipient": "sam"})
         token, orphaned = await self.link("ann", "/lab"), await self.link("bob", "/lab")
         await self.cloud.groups.remove("lab", "bob")
-        await self.delete("lab", "ann", is_group=True)
+        await self.delete_lab("ann")
         for name in ("ann", "sam"):
             self.assertEqual((await self.dav(name, 200, "GET", "lab/data/run.csv")).body, b"1,2")
         self.assertEqual(await self.names("rita"), [])

@@ -128,7 +128,8 @@ async def is_orphaned(table: Table, group: Group | None, link: Link) -> bool:
     if member_right(group, link.creator) < Right.EDIT:
         return True
     account = await find_account(table, link.creator)
-    return account is None or account.disabled
+    # A newer account has only the name of the one who made the link.
+    return account is None or account.disabled or account.created > link.created
 
 
 def decode_link(cell: Cell) -> Link:

@@ -14,6 +14,7 @@ from typing import Final
 from penncloud.services.files.entries import Entry, FilesError
 from penncloud.services.files.file_tree import FileTree, Item
 from penncloud.services.files.shares import Shares
+from penncloud.services.files.trash import find_substitute
 
 # Both folders remain if more entries would have to be moved.
 _MAX_MOVED: Final = 1000
@@ -25,8 +26,8 @@ async def restore_and_reunite(tree: FileTree, shares: Shares, trash_id: str) -> 
     restored = await tree.trash.restore(trash_id)
     if not restored.is_folder or restored.owner or restored.name == old_name:
         return restored
-    substitute = await tree.find(restored.folder, old_name)
-    if substitute is None or not (substitute.is_folder and substitute.awaits_folder):
+    substitute = await find_substitute(tree, restored.folder, old_name)
+    if substitute is None or substitute.id == restored.id:
         return restored
     moves = await _plan(tree, substitute, restored, await shares.shared_ids())
     if moves is None:
@@ -36,7 +37,7 @@ async def restore_and_reunite(tree: FileTree, shares: Shares, trash_id: str) -> 
         for item, target_id in moves:
             (await tree.move([item], target_id)).single()
         item = Item(restored.folder, restored.name)
-        result = await tree.move([item], restored.folder, old_name, overwrite=True)
+        result = await tree.move([item], restored.folder, substitute.name, overwrite=True)
         for replaced in result.trash_ids:
             if not (await tree.trash.find(replaced)).entry.size:
                 await tree.trash.delete_forever([replaced])

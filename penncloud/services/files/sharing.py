@@ -233,7 +233,9 @@ class Sharing:
         if can_upload is not UNSET:
             link = msgspec.structs.replace(link, can_upload=can_upload)
         if await self._is_orphaned(given):
-            link = msgspec.structs.replace(link, creator=user)
+            link = msgspec.structs.replace(
+                link, creator=user, created=self._common.environment.now()
+            )
         await given.origin.shares.change_link(link)
         return Given(given.origin, link)
 

@@ -69,6 +69,7 @@ from penncloud.store.table import (
 
 KEPT_S: Final = 30 * 86_400
 _TRASH: Final = b"trash/"
+_MAX_SUBSTITUTE_NUMBER: Final = 10
 _LATEST_TIME: Final = 10**11 - 2  # that fits into an id
 _ID: Final = re.compile(r"\d{11}/[0-9a-z]{1,64}")
 # Entries deleted permanently by one mutation, which may have 256 sub-operations.
@@ -145,6 +146,15 @@ async def take_from_trash(tree: Tree, entry_id: str) -> list[SubOperation]:
                 delete_node(trashed.entry),
             ]
     return operations
+
+
+async def find_substitute(tree: Tree, folder_id: str, name: str) -> Entry | None:
+    """Return the folder that was created in place of a deleted one. It has a number if the name was taken."""
+    for number in range(1, _MAX_SUBSTITUTE_NUMBER + 1):
+        entry = await tree.find(folder_id, name if number == 1 else numbered_name(name, number))
+        if entry is None or (entry.is_folder and entry.awaits_folder):
+            return entry
+    return None
 
 
 async def all_trashed(tree: Tree) -> AsyncIterator[TrashedEntry]:
@@ -298,7 +308,9 @@ class Trash:
         folder = Folder(ROOT, ())
         for name in names:
             entry = await self._tree.find(folder.id, name)
-            if entry is None or not entry.is_folder or entry.owner:
+            if entry is not None and (not entry.is_folder or entry.owner):
+                entry = await find_substitute(self._tree, folder.id, name)
+            if entry is None:
                 now = self._now()
                 entry = Entry(
                     new_id(self._environment),

@@ -13,10 +13,18 @@ from penncloud.services.identity.administration import UserGroup, public_group
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE, GROUPS_SCOPE
 from penncloud.services.identity.groups import BadGroup, Group, NoSuchGroup
 from penncloud.services.identity.own_groups import NotAllowed, OwnGroups
-from penncloud.services.leaving.deletions import NotConfirmed
-from penncloud.web.api._users import BAD_NAME, DELETION_REFUSED, NAME_TAKEN, NO_SUCH_USER, NewName
+from penncloud.services.leaving.deletions import DeletionRefused, NotConfirmed
+from penncloud.services.leaving.status import DeletionStatus
+from penncloud.web.api._users import (
+    BAD_NAME,
+    DELETION_REFUSED,
+    NAME_TAKEN,
+    NO_SUCH_USER,
+    NewName,
+    get_deletion,
+)
 from penncloud.web.core.api import Call, Endpoints
-from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+from penncloud.web.core.endpoints import Body, Download, Name, Page, Paging, Refusal
 
 own_api = Endpoints(GROUPS_SCOPE)
 api = Endpoints(ADMIN_SCOPE)
@@ -35,6 +43,12 @@ class NewGroup(Body, frozen=True):
     name: NewName
     description: _Description = ""
     members: _Names = []
+
+
+class GroupDeletion(Body, frozen=True):
+    """`transfer_to` is the user or group that gets the data first. With null, the data is deleted."""
+
+    transfer_to: Name | None
 
 
 class GroupChange(Body, frozen=True):
@@ -134,6 +148,23 @@ async def change_group(call: Call, name: Name, body: GroupChange) -> UserGroup:
 async def delete_group(call: Call, name: Name) -> None:
     """Delete a group that has no data. Its members keep their accounts."""
     await call.cloud.deletions.delete_group(call.name(name), actor=call.user)
+
+
+@api.route("POST", "/groups/{name}/deletion", _NO_SUCH_GROUP, DELETION_REFUSED, status=202)
+async def delete_group_with_data(call: Call, name: Name, body: GroupDeletion) -> DeletionStatus:
+    """Begin to delete a group with its team folder and its mail, like a user."""
+    heir = "" if body.transfer_to is None else call.name(body.transfer_to)
+    if body.transfer_to is not None and not heir:
+        raise DeletionRefused("transfer_to has no name.")
+    await call.cloud.deletions.start_group(call.name(name), heir, actor=call.user)
+    return await get_deletion(call, name)
+
+
+@api.route("GET", "/groups/{name}/export", _NO_SUCH_GROUP)
+async def export_group(call: Call, name: Name) -> Download:
+    """Download the team folder and the mail of a group as a zip file."""
+    name = (await call.cloud.groups.get(call.name(name))).name
+    return Download(f"penncloud-{name}.zip", call.cloud.exports.zip(name, actor=call.user))
 
 
 @api.route("PUT", "/groups/{name}/members", _NO_SUCH_GROUP, NO_SUCH_USER)

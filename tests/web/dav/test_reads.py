@@ -216,6 +216,13 @@ class RoundTripTests(DavCase):
         await self.share()
         await self.check_two_trips()
 
+    async def test_team_folder_with_a_quota(self):
+        await self.check(204, "DELETE", "/dav/a")
+        await self.cloud.groups.create("a", members=["ann"])
+        await self.cloud.groups.update("a", has_folder=True, quota=1_000_000)
+        await self.check(201, "MKCOL", "/dav/a/b")
+        await self.check_two_trips()
+
     async def test_what_was_read_on_a_guess_gives_no_right(self):
         await self.share()
         await self.check(201, "PUT", "/dav/a/b/f", _CONTENTS[1])

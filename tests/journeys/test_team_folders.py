@@ -1,0 +1,63 @@
+"""A team folder in the browser."""
+
+from playwright.sync_api import FilePayload, expect
+
+from tests.journeys.journey import Journey
+
+
+class TeamFolderJourney(Journey):
+    def test_work_together_and_leave(self):
+        """Tove and Ulf work in the folder of their group, until Ulf leaves it."""
+        tove, ulf = self.new_user("tove"), self.new_user("ulf")
+        self.cluster.penncloud("group", "create", "glacier")
+        self.cluster.penncloud("group", "add", "glacier", "tove", "ulf")
+        self.cluster.penncloud("group", "set", "glacier", "--folder")
+        page, origin = tove.page, self.origin(tove)
+        page.goto(origin + "/files/")
+        expect(page.locator('tr[data-name="glacier"]')).to_contain_text("Team folder")
+        self.check_page(tove)
+        page.get_by_role("link", name="glacier Team folder").click()
+
+        ulf.page.goto(self.origin(ulf) + "/files/glacier")
+        ulf.page.locator("[data-file-input]").set_input_files(
+            [FilePayload(name=name, mimeType="text/plain", buffer=b"1") for name in ("ice", "old")]
+        )
+        expect(page.locator("tr[data-name]")).to_have_count(2)
+        ulf.page.get_by_role("button", name="Delete old").click()
+        expect(ulf.page.get_by_text("moved to the team's trash")).to_be_visible()
+        ulf.page.get_by_role("button", name="Share ice").click()
+        dialog = ulf.page.get_by_role("dialog", name="Share “ice”")
+        dialog.locator("summary").click()
+        dialog.get_by_role("button", name="Create link").click()
+        expect(dialog).to_contain_text("made by ulf")
+        self.check_page(ulf)
+
+        page.get_by_role("link", name="Activity").click()
+        expect(page.get_by_role("dialog", name="Activity in glacier")).to_contain_text(
+            "ulf deleted old"
+        )
+        self.check_page(tove)
+        page.goto(origin + "/file/trash")
+        page.get_by_role("link", name="glacier").click()
+        page.get_by_label("Select old").check()
+        expect(page.get_by_text("deleted by ulf")).to_be_visible()
+        self.check_page(tove)
+        page.get_by_role("button", name="Restore").click()
+        expect(page.get_by_text("1 item restored")).to_be_visible()
+
+        with ulf.ignoring("404"):
+            self.cluster.penncloud("group", "remove", "glacier", "ulf")
+            expect(ulf.page.locator("[data-problem]")).to_contain_text("no longer shared")
+        page.get_by_role("link", name="Shared by me").click()
+        expect(page.get_by_text("The link has stopped")).to_be_visible()
+        self.check_page(tove)
+        page.get_by_role("link", name="Change the link to ice").click()
+        page.get_by_text("Edit", exact=True).click()
+        page.get_by_role("button", name="Take over").click()
+        expect(page.get_by_text("made by tove")).to_be_visible()
+
+        admin = self.administrator()
+        admin.page.goto(self.origin(admin) + "/admin/links?q=glacier")
+        self.check_page(admin)
+        admin.page.get_by_role("button", name="Revoke the link of glacier").click()
+        expect(admin.page.get_by_text("Link revoked")).to_be_visible()
