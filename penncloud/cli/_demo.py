@@ -19,6 +19,7 @@ from penncloud.services.files.entries import ROOT
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.mailbox_references import mailbox_reference
+from penncloud.services.mail.rules import FilterCondition, MailFilter
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 
 PEOPLE: Final = ("ada", "grace", "linus", "margaret")
@@ -110,6 +111,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
             await accounts.create(name, PASSWORD)
         await _add_files(cloud)
         await _add_mails(cloud)
+        await _add_mail_rules(cloud)
         for minutes, (author, text) in zip(range(30, 0, -5), _CHAT, strict=True):
             chat = _ago(cloud, minutes / 60).chat
             await chat.post(author, text, environment.entropy(16).hex())
@@ -162,3 +164,15 @@ async def _add_mails(cloud: Cloud) -> None:
         )
         await earlier.mail.delivery.deliver([PEOPLE[0]], entry)
         await writer.settle()
+
+
+async def _add_mail_rules(cloud: Cloud) -> None:
+    ada, _, linus, margaret = PEOPLE
+    conditions = [
+        FilterCondition("from", "@library.example", "ends_with"),
+        FilterCondition("subject", "invoice"),
+    ]
+    bills = MailFilter(conditions, "any", move_to="Archive", star=True, forward_to=[margaret])
+    await cloud.mail.rules.set_filters(ada, ada, [bills])
+    await cloud.mail.rules.set_forwarding(linus, linus, [margaret], keep_copy=True)
+    await cloud.mail.aliases.put("press", [ada, "desk@news.example"])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from penncloud.cli._cloud import change_cloud, with_cloud
+from penncloud.cli._cloud import actor, change_cloud, with_cloud
 from penncloud.cli._cluster import (
     add_cluster_options,
     get_cluster,
@@ -28,9 +28,9 @@ def add_to(commands: Any) -> None:
     put = add_command(
         actions,
         "set",
-        "let an address deliver mail to users and groups",
+        "let an address deliver mail to users, groups and outside addresses",
         _put,
-        details="Replaces the users and groups that the address had before. They can also send from it."
+        details="Replaces the previous targets. Its users and groups can also send from the address."
         " The address * gets the mail for all addresses that do not exist.",
         example="penncloud alias set info@example.org ada sales",
     )
@@ -38,7 +38,7 @@ def add_to(commands: Any) -> None:
         "address", metavar="ADDRESS", type=bare_address, help="NAME@DOMAIN, or NAME for all domains"
     )
     put.add_argument(
-        "targets", metavar="NAME", nargs="+", help="name or mail address of a user or group"
+        "targets", metavar="NAME", nargs="+", help="user, group, or mail address here or elsewhere"
     )
     remove = add_command(actions, "remove", "remove an address", _remove)
     remove.add_argument("address", metavar="ADDRESS", type=bare_address)
@@ -53,10 +53,12 @@ def _put(arguments: argparse.Namespace) -> int:
     # The coordinators do not know the domains.
     domains = None if arguments.coordinators else cluster.domains
     targets = get_user_names(arguments, arguments.targets)
-    return change_cloud(
-        arguments,
-        lambda cloud, by: cloud.mail.admin.put_alias(by, arguments.address, targets, domains),
-    )
+
+    async def run(cloud: Cloud) -> int:
+        await cloud.mail.admin.put_alias(actor(), arguments.address, targets, domains)
+        return DONE
+
+    return with_cloud(arguments, run, needs_directory=any("@" in each for each in targets))
 
 
 def _remove(arguments: argparse.Namespace) -> int:

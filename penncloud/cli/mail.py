@@ -1,4 +1,4 @@
-"""`penncloud mail`: the queue of outgoing mail, the DNS records of the mail domain, and the search index."""
+"""`penncloud mail`: the outgoing queue, DNS records, and users' forwarding, filters and search index."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from attrs import frozen
 
+from penncloud.cli import _mail_rules
 from penncloud.cli._cloud import actor, with_cloud
 from penncloud.cli._cluster import (
     add_cluster_options,
@@ -65,7 +66,9 @@ _CONCURRENT_CHANGES: Final = 16
 
 
 def add_to(commands: Any) -> None:
-    actions = add_group(commands, "mail", "show outgoing mail, and set up the mail domain")
+    actions = add_group(
+        commands, "mail", "show outgoing mail, forward mail, and set up the mail domain"
+    )
     queue = add_command(
         actions, "queue", "list queued messages and the reasons of failures", _run_queue
     )
@@ -84,6 +87,7 @@ def add_to(commands: Any) -> None:
                 "--no-notice", action="store_true", help="do not notify the senders"
             )
         add_cluster_options(command)
+    _mail_rules.add_to(actions)
     reindex = add_command(
         actions,
         "reindex",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from email.utils import formatdate
 from typing import Literal
 
@@ -11,16 +11,20 @@ from attrs import define
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
-from penncloud.services.base.addresses import NamedAddress
+from penncloud.services.base.addresses import Address, BadAddress, NamedAddress, parse_address
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.compose import OutgoingMessage
 from penncloud.services.mail.compose import headers as compose_headers
+from penncloud.services.mail.destinations import Author
+from penncloud.services.mail.forwarding import Origin
 from penncloud.services.mail.headers import parse_headers
 from penncloud.services.mail.local_delivery import LocalDelivery, RecipientsLeft
 from penncloud.services.mail.mailbox_references import mailbox_reference
+from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Item, Recipient
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
+from penncloud.smtp.commands import Refusal
 
 # A notification contains at most this much of the original's header section.
 _ORIGINAL_BYTES = 32 * 1024
@@ -46,10 +50,11 @@ _TEXTS: dict[Action, tuple[str, str]] = {
 
 @define
 class StatusNotifier:
-    """Sends notifications to the author's mailbox, with the null sender (RFC 5321, 6.1)."""
+    """Sends notifications to authors, here or elsewhere, with the null sender (RFC 5321, 6.1)."""
 
     _environment: Environment
     _local_delivery: LocalDelivery
+    _outbox: Outbox
     _hostname: str
 
     log = Logger()
@@ -59,32 +64,61 @@ class StatusNotifier:
         if not item.sender or not item.user:
             self.log.info("{id} {action}: no sender to notify", id=item.id, action=action)
             return
-        token = f"{action}-{item.id}"
-        if action == "failed":
-            # A repeated attempt may fail for other recipients, which need a notification of their
-            # own.
-            addresses = "\n".join(sorted(recipient.address for recipient in recipients))
-            token += f"-{hashlib.sha256(addresses.encode()).hexdigest()[:16]}"
+        if item.forward is None:
+            await self._notify_user(item, recipients, action)
+        else:
+            await self._notify_sender(item, recipients, action)
+
+    async def refuse(self, received: NewEntry, refusals: Mapping[Address, Refusal]) -> None:
+        """Tell the sender of a received message that some recipients do not take it, like `notify`."""
+        now, sender = self._environment.now(), received.return_path or ""
+        recipients = [
+            Recipient(str(address), each.status, f"{each.code} {each.text}")
+            for address, each in refusals.items()
+        ]
+        item = Item(received.token, received.id, "", sender, recipients, created=now, due=now)
+        await self._notify_sender(item, recipients, "failed")
+
+    async def _notify_sender(
+        self, item: Item, recipients: Sequence[Recipient], action: Action
+    ) -> None:
+        try:
+            sender = parse_address(item.sender)
+        except BadAddress:
+            return
+
+        async def content() -> AsyncIterator[bytes]:
+            yield await self._report(item, recipients, action, self._environment.entropy(16).hex())
+
+        await self._outbox.send_notice(sender, content(), _token(item, recipients, action))
+
+    async def _notify_user(
+        self, item: Item, recipients: Sequence[Recipient], action: Action
+    ) -> None:
         writer = await self._local_delivery.bodies.open()
         message_id = writer.message_id
-        original = await self._original_headers(item)
-        message = self._outgoing_message(item, action, original, message_id)
-        raw = _compose(
-            message, item, recipients, action, original=original, hostname=self._hostname
-        )
+        raw = await self._report(item, recipients, action, message_id)
         author = item.group or item.user
         references = [mailbox_reference("inbox", author)]
         await writer.write(raw)
         await writer.finish(references)
         summary = await self._environment.run_in_thread(summarize, raw, len(raw))
+        entry = NewEntry(_token(item, recipients, action), message_id, summary, return_path="")
         try:
-            await self._local_delivery.deliver(
-                [author], NewEntry(token, message_id, summary, return_path="")
-            )
+            await self._outbox.forwarding.deliver([author], entry, Origin(Author(), is_own=True))
         except RecipientsLeft:
             self.log.info("{id} {action}: the sender has left", id=item.id, action=action)
             await self._local_delivery.bodies.release(message_id, references[0])
         await writer.settle()
+
+    async def _report(
+        self, item: Item, recipients: Sequence[Recipient], action: Action, message_id: str
+    ) -> bytes:
+        original = await self._original_headers(item)
+        message = self._outgoing_message(item, action, original, message_id)
+        return _compose(
+            message, item, recipients, action, original=original, hostname=self._hostname
+        )
 
     async def _original_headers(self, item: Item) -> bytes:
         try:
@@ -111,6 +145,15 @@ class StatusNotifier:
             references=tuple(references),
             extra=(("Auto-Submitted", "auto-replied"),),
         )
+
+
+def _token(item: Item, recipients: Sequence[Recipient], action: Action) -> str:
+    token = f"{action}-{item.id}"
+    if action == "failed":
+        # A repeated attempt may fail for other recipients, which need a notification of their own.
+        addresses = "\n".join(sorted(recipient.address for recipient in recipients))
+        token += f"-{hashlib.sha256(addresses.encode()).hexdigest()[:16]}"
+    return token
 
 
 def _compose(

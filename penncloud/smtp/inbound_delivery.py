@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import re
 from codecs import BOM_UTF8
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from email.utils import formatdate
 from typing import Any, Final
 
@@ -21,12 +21,19 @@ from penncloud.services.base.addresses import Address
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import BodyWriter
+from penncloud.services.mail.destinations import Destination, owners_of
 from penncloud.services.mail.folders import INBOX, JUNK
+from penncloud.services.mail.forwarding import Origin
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.outbox import Outbox
+from penncloud.services.mail.queue import queue_reference, submission_id
+from penncloud.services.mail.settings import Vacation
+from penncloud.services.mail.srs import is_rewritten
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
+from penncloud.smtp.admission import admit
 from penncloud.smtp.commands import Refusal, qualified
+from penncloud.smtp.dsn import StatusNotifier
 from penncloud.smtp.mx import is_public
 from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd, SpamVerdict
 from penncloud.smtp.sender_check import SenderCheck, SenderVerdict
@@ -58,8 +65,7 @@ _log = Logger(f"{__name__}.IncomingMessage")
 @frozen
 class Envelope:
     sender: Address | None
-    recipients: tuple[Address, ...]
-    users: tuple[str, ...]  # accounts of the recipients, without duplicates
+    recipients: Mapping[Address, Destination]
     client: str  # IP address
     helo: str
     protocol: str  # as in the `with` clause of Received (RFC 3848): SMTP, ESMTP, UTF8SMTPS
@@ -82,32 +88,34 @@ class InboundDelivery:
         self.rspamd = rspamd
         self.environment = environment
         self.local_delivery = local_delivery
+        self.notifier = StatusNotifier(environment, local_delivery, outbox, hostname)
         self.confirmed = ConfirmedDeliveries(environment, local_delivery)
 
     async def stop(self) -> None:
         await self.confirmed.stop()
 
-    async def find_users(self, recipient: Address, size_bytes: int = 0) -> list[str]:
-        """Return the accounts that receive mail for this address. Raises Refusal, Unavailable.
+    async def resolve(self, recipient: Address, size_bytes: int = 0) -> Destination:
+        """Return where the mail for this address goes. Raises Refusal, Unavailable.
 
         `size_bytes` is the size of the message, if the client has told it.
         """
         if not self.local_delivery.is_local(recipient):
             raise Refusal(550, "5.7.1", "Relaying denied")
-        if re.search(r"[%!@]", recipient.local):  # obsolete ways to name a system behind this one
+        is_return = is_rewritten(recipient.local)
+        # Obsolete ways to name a system behind this one.
+        if not is_return and re.search(r"[%!@]", recipient.local):
             raise Refusal(550, "5.7.1", "Relaying denied: use the recipient's own domain")
-        found = await self.local_delivery.find_users(
-            qualified(recipient, self.local_delivery.domain)
-        )
-        if not found:
-            raise Refusal(550, "5.1.1", "No such user here")
-        enabled = [each for each in found if not each.is_disabled]
-        if not enabled:
+        found = await self.local_delivery.resolve(qualified(recipient, self.local_delivery.domain))
+        if not found.is_active:
+            if is_return:
+                raise Refusal(550, "5.1.1", "This return address is not valid, or has expired")
+            if not found.recipients:
+                raise Refusal(550, "5.1.1", "No such user here")
             raise Refusal(550, "5.2.1", "This mailbox is disabled")
-        if not await self.local_delivery.has_space(enabled, size_bytes):
+        if not await self.local_delivery.has_space(found, size_bytes):
             # The sender's server tries again for some days. Meanwhile the user can delete something.
             raise Refusal(452, "4.2.2", "This mailbox is full")
-        return [each.user for each in enabled]
+        return found
 
     async def begin(self, envelope: Envelope) -> IncomingMessage:
         """Prepare to store a message. Raises Unavailable."""
@@ -123,7 +131,7 @@ class InboundDelivery:
         """Return our Received field (RFC 5321, 4.4). It names a recipient only if there are no others."""
         helo = re.sub(r"[^!-'*-\[\]-~]", "?", envelope.helo)[:255] or "unknown"
         client = f"IPv6:{envelope.client}" if ":" in envelope.client else envelope.client
-        recipients = envelope.recipients
+        recipients = list(envelope.recipients)
         recipient = f"\r\n\tfor <{recipients[0]}>" if len(recipients) == 1 else ""
         return (
             f"Received: from {helo} ([{client}])\r\n"
@@ -155,6 +163,7 @@ class IncomingMessage:
         self._sender_check: SenderCheck | None = None
         self._may_be_delivered = False
         self._token = ""
+        self._owners: Sequence[str] = ()
 
     async def write(self, content: bytes) -> None:
         """Store the next part of the message. Raises Refusal, Unavailable."""
@@ -170,8 +179,12 @@ class IncomingMessage:
         await self._store(data)
 
     def _begin_sender_check(self) -> None:
-        """Check the sender, unless a server in the private network has forwarded the message."""
-        if is_public(self._envelope.client):
+        """Check the sender, unless a server in the private network has forwarded the message.
+
+        A group that accepts mail only from members always needs the check.
+        """
+        destinations = self._envelope.recipients.values()
+        if is_public(self._envelope.client) or any(each.closed_groups for each in destinations):
             delivery = self._delivery
             self._sender_check = SenderCheck(
                 delivery.environment,
@@ -196,7 +209,7 @@ class IncomingMessage:
         After Unavailable some recipients may have the message. If the client sends it again, they do not
         receive a second copy. Until `confirm` is called, a repeated message is treated as a retry.
         """
-        users, delivery = self._envelope.users, self._delivery
+        delivery = self._delivery
         with tracing.context(self.id):
             if not self._headers.is_finished:
                 await self._store(self._headers.finish())
@@ -207,18 +220,10 @@ class IncomingMessage:
                 verdict, spam_verdict = await both(
                     self._finish_sender_check(), self._scan(delivery.rspamd)
                 )
-            # An error in one of the following writes does not mean that nothing was stored.
-            self._may_be_delivered = True
-            await self._writer.finish(
-                [mailbox_reference("inbox", user) for user in users],
-                verdict.field + spam_verdict.fields,
-            )
-            new_entry = await self._new_entry(verdict)
-            await delivery.confirmed.forget([(user, new_entry.token) for user in users])
+            fields = verdict.field + spam_verdict.fields
+            new_entry = await self._new_entry(verdict, self._writer.size + len(fields))
             is_junk = verdict.is_junk or spam_verdict.is_junk
-            vacations = await delivery.local_delivery.deliver(
-                users, new_entry, JUNK if is_junk else INBOX
-            )
+            vacations = await self._distribute(new_entry, fields, verdict, is_junk=is_junk)
             await self._writer.settle()
             self._token = new_entry.token
             _log.info(
@@ -227,25 +232,70 @@ class IncomingMessage:
                 size=self._writer.size,
                 sender=new_entry.return_path,
                 client=self._envelope.client,
-                count=len(users),
+                count=len(self._owners),
             )
             if vacations:  # The client does not wait for the replies.
                 Deferred.fromCoroutine(delivery.outbox.send_vacation_replies(vacations, new_entry))
+
+    async def _distribute(
+        self, new_entry: NewEntry, fields: bytes, verdict: SenderVerdict, *, is_junk: bool
+    ) -> Mapping[str, Vacation]:
+        """Store the message behind `fields`, deliver it and forward it. Return the vacation replies."""
+        delivery, local_delivery = self._delivery, self._delivery.local_delivery
+        origin = Origin(local_delivery.author_of(verdict.author))
+        # With our return address, a forged From of our domain would pass DMARC at the next server.
+        may_forward = not is_junk and not verdict.imitates_us
+        accepted, refused = admit(
+            {
+                qualified(each, local_delivery.domain): to
+                for each, to in self._envelope.recipients.items()
+            },
+            new_entry.summary,
+            origin.author,
+            may_forward=may_forward,
+            is_undecided=verdict.is_undecided,
+        )
+        self._owners = owners = owners_of(accepted.values())
+        lists = {str(each): to.outside for each, to in accepted.items() if to.outside}
+        # Keeps the body for what belongs to no mailbox. There is never an item with this id.
+        held = [queue_reference(submission_id("held", self.id))] if lists or refused else []
+        # An error in one of the following writes does not mean that nothing was stored.
+        self._may_be_delivered = True
+        await self._writer.finish(
+            [*held, *(mailbox_reference("inbox", each) for each in owners)], fields
+        )
+        await delivery.confirmed.forget([(each, new_entry.token) for each in owners])
+        if may_forward:
+            vacations = await delivery.outbox.forwarding.deliver(
+                owners, new_entry, origin, lists, *held
+            )
+        else:
+            vacations = await local_delivery.deliver(owners, new_entry, JUNK if is_junk else INBOX)
+        if refused:
+            await delivery.notifier.refuse(new_entry, refused)
+        for each in held:
+            await local_delivery.bodies.release(self.id, each)
+        return vacations
 
     async def _finish_sender_check(self) -> SenderVerdict:
         if self._sender_check is None:
             return SenderVerdict(b"")
         envelope = self._envelope
         try:
-            return await self._sender_check.finish(envelope.client, envelope.sender, envelope.helo)
+            verdict = await self._sender_check.finish(
+                envelope.client, envelope.sender, envelope.helo
+            )
         except Exception:  # noqa: BLE001 - an error in a check must not prevent the delivery
             _log.failure("{id}: cannot check the sender", id=self.id)
             return SenderVerdict(b"")
+        if is_public(envelope.client):
+            return verdict
+        return SenderVerdict(b"", author=verdict.author, is_undecided=verdict.is_undecided)
 
     async def _scan(self, rspamd: Rspamd) -> SpamVerdict:
         """Ask the spam filter. Raises Refusal if the message is spam."""
         envelope, delivery = self._envelope, self._delivery
-        users = envelope.users
+        users = owners_of(envelope.recipients.values())
         return await rspamd.scan(
             bytes(self._head),
             is_complete=len(self._head) == self._writer.size,
@@ -270,14 +320,14 @@ class IncomingMessage:
         except (LookupFailed, TimeoutError):
             return ""
 
-    async def _new_entry(self, verdict: SenderVerdict) -> NewEntry:
+    async def _new_entry(self, verdict: SenderVerdict, size: int) -> NewEntry:
         """Return the entry for the mailboxes of the recipients."""
         head = bytes(self._head[:HEAD_BYTES])
         if len(head) <= _MAX_DIRECT_BYTES:
-            summary = summarize(head, self._writer.size)
+            summary = summarize(head, size)
         else:
             run_in_thread = self._delivery.environment.run_in_thread
-            summary = await run_in_thread(summarize, head, self._writer.size)
+            summary = await run_in_thread(summarize, head, size)
         if verdict.verifies(summary.sender):
             summary = evolve(summary, is_external=False)
         # A client that did not receive our reply sends the same message again. An equal digest identifies it.
@@ -294,7 +344,7 @@ class IncomingMessage:
 
     def confirm(self) -> None:
         """Record that the client has received our reply. An equal message that follows is a new one."""
-        self._delivery.confirmed.add(self._token, self._envelope.users)
+        self._delivery.confirmed.add(self._token, self._owners)
 
     async def abort(self) -> None:
         """Remove the stored part of the message, unless it may have been delivered."""

@@ -128,7 +128,7 @@ class SmtpNode:
             outbox,
             Signer(environment, [mail.dkim_keys(self._dns, each) for each in cluster.domains]),
             self._relay,
-            StatusNotifier(environment, local_delivery, config.hostname),
+            StatusNotifier(environment, local_delivery, outbox, config.hostname),
             registry,
             config,
         )

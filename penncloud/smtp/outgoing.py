@@ -1,7 +1,8 @@
-"""Prepares a stored message for another server: converts it if necessary, and then signs it."""
+"""Prepares a stored message for another server: converts it if necessary, and signs our own."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncGenerator, Callable, Collection
 from contextlib import aclosing
 from functools import partial
@@ -13,12 +14,14 @@ from penncloud.platform.environment import Environment
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.dkim import BodyHash, split_fields
 from penncloud.services.mail.line_ends import LineEnds, with_crlf
+from penncloud.services.mail.queue import Forward
 from penncloud.smtp.client import Content
 from penncloud.smtp.commands import Refusal
 from penncloud.smtp.conversion import MAX_LINE_BYTES, convert, has_long_line
 from penncloud.smtp.signer import Signer
 
 _PIECE_BYTES: Final = 256 * 1024
+_SIGNATURE: Final = re.compile(rb"(?im)^dkim-signature[ \t]*:")
 
 _Read = Callable[[], AsyncGenerator[bytes, None]]
 
@@ -32,6 +35,7 @@ class OutgoingContent:
     _signer: Signer
     _message_id: str
     _sender: str
+    _forward: Forward | None = None
 
     async def prepare(self, extensions: Collection[str]) -> Content:
         """Return the content for a server with these extensions. Raises Refusal and errors of the store."""
@@ -39,7 +43,10 @@ class OutgoingContent:
         allows_utf8 = allows_8bit and "SMTPUTF8" in extensions
         read: _Read = partial(self._bodies.read, self._message_id)
         survey = await self._survey(read)
-        if survey.is_irregular or (survey.is_8bit and not allows_8bit):
+        is_foreign = self._forward is not None and not self._forward.is_own
+        # A conversion would break the author's signature, so it is left out if the server can do without.
+        stays_intact = is_foreign and survey.is_signed and not survey.has_nul
+        if (survey.is_irregular and not stays_intact) or (survey.is_8bit and not allows_8bit):
             stored = await self._bodies.read_all(self._message_id, survey.size_bytes)
             converted = await self._environment.run_in_thread(
                 lambda: convert(with_crlf(stored), allows_8bit=allows_8bit, allows_utf8=allows_utf8)
@@ -55,11 +62,14 @@ class OutgoingContent:
                 f"The server does not accept {kind}, and the message cannot be converted"
                 " because it is signed or malformed",
             )
-        fields = split_fields(bytes(survey.header))
-        signature = await self._signer.sign(self._sender, fields, survey.body_hash.finish())
+        via = reversed(self._forward.via) if self._forward else ()
+        prefix = "".join(f"Delivered-To: {each}\r\n" for each in via).encode()
+        if not is_foreign:  # We do not vouch for what strangers have written.
+            fields = split_fields(bytes(survey.header))
+            prefix += await self._signer.sign(self._sender, fields, survey.body_hash.finish())
         return Content(
-            len(signature) + survey.size_bytes,
-            partial(_with_prefix, signature, read),
+            len(prefix) + survey.size_bytes,
+            partial(_with_prefix, prefix, read),
             is_8bit=survey.is_8bit,
             has_utf8_header=not survey.header.isascii(),
         )
@@ -89,6 +99,10 @@ class _Survey:
     def is_irregular(self) -> bool:
         """Whether the message is converted for every server."""
         return self.has_nul or self.has_long_line or not self.header.isascii()
+
+    @property
+    def is_signed(self) -> bool:
+        return _SIGNATURE.search(self.header) is not None
 
     def feed(self, data: bytes) -> None:
         self.size_bytes += len(data)

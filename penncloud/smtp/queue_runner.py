@@ -264,10 +264,15 @@ class QueueRunner:
         try:
             await self._bodies.find(item.message_id)
             content = OutgoingContent(
-                self._environment, self._bodies, self._signer, item.message_id, item.sender
+                self._environment,
+                self._bodies,
+                self._signer,
+                item.message_id,
+                item.sender,
+                item.forward,
             )
             transaction = Transaction(
-                sender=item.sender,
+                sender=item.forward.sender if item.forward else item.sender,
                 recipients=recipients,
                 prepare=content.prepare,
                 may_commit=lambda: self._queue.holds(claimed),

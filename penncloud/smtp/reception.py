@@ -13,6 +13,7 @@ from zope.interface import implementer
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import Address
+from penncloud.services.mail.destinations import Destination
 from penncloud.smtp.commands import MailCommand, Refusal
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery, IncomingMessage
 from penncloud.smtp.submission import UserDelivery, UserMessage
@@ -32,7 +33,7 @@ class Reception:
     _max_message_bytes: int
     error: PennCloudError | None = None  # Once it is set, the rest of the message is discarded.
     _mail: MailCommand = field(init=False)
-    _recipients: list[tuple[Address, list[str]]] = field(factory=list)  # with their accounts
+    _recipients: list[tuple[Address, Destination]] = field(factory=list)
     _message: IncomingMessage | UserMessage | None = None
     # The client may not have received our 250.
     _unconfirmed: IncomingMessage | UserMessage | None = None
@@ -45,17 +46,14 @@ class Reception:
         return origin
 
     async def validateTo(self, user: Address) -> Callable[[], Reception]:
-        accounts = await self._delivery.find_users(user, self._mail.size_bytes)
-        self._recipients.append((user, accounts))
+        self._recipients.append((user, await self._delivery.resolve(user, self._mail.size_bytes)))
         return lambda: self
 
     def receivedHeader(self, helo: Any, origin: Any, recipients: Any) -> None:
         """Return no field. The delivery writes it, with the identifier of the stored message."""
 
     async def begin(self, client: str, helo: str, protocol: str) -> None:
-        recipients = tuple(address for address, _ in self._recipients)
-        users = tuple(dict.fromkeys(user for _, users in self._recipients for user in users))
-        envelope = Envelope(self._mail.sender, recipients, users, client, helo, protocol)
+        envelope = Envelope(self._mail.sender, dict(self._recipients), client, helo, protocol)
         self._message = await self._delivery.begin(envelope)
 
     async def lineReceived(self, line: bytes) -> None:

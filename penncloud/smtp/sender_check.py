@@ -46,11 +46,18 @@ class SenderVerdict:
     `field` is the field Authentication-Results (RFC 8601). `verified_domain` is the domain in From if the
     message passes DMARC, otherwise empty. `is_junk`: the message fails, and the domain requests to reject or
     quarantine such messages; or it has several authors.
+
+    `author` is the address in From if the message passes DMARC, or would pass it if the domain had a record.
+    `is_undecided`: there is none only because a lookup has failed. `imitates_us`: there is none, although
+    From is in or near a local domain.
     """
 
     field: bytes
     verified_domain: str = ""
     is_junk: bool = False
+    author: str = ""
+    is_undecided: bool = False
+    imitates_us: bool = False
 
     def verifies(self, shown_sender: str) -> bool:
         """Return whether the sender that a mailbox shows has the verified domain.
@@ -97,7 +104,10 @@ class _PolicyLookup:
 
     policy: dmarc.Policy | None = None
     has_failed: bool = False
-    is_assumed: bool = False  # the policy is our default for a local domain
+    is_assumed: bool = False  # the policy is our default
+
+
+_ASSUMED: Final = _PolicyLookup(dmarc.Policy("quarantine"), is_assumed=True)
 
 
 class SenderCheck:
@@ -151,7 +161,18 @@ class SenderCheck:
             is_junk = self._is_junk_by_policy(lookup.policy)
         dmarc_text = f"dmarc={result}" + (f" header.from={from_domain}" if from_domain else "")
         field = self._format_field(spf_result, *(dkim or [_DkimResult("none")]), dmarc_text)
-        return SenderVerdict(field, from_domain if result == "pass" else "", is_junk)
+        proof = result
+        if result == "none":
+            proof = await self._check_dmarc(from_domain, _ASSUMED, spf_result, dkim)
+        is_near = any(_is_related(from_domain, _valid_domain(each)) for each in self._local_domains)
+        return SenderVerdict(
+            field,
+            from_domain if result == "pass" else "",
+            is_junk,
+            author=authors[0].address if proof == "pass" else "",
+            is_undecided=proof == "temperror",
+            imitates_us=is_near and proof != "pass",
+        )
 
     def _format_field(self, *results: object) -> bytes:
         lines = [f"Authentication-Results: {self._hostname}", *map(str, results)]
@@ -188,7 +209,7 @@ class SenderCheck:
             return _PolicyLookup(has_failed=True)
         if policy is None and domain in map(_valid_domain, self._local_domains):
             # Without a policy of its own, a local domain is protected against forged mail, too.
-            return _PolicyLookup(dmarc.Policy("quarantine"), is_assumed=True)
+            return _ASSUMED
         return _PolicyLookup(policy)
 
     async def _check_dmarc(
@@ -214,8 +235,7 @@ class SenderCheck:
             if result not in ("pass", "temperror"):
                 return "fail"
             if lookup.is_assumed:  # Without records, DNS tells no organizational domain.
-                is_related = dmarc.is_within(other, domain) or dmarc.is_within(domain, other)
-                return result if is_related else "fail"
+                return result if _is_related(domain, other) else "fail"
             aligning = dmarc.is_aligned(self._dns, domain, other, is_strict=is_strict)
             try:
                 return result if await self._limit_time(aligning) else "fail"
@@ -253,6 +273,10 @@ class SenderCheck:
 
 def _start(coroutine: Coroutine[Any, Any, _T]) -> Deferred[_T]:
     return Deferred.fromCoroutine(coroutine)
+
+
+def _is_related(domain: str, other: str) -> bool:
+    return dmarc.is_within(other, domain) or dmarc.is_within(domain, other)
 
 
 def _authors(fields: Sequence[bytes]) -> list[NamedAddress]:

@@ -21,6 +21,7 @@ from penncloud.services.base.addresses import (
 from penncloud.services.identity.authentication import Authenticator
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.compose import address_field
+from penncloud.services.mail.destinations import Author, Destination, MembersOnly
 from penncloud.services.mail.headers import Headers, decode_text
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.outbox import (
@@ -47,6 +48,7 @@ _REFUSALS: dict[type[PennCloudError], tuple[int, str]] = {
     TooManyToday: (450, "4.7.1"),
     TooManyRecipients: (452, "4.5.3"),
     UnknownRecipients: (550, "5.1.1"),
+    MembersOnly: (550, "5.7.2"),
     MailboxesFull: (452, "4.2.2"),
     QuotaExceeded: (552, "5.2.2"),
     TooLarge: (552, "5.3.4"),
@@ -95,15 +97,16 @@ class UserDelivery:
         """Scripts leave out the local domain (RFC 6409, 4.2)."""
         return qualified(address, ascii_domain(self.service.local_delivery.domain))
 
-    async def find_users(self, recipient: Address, size_bytes: int = 0) -> list[str]:
-        """Return the accounts that receive mail for this address, none for other domains. Raises Refusal."""
+    async def resolve(self, recipient: Address, size_bytes: int = 0) -> Destination:
+        """Return where the mail for this address goes; nowhere for other domains. Raises Refusal."""
         delivery = self.service.local_delivery
         if not delivery.is_local(recipient):
-            return []
-        users = await delivery.find_users(self._qualified(recipient))
-        found = [each.user for each in users if not each.is_disabled]
-        if not found:
+            return Destination()
+        found = await delivery.resolve(self._qualified(recipient))
+        if not found.is_active:
             raise Refusal(550, "5.1.1", "No such user here")
+        if not found.admits(Author(self.user)):
+            raise _as_refusal(MembersOnly([str(recipient)]))
         return found
 
     async def begin(self, envelope: Envelope) -> UserMessage:
@@ -113,7 +116,7 @@ class UserDelivery:
         sender = str(author) if envelope.sender else ""
         try:
             message = await service.outbox.begin(
-                self.user, sender, envelope.recipients, keeps_copy=False
+                self.user, sender, list(envelope.recipients), keeps_copy=False
             )
         except PennCloudError as error:
             raise _as_refusal(error) from error

@@ -46,6 +46,9 @@ EXECUTED_BY = {
     r"penncloud lsm( quarantine)?": "tests.cli.test_lsm.LsmCommandTests.test_quarantine",
     r"penncloud mail (dns|dkim rotate)": "tests.processes.test_setup.SetupTests.test_new_machine",
     r"penncloud mail (hold|release|retry) ID\.\.\.": "tests.cli.test_mail.QueueTests.test_hold_and_release",
+    r"penncloud (mail (forward|filters) ada.*|alias set info sales \S+|group set sales --outside .*)": (
+        "tests.cli.test_mail_rules.RuleCommandTests"
+    ),
     r"penncloud mail delete ID\.\.\.": "tests.cli.test_mail.QueueTests.test_delete",
     r"penncloud node (add|(drain|remove) storage-2)": (
         "tests.processes.test_growth.GrowthTests.test_add_and_remove_storage_server"

@@ -5,14 +5,18 @@ from __future__ import annotations
 import json
 import os
 import re
+import smtplib
 import socket
 import subprocess
 import time
 from pathlib import Path
 from types import SimpleNamespace
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
+import dkim
 from attrs import evolve
+from cryptography.hazmat.primitives.asymmetric.rsa import generate_private_key
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from twisted.internet import reactor
 from twisted.internet.defer import Deferred
 from twisted.internet.threads import deferToThread
@@ -21,7 +25,7 @@ from twisted.trial.unittest import TestCase
 from penncloud.platform.dns import configured_resolver
 from penncloud.services.base.addresses import NamedAddress, parse_address
 from penncloud.services.mail.compose import OutgoingMessage, compose
-from penncloud.services.mail.dkim import BodyHash, split_fields
+from penncloud.services.mail.dkim import BodyHash, SigningKey, split_fields
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.smtp.inbound_delivery import Envelope
 from penncloud.smtp.signer import Signer
@@ -54,6 +58,28 @@ def serve(case, port, *lines):
     return server
 
 
+async def start_rspamd(case):
+    directory = Path(case.mktemp()).resolve()
+    (directory / "local.d").mkdir(parents=True)
+    # These settings only make the start quicker.
+    (directory / "domains").write_text("com\norg\n")
+    options = f'disable_hyperscan = true;\nurl_tld = "{directory}/domains";\n'
+    (directory / "local.d/options.inc").write_text(options)
+    (directory / "local.d/worker-normal.inc").write_text("count = 1;\n")
+    places = [
+        f"--var={name}={directory}" for name in ("DBDIR", "RUNDIR", "LOGDIR", "LOCAL_CONFDIR")
+    ]
+    process = subprocess.Popen(["rspamd", "-f", "--insecure", *places])
+    case.addCleanup(lambda: deferToThread(process.wait))
+    case.addCleanup(process.terminate)
+    await deferToThread(wait_until, _rspamd_answers, "rspamd did not start", PATIENCE_S)
+
+
+def key_record(key):
+    strings = " ".join(f'"{each}"' for each in re.findall(".{1,255}", key.dns_record))
+    return f"{key.dns_name} TXT {strings}"
+
+
 class StockRspamdTests(test_rspamd.RspamdCase):
     skip = SKIP
     timeout = 600
@@ -61,20 +87,7 @@ class StockRspamdTests(test_rspamd.RspamdCase):
     async def setUp(self):
         super().setUp()
         self.names = serve(self, 53, *RECORDS)
-        directory = Path(self.mktemp()).resolve()
-        (directory / "local.d").mkdir(parents=True)
-        # These settings only make the start quicker.
-        (directory / "domains").write_text("com\norg\n")
-        options = f'disable_hyperscan = true;\nurl_tld = "{directory}/domains";\n'
-        (directory / "local.d/options.inc").write_text(options)
-        (directory / "local.d/worker-normal.inc").write_text("count = 1;\n")
-        places = [
-            f"--var={name}={directory}" for name in ("DBDIR", "RUNDIR", "LOGDIR", "LOCAL_CONFDIR")
-        ]
-        process = subprocess.Popen(["rspamd", "-f", "--insecure", *places])
-        self.addCleanup(lambda: deferToThread(process.wait))
-        self.addCleanup(process.terminate)
-        await deferToThread(wait_until, _rspamd_answers, "rspamd did not start", PATIENCE_S)
+        await start_rspamd(self)
         self.use("http://127.0.0.1:11333")
         self.delivery.dns.resolver = configured_resolver(reactor)
 
@@ -82,8 +95,7 @@ class StockRspamdTests(test_rspamd.RspamdCase):
         """Return a message as the cloud example.org sends it."""
         keys = DkimKeys(self.world.table, self.world.environment, self.delivery.dns, "example.org")
         [key] = await keys.all()
-        strings = " ".join(f'"{each}"' for each in re.findall(".{1,255}", key.dns_record))
-        self.names.lines.append(f"{key.dns_name} TXT {strings}")
+        self.names.lines.append(key_record(key))
         message = OutgoingMessage(
             sender=NamedAddress("Ann Lee", "ann@example.org"),
             to=(NamedAddress("Bob", "bob@penncloud"),),
@@ -103,7 +115,11 @@ class StockRspamdTests(test_rspamd.RspamdCase):
         """Receive a message, and return the scores of its symbols and their sum."""
         sender, recipient = parse_address("ann@example.org"), parse_address("bob@penncloud")
         envelope = Envelope(
-            sender, (recipient,), ("bob",), "11.22.33.44", "cloud.example.org", "ESMTPS"
+            sender,
+            {recipient: await self.delivery.resolve(recipient)},
+            "11.22.33.44",
+            "cloud.example.org",
+            "ESMTPS",
         )
         incoming = await self.delivery.begin(envelope)
         await incoming.write(await self.own_message(number))
@@ -129,7 +145,7 @@ def _rspamd_answers():
         return False
 
 
-class SystemNamesTests(TestCase):
+class CloudCase(TestCase):
     skip = SKIP
     timeout = 600
 
@@ -153,6 +169,8 @@ class SystemNamesTests(TestCase):
         done = await deferToThread(self.cluster.penncloud, *arguments, expect=None)
         return done.stdout.decode()
 
+
+class SystemNamesTests(CloudCase):
     async def test_commands_ignore_the_hosts_file(self):
         serve(self, 53, *RECORDS)
         await self.start("--set=smtp.relay_tls=off")
@@ -203,3 +221,63 @@ class SystemNamesTests(TestCase):
 
     async def test_worker_asks_the_configured_resolver(self):
         await self.check_frontend("--no-single", "--storage=1", "--http=1", "--set=http.workers=1")
+
+
+class ForwardingTests(CloudCase):
+    """Kim at author.org, which rejects forged mail, writes to Ann, who forwards to far.org."""
+
+    async def setUp(self):
+        self.key = SigningKey("author.org", "s1", generate_private_key(65537, 2048))
+        serve(
+            self,
+            53,
+            *RECORDS,
+            'author.org TXT "v=spf1 ip4:11.22.33.55 -all"',
+            '_dmarc.author.org TXT "v=DMARC1; p=reject"',
+            key_record(self.key),
+        )
+        await start_rspamd(self)
+        self.remote = ScriptedMailServer({"EHLO": "250-there\r\n250 8BITMIME"})
+        port = self.remote.listen()
+        self.addCleanup(lambda: Deferred.fromCoroutine(self.remote.stop()))
+        await self.start(f"--set=smtp.smart_host=127.0.0.1:{port}")
+
+    async def relay(self, sender, recipient, message):
+        """Send a message to the cloud. Return the envelope and the message with which it leaves."""
+
+        def send():
+            with smtplib.SMTP("127.0.0.1", self.cluster.document.smtp[0].port) as client:
+                client.sendmail(sender, [recipient], message)
+
+        arrived = Deferred()
+        self.remote.on_message = lambda: arrived.callback(None)
+        await deferToThread(send)
+        await arrived
+        *_, sender, recipient = re.findall(r"(?:FROM|TO):<(.*)>", "\n".join(self.remote.lines))
+        return sender, recipient, self.remote.messages[-1]
+
+    async def symbols(self, sender, message):
+        """Return what rspamd at far.org finds in a message from the cloud."""
+        headers = {"IP": "11.22.33.44", "Helo": "cloud.example.org", "From": sender}
+        request = Request("http://127.0.0.1:11333/checkv2", message, headers)
+        reply = await deferToThread(lambda: json.load(urlopen(request, timeout=PATIENCE_S)))
+        return reply["symbols"].keys()
+
+    async def test_receiver_finds_spf_and_dmarc_passed_and_its_bounce_returns(self):
+        await self.output("mail", "forward", "ann", "ann@far.org", "--no-copy")
+        text = "From: kim@author.org\r\nTo: ann@example.org\r\nSubject: Grüße\r\n\r\n" + "ä " * 600
+        message = f"{text}\r\n".encode()
+        pem = self.key.private_key.private_bytes(
+            Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption()
+        )
+        strict = (b"simple", b"simple")
+        message = dkim.sign(message, b"s1", b"author.org", pem, canonicalize=strict) + message
+        sender, recipient, forwarded = await self.relay(
+            "Kim@author.org", "ann@example.org", message
+        )
+        self.assertEqual(recipient, "ann@far.org")
+        passed = {"R_SPF_ALLOW", "R_DKIM_ALLOW", "DMARC_POLICY_ALLOW"}
+        self.assertLessEqual(passed, await self.symbols(sender, forwarded))
+        self.assertIn("R_SPF_FAIL", await self.symbols("Kim@author.org", forwarded))
+        returned = await self.relay("", sender.lower(), b"Subject: Undelivered\r\n\r\nx\r\n")
+        self.assertEqual(returned[:2], ("", "kim@author.org"))

@@ -44,5 +44,8 @@ class MailCheckTests(SynchronousTestCase):
     def test_rspamd_with_its_stock_scores(self):
         self.run_isolated("StockRspamdTests", "rspamd")
 
+    def test_rspamd_receives_forwarded_mail(self):
+        self.run_isolated("ForwardingTests", "rspamd")
+
     def test_cloud_with_hosts_file_and_search_domain(self):
         self.run_isolated("SystemNamesTests", hosts="127.0.1.1 cloud.example.org")

@@ -79,9 +79,9 @@ class AddressTests(TestCase):
         for address, targets, problem in (
             ("a b", ["bob"], "is not an address"),
             ("x@", ["bob"], "is not an address"),
-            ("info", [], "at least one user or group"),
+            ("info", [], "at least one user, group or address"),
             ("info", ["nobody"], "there is no user nobody"),
-            ("info", ["bob@gmail.com"], "cannot be forwarded to other servers"),
+            ("info", ["bob@gmail"], "not a complete domain"),
             ("info@example.com", ["bob"], "no addresses in example.com, only in penncloud"),
             ("carol@example.net", ["bob"], "already a user carol"),
             ("Sales@example.net", ["bob"], "already a group sales"),

@@ -11,7 +11,8 @@ from twisted.trial.unittest import TestCase
 from penncloud.platform.long_work import IdleQueue
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.additions import NewEntry
-from penncloud.services.mail.settings import Filter, MailSettings
+from penncloud.services.mail.filters import Filter
+from penncloud.services.mail.settings import MailSettings
 from penncloud.services.mail.summary import summarize
 from penncloud.services.mail.tombstones import MessageExpired
 from tests.harness.memory_table import MemoryTable

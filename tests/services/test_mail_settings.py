@@ -5,7 +5,8 @@ from __future__ import annotations
 from twisted.trial.unittest import TestCase
 
 from penncloud.services.mail.additions import NewEntry
-from penncloud.services.mail.settings import Filter, MailSettings, Vacation
+from penncloud.services.mail.filters import Filter
+from penncloud.services.mail.settings import MailSettings, Vacation
 from penncloud.services.mail.summary import summarize
 from tests.services.mail_world import START_S, MailWorld
 

@@ -28,9 +28,9 @@ class DeliveryCase(TestCase):
     async def receive(self, user: str, number: int = 1) -> IncomingMessage:
         """Receive a message for this user. Those with the same number are equal."""
         recipient = parse_address(f"{user}@penncloud")
-        users = tuple(await self.delivery.find_users(recipient))
+        recipients = {recipient: await self.delivery.resolve(recipient)}
         envelope = Envelope(
-            parse_address("ann@x.org"), (recipient,), users, "127.0.0.1", "mail.x.org", "ESMTP"
+            parse_address("ann@x.org"), recipients, "127.0.0.1", "mail.x.org", "ESMTP"
         )
         message = await self.delivery.begin(envelope)
         await message.write(b"Message-ID: <%d@x.org>\r\nSubject: s\r\n\r\nx\r\n" % number)

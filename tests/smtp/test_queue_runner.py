@@ -84,7 +84,7 @@ class RunnerCase(TestCase):
             Outbox(world.environment, world.bodies, world.local_delivery, queue),
             Signer(world.environment, [self.keys]),
             used,
-            StatusNotifier(world.environment, world.local_delivery, "mx.penncloud"),
+            StatusNotifier(world.environment, world.local_delivery, world.outbox, "mx.penncloud"),
             CollectorRegistry(),
             Smtp(),
         )

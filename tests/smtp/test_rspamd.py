@@ -14,6 +14,7 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.addresses import parse_address
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.authentication import Authenticator
+from penncloud.services.mail.destinations import Destination, LocalRecipient
 from penncloud.smtp import rspamd
 from penncloud.smtp.commands import Refusal
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
@@ -61,8 +62,7 @@ class RspamdCase(TestCase):
     async def receive(self, body: bytes, number: int = 1, fields: bytes = b"") -> None:
         envelope = Envelope(
             parse_address("ann@x.org"),
-            (parse_address("bob@penncloud"),),
-            ("bob",),
+            {parse_address("bob@penncloud"): Destination([LocalRecipient("bob")])},
             "8.8.8.8",
             "mail.x.org",
             "ESMTP",
@@ -152,7 +152,9 @@ class RspamdTests(RspamdCase):
         )
         recipients = (parse_address("friend@example.org"),)
         sender = parse_address("alice@penncloud")
-        envelope = Envelope(sender, recipients, (), "8.8.8.8", "laptop", "ESMTPSA")
+        envelope = Envelope(
+            sender, dict.fromkeys(recipients, Destination()), "8.8.8.8", "laptop", "ESMTPSA"
+        )
 
         async def submit(body: bytes) -> None:
             message = await UserDelivery(service, "alice", "", "").begin(envelope)

@@ -12,6 +12,7 @@ from twisted.trial.unittest import TestCase
 from penncloud.platform.dns import DnsClient
 from penncloud.services.base.addresses import parse_address
 from penncloud.services.mail.bodies import INLINE_BYTES
+from penncloud.services.mail.destinations import Destination, LocalRecipient
 from penncloud.services.mail.dkim import BodyHash, SigningKey, sign, split_fields
 from penncloud.services.mail.mailbox_reader import MailboxMessage
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
@@ -55,8 +56,7 @@ class SenderCheckTests(TestCase):
     ) -> None:
         envelope = Envelope(
             parse_address(sender) if sender else None,
-            (parse_address("bob@penncloud"),),
-            ("bob",),
+            {parse_address("bob@penncloud"): Destination([LocalRecipient("bob")])},
             client,
             "mail.x.org",
             "ESMTP",

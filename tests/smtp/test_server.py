@@ -20,6 +20,7 @@ from twisted.trial.unittest import TestCase
 from penncloud.platform.config import Cluster, Smtp
 from penncloud.platform.dns import DnsClient
 from penncloud.platform.long_work import IdleQueue
+from penncloud.services.mail.destinations import Destination
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.server import SmtpServer
 from penncloud.store.server.space import SMALL_BYTES
@@ -282,13 +283,13 @@ class CommandTests(ServerCase):
     async def test_replies_keep_the_order_of_pipelined_commands(self) -> None:
         waiting: list[Deferred[None]] = []
 
-        async def slow(address: Any, size_bytes: int) -> str:
+        async def slow(address: Any, size_bytes: int) -> Destination:
             turn: Deferred[None] = Deferred()
             waiting.append(turn)
             await turn
-            return str(address.local)
+            return Destination()
 
-        self.patch(self.server.delivery, "find_users", slow)
+        self.patch(self.server.delivery, "resolve", slow)
         client = await self.connect()
         names = [b"u%d" % n for n in range(5)]
         client.send(
@@ -307,11 +308,11 @@ class CommandTests(ServerCase):
     async def test_input_is_not_read_while_the_store_is_slow(self) -> None:
         turn: Deferred[None] = Deferred()
 
-        async def slow(address: Any, size_bytes: int) -> str:
+        async def slow(address: Any, size_bytes: int) -> Destination:
             await turn
-            return "bob"
+            return Destination()
 
-        self.patch(self.server.delivery, "find_users", slow)
+        self.patch(self.server.delivery, "resolve", slow)
         client = await self.connect()
         client.send(b"EHLO me\r\nMAIL FROM:<a@b>\r\nRCPT TO:<bob@penncloud>\r\n")
         session = next(iter(self.server.sessions))

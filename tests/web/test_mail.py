@@ -404,7 +404,7 @@ class MailTests(MailCase):
         fields = {"field": "subject", "text": "<news>", "folder": "archive"}
         self.assertEqual((await self.bob.post(path, fields)).status, 303)
         page = (await self.bob.get("/mail/settings")).text
-        self.assertIn("<strong>&lt;news&gt;</strong> → Archive", page)
+        self.assertIn(">&lt;news&gt;</strong> → Archive", page)
         await self.write(self.alice, to="bob", subject="The <News>", text="x")
         self.assertIn("No mail yet", (await self.bob.get("/mail")).text)
         deleted = re.search('name="delete" value="([^"]+)"', page)
@@ -703,9 +703,8 @@ class MailTests(MailCase):
             environment, mail.delivery, mail.outbox, "penncloud", DnsClient(Zone({}))
         )
         stranger = parse_address("stranger@example.org")
-        envelope = Envelope(
-            stranger, (parse_address("bob@penncloud"),), ("bob",), "192.0.2.1", "x", "ESMTP"
-        )
+        bob = parse_address("bob@penncloud")
+        envelope = Envelope(stranger, {bob: await delivery.resolve(bob)}, "192.0.2.1", "x", "ESMTP")
         message = await delivery.begin(envelope)
         await message.write(b"Date: x\r\nFrom: Alice <Alice@PennCloud>\r\n\r\nx\r\n")
         await message.deliver()
@@ -751,7 +750,7 @@ class MailTests(MailCase):
     async def _count_reads(self, path: str) -> int:
         """Return how many reads of the store a page of bob needs."""
         reads: list[str] = []
-        for name in ("get", "scan"):
+        for name in ("get", "get_many", "scan"):
             original = getattr(MemoryTable, name)
 
             async def counting(*args: Any, _read: Any = original, **kwargs: Any) -> Any:

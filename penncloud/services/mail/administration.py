@@ -13,6 +13,7 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.audit import AuditLog
+from penncloud.services.base.migrations import Migrations
 from penncloud.services.mail.aliases import Alias, Aliases, BadAlias
 from penncloud.services.mail.queue import Item, NotChanged, Queue
 
@@ -21,7 +22,10 @@ QUEUE_ACTIONS: Final[tuple[QueueAction, ...]] = get_args(QueueAction)
 
 
 class MailAlias(msgspec.Struct, frozen=True):
-    """An address whose mail goes to the users and groups `targets`. Without a domain, it exists in all."""
+    """An address whose mail goes to `targets`: users, groups and outside addresses.
+
+    Without a domain, it exists in all.
+    """
 
     address: str
     targets: tuple[str, ...]
@@ -43,6 +47,7 @@ class MailAdministration:
     _aliases: Aliases
     _queue: Queue
     _audit: AuditLog
+    _migrations: Migrations
 
     async def aliases(self) -> list[MailAlias]:
         """Return all aliases in the form for scripts."""
@@ -57,9 +62,14 @@ class MailAdministration:
         *,
         is_new: bool = False,
     ) -> None:
-        """Store an alias, see `Aliases.put`. With `is_new`, do not replace one. Raises BadAlias."""
+        """Store an alias, see `Aliases.put`. With `is_new`, do not replace one.
+
+        Raises BadAlias, UpgradePending.
+        """
         if is_new and address in map(str, await self._aliases.all()):
             raise BadAlias(f"there is already an alias {address}")
+        if any("@" in each for each in targets):
+            await self._migrations.require_upgrade("the outside addresses")
         await self._aliases.put(address, targets, domains)
         await self._audit.record(actor, f"{'create' if is_new else 'save'} alias", address)
 

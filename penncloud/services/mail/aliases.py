@@ -1,4 +1,4 @@
-"""Aliases: addresses whose mail goes to users and groups.
+"""Aliases: addresses whose mail goes to users, groups and addresses at other servers.
 
 The local part `*` stands for all addresses that would not exist otherwise. The domain is empty for an alias
 in all domains.
@@ -13,7 +13,13 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.base.addresses import Address, ascii_domain, lower_domain, parse_address
+from penncloud.services.base.addresses import (
+    Address,
+    BadAddress,
+    ascii_domain,
+    lower_domain,
+    parse_address,
+)
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.groups import find_group
@@ -77,21 +83,22 @@ class Aliases:
         if await is_reserved(self._table, local) and await self._table.get(_ROW, column) is None:
             raise BadAlias(f"the name {local} is reserved, because its owner was deleted")
         if not targets:
-            raise BadAlias("an alias needs at least one user or group")
+            raise BadAlias("an alias needs at least one user, group or address")
         for target in targets:
             await self._check_target(target)
         await self._table.put(_ROW, column, msgspec.json.encode(tuple(targets)))
 
     async def _check_target(self, name: str) -> None:
         if "@" in name:
-            raise BadAlias(
-                f"“{name}” is an address: use the names of users and groups."
-                " Mail cannot be forwarded to other servers"
-            )
+            try:
+                outside_address(name)
+            except BadAddress as error:
+                raise BadAlias(f"“{name}” is not a mail address: {error}") from error
+            return
         if await find_account(self._table, name) is not None:
             return
         group = await find_group(self._table, name)
-        if group is None or not (group.members or group.has_mailbox):
+        if group is None or not (group.members or group.outside or group.has_mailbox):
             raise BadAlias(f"there is no user {name}, and no group {name} with members")
 
     async def delete(self, text: str) -> None:
@@ -116,7 +123,7 @@ class Aliases:
                 await self._table.mutate(_ROW, [IfVersion(cell.col, cell.version), change])
 
     async def targets(self, address: Address) -> tuple[str, ...]:
-        """Return the users and groups that receive mail for this address. It is empty without an alias."""
+        """Return the names and outside addresses behind this address. It is empty without an alias."""
         prefix = address.local.lower().encode() + b"\0"
         found = {
             ascii_domain(cell.col[len(prefix) :].decode()): cell.value
@@ -124,6 +131,14 @@ class Aliases:
         }
         value = found.get(ascii_domain(address.domain).lower()) or found.get("")
         return () if value is None else msgspec.json.decode(value, type=tuple[str, ...])
+
+
+def outside_address(text: str) -> Address:
+    """Return an address at another server to which mail can be forwarded. Raises BadAddress."""
+    address = parse_address(text)
+    if "." not in ascii_domain(address.domain):
+        raise BadAddress("the part after the @ is not a complete domain, such as example.org")
+    return address
 
 
 def _alias(cell: Cell) -> Alias:

@@ -13,12 +13,13 @@ from collections.abc import Callable
 from typing import Final
 
 import msgspec
-from attrs import field, frozen
+from attrs import evolve, field, frozen
 from twisted.internet.defer import Deferred
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.additions import MAX_ADDED, NewEntry
+from penncloud.services.mail.filters import NO_ACTIONS, Actions
 from penncloud.services.mail.folders import INBOX, NoSuchFolder
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.settings import SETTINGS, MailSettings
@@ -32,25 +33,36 @@ _NO_SETTINGS: Final = MailSettings()
 
 @frozen
 class Delivered:
-    """Result of a delivery. `uid` is None if the mailbox already had the message."""
+    """Result of a delivery. `uid` is None if the mailbox already had the message, or with `postponed`."""
 
     uid: int | None
     settings: MailSettings
+    postponed: Actions | None = (
+        None  # The message was not added, because it has to be forwarded first.
+    )
 
 
 @frozen(eq=False)
 class _Delivery:
     folder_id: str
     new_entry: NewEntry
+    may_forward: bool
     result: Deferred[Delivered] = field(factory=Deferred)
 
-    def folder(self, settings: MailSettings) -> str:
-        """Return the folder for the message. Filters apply only to the inbox."""
-        return (
-            settings.folder_for(self.new_entry.summary)
-            if self.folder_id == INBOX
-            else self.folder_id
-        )
+    def actions(self, settings: MailSettings) -> Actions:
+        """Filters and forwarding apply only to the inbox."""
+        is_for_inbox = self.folder_id == INBOX
+        return settings.actions_for(self.new_entry.summary) if is_for_inbox else NO_ACTIONS
+
+    def is_postponed(self, actions: Actions) -> bool:
+        return self.may_forward and bool(actions.forward_to)
+
+    def placed(self, actions: Actions) -> tuple[str, NewEntry]:
+        """Return the folder and the entry to add."""
+        entry = self.new_entry
+        if actions.flags:
+            entry = evolve(entry, flags=entry.flags | actions.flags)
+        return actions.folder or self.folder_id, entry
 
 
 class DeliveryBatches:
@@ -63,9 +75,14 @@ class DeliveryBatches:
         # The cell with the settings by user, or b"" if there is none. The least recently used is first.
         self._settings: dict[str, bytes] = {}
 
-    async def add(self, user: str, folder_id: str, new_entry: NewEntry) -> Delivered:
-        """Add a message to a folder, or to that of a filter. Raises MessageExpired, Unavailable."""
-        delivery = _Delivery(folder_id, new_entry)
+    async def add(
+        self, user: str, folder_id: str, new_entry: NewEntry, *, may_forward: bool = False
+    ) -> Delivered:
+        """Add a message to a folder, or to that of a filter. Raises MessageExpired, Unavailable.
+
+        With `may_forward`, a message that the settings forward is postponed.
+        """
+        delivery = _Delivery(folder_id, new_entry, may_forward)
         if user in self._waiting:
             self._waiting[user].append(delivery)
         else:
@@ -121,10 +138,15 @@ def _decode(stored: bytes) -> MailSettings:
 
 
 async def _add_together(mailbox: Mailbox, batch: list[_Delivery], stored: bytes) -> bool:
-    """Add all messages. Return False if the settings are not `stored`, or a message cannot be added."""
+    """Add all messages. Return False if the settings are not `stored`, or a message cannot be added now."""
     settings = _decode(stored)
     unchanged = IfValue(SETTINGS, stored) if stored else IfVersion(SETTINGS, 0)
-    new_entries = [(each.folder(settings), each.new_entry) for each in batch]
+    new_entries = []
+    for each in batch:
+        actions = each.actions(settings)
+        if each.is_postponed(actions):
+            return False
+        new_entries.append(each.placed(actions))
     try:
         uids = await mailbox.additions.add_all(new_entries, unchanged)
     except Unavailable:
@@ -137,11 +159,16 @@ async def _add_together(mailbox: Mailbox, batch: list[_Delivery], stored: bytes)
 
 
 async def _add_one(mailbox: Mailbox, delivery: _Delivery, settings: MailSettings) -> None:
+    actions = delivery.actions(settings)
+    if delivery.is_postponed(actions):
+        delivery.result.callback(Delivered(None, settings, actions))
+        return
+    folder_id, new_entry = delivery.placed(actions)
     try:
         try:
-            uid = await mailbox.additions.add(delivery.folder(settings), delivery.new_entry)
+            uid = await mailbox.additions.add(folder_id, new_entry)
         except NoSuchFolder:  # The folder of the filter has been deleted.
-            uid = await mailbox.additions.add(INBOX, delivery.new_entry)
+            uid = await mailbox.additions.add(INBOX, new_entry)
     except Exception as error:  # noqa: BLE001 - the sender handles it
         delivery.result.errback(error)
     else:

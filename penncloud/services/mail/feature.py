@@ -40,11 +40,13 @@ from penncloud.services.mail.queue import Queue
 from penncloud.services.mail.queue_list import INDEX_QUEUE, QueueList
 from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.references import MailReferences
+from penncloud.services.mail.rules import Rules
 from penncloud.services.mail.search.bursts import QUIET_S, is_in_burst
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.sending import Sending
 from penncloud.services.mail.shared_mailboxes import SharedMailboxes
+from penncloud.services.mail.srs import SRS_ROW
 from penncloud.services.mail.training import TRAINING, TRAINING_JOB
 from penncloud.services.mail.transfer import MailTransfer
 
@@ -79,7 +81,7 @@ _MAILBOX: Final = RowKind(
         "given-up/ID": "empty; a tombstone: this message can no longer be added",
         "bulk/ID": "an unfinished change of many messages, as JSON",
         "training/DAY/ID": "`spam` or `ham`: the spam filter has to learn this message",
-        "settings": "filters, vacation reply, name and signature, `MailSettings` as JSON",
+        "settings": "filters, forwarding, vacation reply, name and signature, `MailSettings` as JSON",
         "answered/DAY/ADDRESS": "empty; the vacation reply was sent to this address",
         "recipients": "JSON `[day, count]`: recipients of the owner's mail on the last day",
         "recent-recipients": "JSON list of names and addresses written to, the latest first",
@@ -150,9 +152,10 @@ _ROWS: Final = (
     ),
     RowKind(
         "mail-aliases",
-        "Addresses whose mail goes to users and groups.",
-        {"ADDRESS": "JSON list of their names. ADDRESS is the local part, a zero byte, the domain"},
+        "Addresses whose mail goes to users, groups and outside addresses.",
+        {"ADDRESS": "JSON list of these. ADDRESS is the local part, a zero byte, the domain"},
     ),
+    SRS_ROW,
     RowKind(
         "dkim/{domain}",
         "The keys with which the mail of a domain is signed.",
@@ -195,7 +198,8 @@ class MailFeature(Feature):
             role.max_recipients_per_day if isinstance(role, Http | Smtp) else 0,
         )
         self.sending = Sending(environment, self.delivery, self.outbox, common.people)
-        self.admin = MailAdministration(self.aliases, self.queue, common.audit)
+        self.admin = MailAdministration(self.aliases, self.queue, common.audit, common.migrations)
+        self.rules = Rules(self.delivery, common.accounts, common.migrations, common.audit)
         self.notices = Notices(environment, self.outbox, cluster.domain)
         self.drafts = Drafts(self.delivery, cluster.max_message_bytes)
         self.suggestions = RecipientSuggestions(self.delivery, common.people)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve
 from twisted.internet.defer import DeferredSemaphore
 
 from penncloud.platform.errors import PennCloudError
@@ -20,11 +20,14 @@ from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.aliases import CATCH_ALL, Aliases
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.delivery_batches import DeliveryBatches
+from penncloud.services.mail.destinations import Author, Destination, LocalRecipient
+from penncloud.services.mail.filters import Actions
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.mailbox_storage import MailboxClosed, MailboxRow
 from penncloud.services.mail.settings import Vacation
+from penncloud.services.mail.srs import ReturnAddresses, is_rewritten
 from penncloud.services.mail.tombstones import MessageExpired
 
 # Mailboxes written at the same time for one message.
@@ -45,23 +48,6 @@ class RecipientsLeft(PennCloudError):
         self.owners = owners
 
 
-@frozen
-class LocalRecipient:
-    """An owner that receives the mail for a local address: a user, or the `group` with the name `user`."""
-
-    user: str
-    is_disabled: bool = False
-    quota: int | None = None  # see `Quotas.can_store`
-    group: Group | None = None
-    heir: str = ""  # gets the mail while the user is disabled
-
-    def is_used_by(self, user: str) -> bool:
-        """Return whether a user may send mail from the addresses of this owner."""
-        if self.group is not None:
-            return member_right(self.group, user) >= Right.EDIT
-        return self.user == user and not self.is_disabled
-
-
 def _recipient(user: Account) -> LocalRecipient:
     return LocalRecipient(user.name, user.disabled, user.quota, heir=user.heir)
 
@@ -77,6 +63,7 @@ class LocalDelivery:
         self.quotas = common.quotas
         self.domain = common.cluster.domain
         self.other_domains: Sequence[str] = common.cluster.other_domains
+        self.return_addresses = ReturnAddresses(common.table, common.environment, self.domain)
         self._common = common
         self._accounts = common.accounts
         self._aliases = aliases
@@ -106,55 +93,81 @@ class LocalDelivery:
         """Return the username for a name or mail address as somebody has typed it, see `user_names`."""
         return user_name(typed, self.domains)
 
-    async def find_users(self, address: Address) -> list[LocalRecipient]:
-        """Return the owners that receive the mail for a local address. Raises Unavailable.
+    def author_of(self, proven_address: str) -> Author:
+        """Return the author whose address in From has been proven. It is empty if it has not."""
+        local, _, domain = proven_address.rpartition("@")
+        if domain and self.is_local(Address(local, domain)):
+            return Author(user=local.lower().partition("+")[0])
+        return Author(address=proven_address)
 
-        An address can be that of a user, a group or an alias, also with a tag as in user+tag.
+    async def find_users(self, address: Address) -> Sequence[LocalRecipient]:
+        """Return the owners that receive the mail for a local address. Raises Unavailable."""
+        return (await self.resolve(address)).recipients
+
+    async def resolve(self, address: Address) -> Destination:
+        """Return where the mail for a local address goes. Raises Unavailable.
+
+        An address can be that of a user, a group or an alias, also with a tag as in user+tag. Or it is the
+        return address of a forwarded message.
         """
+        if is_rewritten(address.local):
+            original = (await self.return_addresses.rewriting()).original(address.local)
+            return Destination(outside=[str(original)] if original else [])
         name = address.local.lower()
         found = await self._resolve(name, address.domain)
-        if not found and "+" in name:
+        if found.is_empty and "+" in name:
             found = await self._resolve(name.partition("+")[0], address.domain)
-        if name in ROLE_ADDRESSES and all(each.is_disabled for each in found):
-            found = list(map(_recipient, await self._accounts.administrators()))
-        return found or await self._resolve(CATCH_ALL, address.domain)
+        if name in ROLE_ADDRESSES and not found.is_active:
+            found = Destination(list(map(_recipient, await self._accounts.administrators())))
+        return await self._resolve(CATCH_ALL, address.domain) if found.is_empty else found
 
-    async def _resolve(self, name: str, domain: str) -> list[LocalRecipient]:
-        """Return the recipients for the name of a user, a group or an alias, or else their heirs."""
+    async def _resolve(self, name: str, domain: str) -> Destination:
+        """Resolve the name of a user, a group or an alias, or else those of their heirs."""
         user = await self._accounts.get(name)
         if user is not None:
-            found = [_recipient(user)]
+            found = Destination([_recipient(user)])
         else:
             found = await self._members(
                 await self._aliases.targets(Address(name, domain)) or [name]
             )
-        if all(each.is_disabled for each in found):
-            found = await self._members(each.heir for each in found if each.heir) or found
+        if not found.is_active:
+            heirs = await self._members(each.heir for each in found.recipients if each.heir)
+            if not heirs.is_empty:
+                return evolve(heirs, closed_groups=[*found.closed_groups, *heirs.closed_groups])
         return found
 
-    async def _members(self, names: Iterable[str]) -> list[LocalRecipient]:
-        """Return these users, the groups that have a mailbox, and the members of the other groups."""
+    async def _members(self, targets: Iterable[str]) -> Destination:
+        """Resolve users, groups and outside addresses. A group without a mailbox stands for its members."""
         found: dict[str, LocalRecipient] = {}
-        for name in names:
-            group = await find_group(self._common.table, name)
-            if group is not None and group.has_mailbox:
-                found[name] = LocalRecipient(name, quota=group.quota, group=group)
+        outside: list[str] = []
+        closed: list[Group] = []
+        for name in targets:
+            if "@" in name:
+                outside.append(name)
                 continue
+            group = await find_group(self._common.table, name)
+            if group is not None:
+                outside += group.outside
+                if group.members_only:
+                    closed.append(group)
+                if group.has_mailbox:
+                    found[name] = LocalRecipient(name, quota=group.quota, group=group)
+                    continue
             for member in (name,) if group is None else group.members:
                 user = await self._accounts.get(member)
                 if user is not None:
                     found[user.name] = _recipient(user)
-        return list(found.values())
+        return Destination(list(found.values()), outside, closed)
 
-    async def has_space(self, users: Iterable[LocalRecipient], size_bytes: int = 0) -> bool:
-        """Return whether one of the users can receive a message of this size. Raises Unavailable.
+    async def has_space(self, destination: Destination, size_bytes: int = 0) -> bool:
+        """Return whether somebody there can receive a message of this size. Raises Unavailable.
 
         A group gets mail even if the quota of some members is used up.
         """
-        for each in users:
+        for each in destination.enabled:
             if await self.quotas.can_store(each.user, each.quota, size_bytes):
                 return True
-        return False
+        return not destination.enabled
 
     async def can_send_from(self, user: str, address: Address) -> bool:
         """Return whether a user can use this address as the sender. Raises Unavailable."""
@@ -186,7 +199,11 @@ class LocalDelivery:
         return list(dict.fromkeys(found))
 
     async def deliver(
-        self, names: Iterable[str], new_entry: NewEntry, folder_id: str = INBOX
+        self,
+        names: Iterable[str],
+        new_entry: NewEntry,
+        folder_id: str = INBOX,
+        forwarders: dict[str, Actions] | None = None,
     ) -> dict[str, Vacation]:
         """Add a stored message to the inboxes, or to another default folder, of several users.
 
@@ -195,7 +212,8 @@ class LocalDelivery:
         raised. Calling this again delivers only the missing ones. After MessageExpired the message has to be
         sent again with another id. Mail for a closed mailbox goes to the heir, or raises RecipientsLeft.
 
-        Return the vacation replies to send, by user.
+        With `forwarders`, the mailboxes that forward the message do not get it, but are entered there; see
+        `forwarding`. Return the vacation replies to send, by user.
         """
         names = list(names)
         vacations: dict[str, Vacation] = {}
@@ -203,7 +221,7 @@ class LocalDelivery:
 
         async def deliver(name: str) -> None:
             try:
-                if vacation := await self._deliver(name, new_entry, folder_id):
+                if vacation := await self._deliver(name, new_entry, folder_id, forwarders):
                     vacations[name] = vacation
             except MailboxClosed:
                 closed.append(name)
@@ -236,14 +254,24 @@ class LocalDelivery:
             await self.bodies.release(new_entry.id, held)
         return bool(heirs)
 
-    async def _deliver(self, name: str, new_entry: NewEntry, folder_id: str) -> Vacation | None:
+    async def _deliver(
+        self,
+        name: str,
+        new_entry: NewEntry,
+        folder_id: str,
+        forwarders: dict[str, Actions] | None = None,
+    ) -> Vacation | None:
         try:
-            delivered = await self._batches.add(name, folder_id, new_entry)
+            delivered = await self._batches.add(
+                name, folder_id, new_entry, may_forward=forwarders is not None
+            )
         except MessageExpired:
             # The garbage collector may have checked this mailbox before the body was stored.
             await self.bodies.release(new_entry.id, mailbox_reference("inbox", name))
             raise
-        if delivered.uid is None:
+        if delivered.postponed and forwarders is not None:
+            forwarders[name] = delivered.postponed
+        elif delivered.uid is None:
             await self.mailbox(name).references.release_unused("inbox", new_entry.id)
             return None
         vacation = delivered.settings.vacation if folder_id == INBOX else None

@@ -2,8 +2,8 @@
 
 1. Store the body, with references for the sent copy, the local recipients and the queue items.
 2. Add a submission to the queue. Its id is derived from the token of the form.
-3. Process the submission: add the sent copy, deliver to local recipients, and replace the submission by one
-   queue item per external domain.
+3. Process the submission: add the sent copy, deliver to local recipients and forward for them, and replace
+   the submission by one queue item per external domain.
 
 The message is accepted with step 2. If this server fails afterwards, another one processes the submission
 when its lease has expired; each part of step 3 can be repeated. If step 2 comes so late that the body has
@@ -29,7 +29,9 @@ from penncloud.services.base.addresses import Address, NamedAddress, parse_addre
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.bodies import Bodies, BodyWriter
 from penncloud.services.mail.compose import OutgoingMessage, compose
+from penncloud.services.mail.destinations import Author, Destination, MembersOnly, owners_of
 from penncloud.services.mail.folders import SENT
+from penncloud.services.mail.forwarding import Forwarding, Origin
 from penncloud.services.mail.local_delivery import LocalDelivery, RecipientsLeft
 from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.mailbox_references import mailbox_reference
@@ -110,6 +112,10 @@ class Outbox:
 
     log = Logger()
 
+    @property
+    def forwarding(self) -> Forwarding:
+        return Forwarding(self._environment, self._local_delivery, self._queue)
+
     async def send(self, token: str, submission: Submission) -> bool:
         """Send a message. Return False if the user has sent a message with this token before.
 
@@ -148,7 +154,7 @@ class Outbox:
         """Check the recipients and limits, and return a message to write. `keeps_copy`: in the folder Sent.
 
         The mailbox of a group keeps a copy of all that is sent from its addresses.
-        Raises UnknownRecipients, MailboxesFull, QuotaExceeded, TooManyRecipients, Unavailable.
+        Raises UnknownRecipients, MembersOnly, MailboxesFull, QuotaExceeded, TooManyRecipients, Unavailable.
         """
         domain = self._local_delivery.domain
         # Only `postmaster` has no domain.
@@ -161,17 +167,26 @@ class Outbox:
             raise TooManyRecipients(f"a message has 1 to {MAX_RECIPIENTS} recipients")
         group = await self.sending_group(user, sender)
         await self._local_delivery.quotas.check(group or user)
-        local, external = await self._classify(addresses)
+        local, external = await self._classify(user, addresses)
         domains = {address.domain for address in external}
         if len(domains) > MAX_DOMAINS:
             raise TooManyRecipients(f"a message goes to at most {MAX_DOMAINS} domains")
         # Check the limit before the attachments are transferred, and count the recipients afterwards.
         limits = self._local_delivery.mailbox(user).limits
         await limits.check_recipients(len(addresses), self.max_recipients_per_day)
-        references = [mailbox_reference("inbox", name) for name in local]
+        references = [mailbox_reference("inbox", name) for name in owners_of(local.values())]
         writer = await self._bodies.open()
         return SubmittedMessage(
-            self, writer, user, sender, addresses, len(domains), references, keeps_copy, group
+            self,
+            writer,
+            user,
+            sender,
+            addresses,
+            len(domains),
+            references,
+            keeps_copy,
+            group,
+            _lists(local),
         )
 
     async def finish(
@@ -206,6 +221,7 @@ class Outbox:
             keeps_copy=message.keeps_copy,
             bcc=bcc,
             group=message.group,
+            lists=message.lists,
         )
         claimed = None
         try:
@@ -243,24 +259,34 @@ class Outbox:
         limits = self._local_delivery.mailbox(item.user).limits
         await limits.count_recipients(-len(item.recipients), self.max_recipients_per_day)
 
-    async def send_notice(self, recipient: Address, content: AsyncIterator[bytes]) -> None:
-        """Send a message that no user has written. If it cannot be delivered, there is no notice of that."""
+    async def send_notice(
+        self, recipient: Address, content: AsyncIterator[bytes], token: str = ""
+    ) -> None:
+        """Send a message that no user has written. If it cannot be delivered, there is no notice of that.
+
+        With a `token`, a repeated call has no effect.
+        """
         writer = await self._bodies.open()
         message_id = writer.message_id
-        item_id = submission_id("", message_id)
+        item_id = submission_id("", token or message_id)
         references = [queue_reference(item_id)]
+        lists: tuple[str, ...] = ()
         if not self._local_delivery.is_local(recipient):
             references.append(queue_reference(f"{item_id}.0"))
-        else:
-            found = await self._local_delivery.find_users(recipient)
-            references += [mailbox_reference("inbox", each.user) for each in found]
+        elif (found := await self._local_delivery.resolve(recipient)).admits(Author()):
+            references += [mailbox_reference("inbox", each.user) for each in found.recipients]
+            lists = _lists({recipient: found})
         async for piece in content:
             await writer.write(piece)
         await writer.finish(references)
         now = self._environment.now()
         recipients = [Recipient(str(recipient))]
-        item = Item(item_id, message_id, "", "", recipients, created=now, due=now)
-        await self.process(await self._queue.submit(item))
+        item = Item(item_id, message_id, "", "", recipients, created=now, due=now, lists=lists)
+        try:
+            await self.process(await self._queue.submit(item))
+        except AlreadyQueued:
+            for each in references:
+                await self._bodies.release(message_id, each)
         await writer.settle()
 
     async def process(self, claimed: Claimed) -> None:
@@ -282,8 +308,13 @@ class Outbox:
         names = [each.removeprefix(prefix) for each in references if each.startswith(prefix)]
         vacations: Mapping[str, Vacation] = {}
         left: Sequence[str] = ()
+        resolve = self._local_delivery.resolve
+        lists = {each: (await resolve(parse_address(each))).outside for each in item.lists}
+        origin = Origin(Author(item.user), is_own=True)
         try:
-            vacations = await self._local_delivery.deliver(sorted(names), inbox)
+            vacations = await self.forwarding.deliver(
+                sorted(names), inbox, origin, lists, item.reference
+            )
         except RecipientsLeft as error:
             left = error.owners
         by_domain: dict[str, list[Recipient]] = {}
@@ -301,6 +332,7 @@ class Outbox:
                 due=now,
                 delay_s=0.0,
                 bcc="",
+                lists=(),
                 lease=None,
             )
             for n, (domain, recipients) in enumerate(by_domain.items())
@@ -376,25 +408,30 @@ class Outbox:
             except PennCloudError as error:
                 self.log.warn("no vacation reply of {user}: {error}", user=user, error=str(error))
 
-    async def _classify(self, addresses: Sequence[Address]) -> tuple[list[str], list[Address]]:
-        """Return the names of the local recipients without duplicates, and the external addresses."""
-        local: list[str] = []
+    async def _classify(
+        self, user: str, addresses: Sequence[Address]
+    ) -> tuple[dict[Address, Destination], list[Address]]:
+        """Return the local addresses with their destinations, and the external ones."""
+        local: dict[Address, Destination] = {}
         unknown: list[str] = []
+        closed: list[str] = []
         full: list[str] = []
         external: list[Address] = []
         for address in addresses:
             if not self._local_delivery.is_local(address):
                 external.append(address)
                 continue
-            found = await self._local_delivery.find_users(address)
-            enabled = [each for each in found if not each.is_disabled]
-            if not enabled:
+            local[address] = found = await self._local_delivery.resolve(address)
+            if not found.is_active:
                 unknown.append(str(address))
-            elif not await self._local_delivery.has_space(enabled):
+            elif not found.admits(Author(user)):
+                closed.append(str(address))
+            elif not await self._local_delivery.has_space(found):
                 full.append(str(address))
-            local += [each.user for each in enabled if each.user not in local]
         if unknown:
             raise UnknownRecipients(unknown)
+        if closed:
+            raise MembersOnly(closed)
         if full:
             raise MailboxesFull(full)
         return local, external
@@ -413,6 +450,7 @@ class SubmittedMessage:
     references: Sequence[str]
     keeps_copy: bool
     group: str  # see `LocalDelivery.sending_group`
+    lists: tuple[str, ...]  # see `Item`
     is_finished: bool = field(default=False, init=False)
 
     _log = Logger()
@@ -451,6 +489,10 @@ def max_attachment_bytes(message_bytes: int) -> int:
     Base64 encodes 57 bytes as a line of 78 bytes. The rest is for the text.
     """
     return message_bytes * 5 // 7
+
+
+def _lists(local: Mapping[Address, Destination]) -> tuple[str, ...]:
+    return tuple(str(address) for address, destination in local.items() if destination.outside)
 
 
 def _sent_token(item_id: str) -> str:

@@ -75,12 +75,22 @@ class Lease(msgspec.Struct, frozen=True):
     incarnation: int
 
 
+class Forward(msgspec.Struct, frozen=True):
+    """How a forwarded message is sent, see `forwarding`."""
+
+    via: tuple[str, ...]  # the local addresses that have forwarded it, for the fields Delivered-To
+    sender: str  # for the envelope, see `srs`
+    is_own: bool  # It was written in this cloud.
+
+
 class Item(msgspec.Struct, frozen=True):
     """One message for recipients of one domain, or a submission if `domain` is empty."""
 
     id: str
     message_id: str  # of the stored body
-    user: str  # the local sender, who gets delivery reports; empty for none
+    # The local sender, who gets delivery reports. With `forward`, the last of its addresses, and the reports
+    # go to `sender`. Empty: there are no reports.
+    user: str
     sender: str  # sender of the envelope; empty for the null sender
     recipients: list[Recipient]
     created: float  # Unix seconds
@@ -97,6 +107,10 @@ class Item(msgspec.Struct, frozen=True):
     delay_s: float = 0.0  # of a submission
     bcc: str = ""  # of a submission, as the author has written it
     lease: Lease | None = None
+    lists: tuple[
+        str, ...
+    ] = ()  # of a submission: the recipients with outside addresses behind them
+    forward: Forward | None = None
     group: str = (
         ""  # whose mailbox gets the copy and the delivery reports, instead of that of `user`
     )
@@ -168,7 +182,7 @@ class Queue:
         return Claimed(item, await self.schedule(item), before + LEASE_S)
 
     async def schedule(self, item: Item) -> int:
-        """Add a submission, which any server may claim after its delay. Return the version of its cell.
+        """Add an item, which any server may claim after its delay. Return the version of its cell.
 
         Raises AlreadyQueued, MessageExpired.
         """

@@ -2,34 +2,28 @@
 
 from __future__ import annotations
 
-from typing import Final, Literal
+from typing import Final
 
 import msgspec
+from attrs import evolve
 
-from penncloud.platform.errors import PennCloudError
-from penncloud.services.mail.folders import INBOX
+from penncloud.services.mail.filters import NO_ACTIONS, Actions, Filter, apply_filters
+from penncloud.services.mail.folders import JUNK
 from penncloud.services.mail.summary import Summary
 
 SETTINGS: Final = b"settings"  # the column in the mailbox
 MAX_FILTERS: Final = 100
 MAX_FILTER_CHARS: Final = 200
-MAX_SENDER_NAME_CHARS: Final = 100
+MAX_CONDITIONS: Final = 10
+# Addresses to which a mailbox forwards, with those of its filters.
+MAX_FORWARDS: Final = 10
 
 
-class BadSenderName(PennCloudError):
-    """The name cannot be used as the sender of messages."""
+class AutoForward(msgspec.Struct, frozen=True):
+    """The addresses to which all new mail goes, except for junk. Without any, it is not forwarded."""
 
-
-class Filter(msgspec.Struct, frozen=True):
-    """Moves new messages to a folder if a field contains the text, in any case."""
-
-    field: Literal["from", "to", "subject"]
-    text: str
-    folder: str  # id
-
-    def matches(self, summary: Summary) -> bool:
-        value = {"from": summary.sender, "to": summary.to, "subject": summary.subject}[self.field]
-        return self.text.lower() in value.lower()
+    addresses: tuple[str, ...] = ()
+    keep_copy: bool = True
 
 
 class Vacation(msgspec.Struct, frozen=True):
@@ -45,18 +39,18 @@ class MailSettings(msgspec.Struct, frozen=True):
     writes_plain_text: bool = False  # new messages begin without formatting
     sender_name: str = ""  # in front of the address of the user's messages
     signature: str = ""  # plain text
+    forwarding: AutoForward = AutoForward()
 
-    def folder_for(self, summary: Summary) -> str:
-        """Return the folder for a new message: that of the first filter that matches, or the inbox."""
-        return next((each.folder for each in self.filters if each.matches(summary)), INBOX)
-
-
-def check_sender_name(name: str) -> str:
-    """Return a name for the header From, without superfluous spaces. Raises BadSenderName."""
-    name = " ".join(name.split())
-    if len(name) > MAX_SENDER_NAME_CHARS or not name.isprintable():
-        raise BadSenderName(f"enter a name of up to {MAX_SENDER_NAME_CHARS} characters")
-    # It could look like the address of somebody else.
-    if "@" in name:
-        raise BadSenderName("the name cannot contain “@”")
-    return name
+    def actions_for(self, summary: Summary) -> Actions:
+        """Return what happens to a message for the inbox. One that a filter moves is always kept."""
+        if not self.filters and not self.forwarding.addresses:
+            return NO_ACTIONS
+        actions = apply_filters(self.filters, summary)
+        if actions.folder == JUNK:
+            return evolve(actions, forward_to=())
+        addresses = dict.fromkeys((*self.forwarding.addresses, *actions.forward_to))
+        return evolve(
+            actions,
+            forward_to=tuple(addresses),
+            keeps_copy=self.forwarding.keep_copy or bool(actions.folder),
+        )

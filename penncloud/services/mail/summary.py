@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from attrs import frozen
+from attrs import field, frozen
 
 from penncloud.services.mail import contents, html, mime
 from penncloud.services.mail.headers import Headers, parse_date, select_fields
@@ -58,6 +58,7 @@ class Summary:
     Message-IDs include their angle brackets. `is_external`: the message came from another mail server and has
     not passed DMARC, so its From field may be forged. `sent` is the time in the Date field, in Unix seconds.
     `fields` are the `LISTED_FIELDS` as they were received, decoded as latin-1, or "" if they are too long.
+    `headers` are all fields, for filters and forwarding.
     """
 
     sender: str
@@ -74,6 +75,7 @@ class Summary:
     is_external: bool = False
     sent: float | None = None
     fields: str = ""
+    headers: Headers = field(default=Headers(()), eq=False, repr=False)
 
 
 def summarize(head: bytes, size: int) -> Summary:
@@ -102,6 +104,7 @@ def summarize(head: bytes, size: int) -> Summary:
         is_external=any(name == "received" for name, _ in headers.fields[:1]),
         sent=parse_date(headers.text("date")),
         fields=_listed_fields(head, structure.root.start, size),
+        headers=headers,
     )
 
 

@@ -16,7 +16,7 @@ from penncloud.web.core.request import WebRequest
 _REACHES: Final = {
     "account": "See your quota and used space",
     "files": "Manage your shares and links",
-    "mail": "Send mail",
+    "mail": "Send mail, and change its forwarding and filters",
     "groups": "See your groups, and change the members of those that you manage",
     "tokens": "Create and revoke your tokens",
     "admin": "Everything that an administrator can do",

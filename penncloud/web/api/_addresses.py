@@ -10,7 +10,7 @@ from penncloud.services.identity.api_tokens import ADMIN_SCOPE
 from penncloud.services.identity.user_names import bare_address
 from penncloud.services.mail.administration import MailAlias
 from penncloud.services.mail.aliases import BadAlias
-from penncloud.web.api._groups import MAX_NAMES, unique_names
+from penncloud.web.api._groups import MAX_NAMES, UPGRADE_PENDING, unique_names
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 
@@ -18,7 +18,7 @@ api = Endpoints(ADMIN_SCOPE)
 
 
 class Targets(Body, frozen=True):
-    """Names of users and groups."""
+    """Names of users and groups, and addresses at other servers."""
 
     targets: Annotated[list[Name], Meta(min_length=1, max_length=MAX_NAMES)]
 
@@ -30,7 +30,7 @@ async def list_aliases(call: Call, paging: Paging) -> Page[MailAlias]:
     return paging.page(list(map(MailAlias.of, aliases)), lambda each: each.address)
 
 
-@api.route("PUT", "/aliases/{address}", Refusal(409, "bad_alias", BadAlias))
+@api.route("PUT", "/aliases/{address}", Refusal(409, "bad_alias", BadAlias), UPGRADE_PENDING)
 async def set_alias(call: Call, address: Name, body: Targets) -> MailAlias:
     """Create or replace an alias.
 

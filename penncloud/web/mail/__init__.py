@@ -15,7 +15,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import RowHint
-from penncloud.web.mail import _apps
+from penncloud.web.mail import _apps, _rules_api
 from penncloud.web.mail._api import api
 from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
@@ -28,6 +28,7 @@ from penncloud.web.mail._mailbox import MailboxPages
 from penncloud.web.mail._messages import Messages
 from penncloud.web.mail._places import Places, folder_path, place_of
 from penncloud.web.mail._recipients import RecipientPages
+from penncloud.web.mail._rules import RulePages
 from penncloud.web.mail._search import SearchPages
 from penncloud.web.mail._settings import SettingsPages
 
@@ -41,6 +42,7 @@ def mount(app: Application, context: WebContext) -> None:
     add_filters(context)
     _apps.mount(app, context)
     api.mount(app, context)
+    _rules_api.api.mount(app, context)
     places = Places(app, context)
     get, post = places.route, partial(places.route, methods=["POST"])
     messages = Messages(context.cloud)
@@ -94,10 +96,13 @@ def _mount_settings(places: Places, context: WebContext) -> None:
     get("/settings", is_for_readers=False)(settings.show)
     post("/settings/reading-pane", is_personal=True)(settings.change_reading_pane)
     post("/settings/folders")(settings.change_folder)
-    post("/settings/filters")(settings.change_filters)
     post("/settings/name")(settings.change_name)
     post("/settings/signature")(settings.change_signature)
     post("/settings/vacation")(settings.change_vacation)
+    rules = RulePages(context)
+    post("/settings/forwarding", is_personal=True)(rules.change_forwarding)
+    get("/settings/filter", is_for_readers=False)(rules.edit_filter)
+    post("/settings/filters")(rules.change_filters)
 
 
 def _draft_page(compose: ComposePages, mailbox: MailboxPages) -> Callable[..., Awaitable[bytes]]:

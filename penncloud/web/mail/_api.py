@@ -13,6 +13,7 @@ from penncloud.services.base.media_types import media_type
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail import outbox
 from penncloud.services.mail.compose import MAX_SUBJECT_CHARS, BadHeader
+from penncloud.services.mail.destinations import MembersOnly
 from penncloud.services.mail.sending import ForeignSender, InvalidMessage
 from penncloud.services.mail.sending_limits import TooManyRecipients, TooManyToday
 from penncloud.web.core.api import Call, Endpoints
@@ -95,6 +96,7 @@ class _Attachments:
     "POST",
     "/mail/send",
     Refusal(403, "foreign_sender", ForeignSender),
+    Refusal(403, "members_only", MembersOnly),
     Refusal(409, "invalid_message", (InvalidMessage, BadHeader)),
     Refusal(409, "unknown_recipients", outbox.UnknownRecipients),
     Refusal(409, "mailbox_full", outbox.MailboxesFull),

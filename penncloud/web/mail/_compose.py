@@ -17,6 +17,7 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail import mime, plain_text
 from penncloud.services.mail.compose import OutgoingMessage, compose
+from penncloud.services.mail.destinations import MembersOnly
 from penncloud.services.mail.folders import DRAFTS, INBOX, TRASH
 from penncloud.services.mail.html import embedded_images
 from penncloud.services.mail.mailbox_cells import MAX_UID
@@ -54,6 +55,7 @@ _How = Literal["reply", "reply-all", "forward", "edit", "resume"]
 _REFUSALS: Final = (
     InvalidMessage,
     UnknownRecipients,
+    MembersOnly,
     MailboxesFull,
     QuotaExceeded,
     TooManyRecipients,
@@ -125,12 +127,14 @@ class ComposePages(MessagePages):
 
     async def _shared(self, addresses: Sequence[str]) -> list[str]:
         """Return the local addresses at which several users receive mail."""
-        find_users = self._cloud.mail.delivery.find_users
-        users = await gather(find_users(parse_address(each)) for each in addresses)
+        resolve = self._cloud.mail.delivery.resolve
+        destinations = await gather(resolve(parse_address(each)) for each in addresses)
         return [
             each
-            for each, found in zip(addresses, users, strict=True)
-            if len(found) > 1 or any(one.group for one in found)
+            for each, found in zip(addresses, destinations, strict=True)
+            if len(found.recipients) > 1
+            or found.outside
+            or any(one.group for one in found.recipients)
         ]
 
     async def _prefilled_page(

@@ -19,6 +19,7 @@ from penncloud.services.base.addresses import (
 from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.names import find_name
 from penncloud.services.identity.profiles import Person
+from penncloud.services.mail.destinations import Author, MembersOnly
 from penncloud.services.mail.outbox import MAX_RECIPIENTS, UnknownRecipients
 from penncloud.services.mail.sending import InvalidMessage, Recipients
 from penncloud.services.mail.typed_addresses import MAX_TYPED_BYTES, as_typed, read_typed
@@ -58,7 +59,7 @@ class RecipientPages(Pages):
         entries, questions = await _read_field(self._context, text)
         if questions:
             return people_field.chips(self._context, request, (), " ".join(_sentences(questions)))
-        choices = await self._choices(entries, await self._problems(entries))
+        choices = await self._choices(entries, await self._problems(request.login.name, entries))
         return people_field.chips(self._context, request, choices)
 
     async def check(self, request: WebRequest) -> bytes:
@@ -69,7 +70,7 @@ class RecipientPages(Pages):
         entries, questions = await _read_field(self._context, request.form().text("addresses", ""))
         if questions:
             return json_response(request, {"problems": _sentences(questions)})
-        problems = list(dict.fromkeys((await self._problems(entries)).values()))
+        problems = list(dict.fromkeys((await self._problems(request.login.name, entries)).values()))
         return json_response(request, {"problems": problems, "text": as_typed(entries)})
 
     async def _choices(
@@ -88,8 +89,10 @@ class RecipientPages(Pages):
             choices.append(_choice(address, person, problems.get(each, "")))
         return choices
 
-    async def _problems(self, entries: Sequence[NamedAddress]) -> dict[NamedAddress, str]:
-        """Return the recipients that cannot receive mail, with the reasons."""
+    async def _problems(
+        self, user: str, entries: Sequence[NamedAddress]
+    ) -> dict[NamedAddress, str]:
+        """Return the recipients that cannot receive the user's mail, with the reasons."""
         problems: dict[NamedAddress, str] = {}
         found: dict[NamedAddress, Address] = {}
         for each in entries:
@@ -99,10 +102,12 @@ class RecipientPages(Pages):
                 problems[each] = sentence(error)
         local_delivery = self._cloud.mail.delivery
         local = [each for each in found if local_delivery.is_local(found[each])]
-        users = await gather(local_delivery.find_users(found[each]) for each in local)
-        for each, accounts in zip(local, users, strict=True):
-            if all(account.is_disabled for account in accounts):
+        destinations = await gather(local_delivery.resolve(found[each]) for each in local)
+        for each, destination in zip(local, destinations, strict=True):
+            if not destination.is_active:
                 problems[each] = sentence(UnknownRecipients([str(found[each])]))
+            elif not destination.admits(Author(user)):
+                problems[each] = sentence(MembersOnly([str(found[each])]))
         domains = sorted({found[each].domain for each in found if each not in local})[:_MAX_LOOKUPS]
         if (dns := self._context.dns) is not None:
             accepting = await gather(_accepts_mail(dns, each) for each in domains)

@@ -5,20 +5,15 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 
 from penncloud.services.base.times import day_ending_at, end_of_day
 from penncloud.services.identity.profiles import MAX_FULL_NAME_CHARS, BadProfile
 from penncloud.services.mail.folders import MAX_NAME_CHARS, BadFolder, NoSuchFolder
-from penncloud.services.mail.settings import (
-    MAX_FILTER_CHARS,
-    MAX_FILTERS,
-    Filter,
-    Vacation,
-)
+from penncloud.services.mail.settings import Vacation
 from penncloud.web.core.application import see_other
-from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.errors import sentence
+from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 from penncloud.web.mail._layout import MailPages
@@ -30,7 +25,10 @@ _DAY_S: Final = 86400
 
 
 class SettingsPages(MailPages):
-    async def show(self, request: WebRequest, problem: str = "") -> bytes:
+    async def show(
+        self, request: WebRequest, problem: str = "", entered: Form | None = None
+    ) -> bytes:
+        """Show the settings. After a problem with forwarding, its form still has what was `entered`."""
         mailbox = self._mailbox(request)
         settings = await mailbox.settings.read()
         vacation = settings.vacation
@@ -41,6 +39,7 @@ class SettingsPages(MailPages):
             "mail/settings.html",
             **await self._frame(request),
             settings=settings,
+            entered=entered,
             is_away=vacation is not None and today < vacation.until,
             last_day=day_ending_at(until, time_zone(request)).isoformat(),
             problem=problem,
@@ -59,7 +58,7 @@ class SettingsPages(MailPages):
             await self._cloud.mail.set_sender_name(owner, request.form().text("name", ""))
         except BadProfile as error:
             return await self.show(request, sentence(error))
-        return _to_settings(request)
+        return to_settings(request)
 
     async def change_reading_pane(self, request: WebRequest) -> bytes:
         """Switch the reading pane on if the field `show` is not empty, or off."""
@@ -89,31 +88,7 @@ class SettingsPages(MailPages):
                 await mailbox.folder_list.rename(folder_id, name)
         except (BadFolder, NoSuchFolder) as error:
             return await self.show(request, sentence(error))
-        return _to_settings(request)
-
-    async def change_filters(self, request: WebRequest) -> bytes:
-        """Add a filter, or delete one. The field `delete` contains that filter as JSON."""
-        form, settings = request.form(), self._mailbox(request).settings
-        fields = {name: form.text(name, "").strip() for name in ("field", "text", "folder")}
-        try:
-            if deleted := form.text("delete", ""):
-                old = msgspec.json.decode(deleted, type=Filter)
-                await settings.change(
-                    lambda now: replace(now, filters=[each for each in now.filters if each != old])
-                )
-                return _to_settings(request)
-            new = msgspec.convert(fields, Filter)
-        except msgspec.MsgspecError as error:
-            raise WebError(400, "Invalid filter.") from error
-        if not 0 < len(new.text) <= MAX_FILTER_CHARS or not new.folder:
-            return await self.show(
-                request,
-                f"Enter a text of up to {MAX_FILTER_CHARS} characters, and choose a folder.",
-            )
-        if len((await settings.read()).filters) >= MAX_FILTERS:
-            return await self.show(request, f"There can be at most {MAX_FILTERS} filters.")
-        await settings.change(lambda now: replace(now, filters=[*now.filters, new]))
-        return _to_settings(request)
+        return to_settings(request)
 
     async def change_signature(self, request: WebRequest) -> bytes:
         signature = request.form().text("text", "").replace("\r\n", "\n").strip()
@@ -141,8 +116,8 @@ class SettingsPages(MailPages):
     async def _set(self, request: WebRequest, **values: object) -> bytes:
         """Change fields of `MailSettings`, and return to the page."""
         await self._mailbox(request).settings.change(lambda old: replace(old, **values))
-        return _to_settings(request)
+        return to_settings(request)
 
 
-def _to_settings(request: WebRequest) -> bytes:
-    return see_other(request, f"{place_of(request).url}/settings")
+def to_settings(request: WebRequest, section: str = "") -> bytes:
+    return see_other(request, f"{place_of(request).url}/settings{section and '#'}{section}")

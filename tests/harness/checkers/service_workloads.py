@@ -15,6 +15,7 @@ from penncloud.services.cloud import Cloud
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.mail.bodies import Bodies
+from penncloud.services.mail.destinations import Destination, LocalRecipient
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
@@ -67,7 +68,13 @@ class Mail(Workload):
     async def _send(self, access: Access, name: str, message: bytes) -> None:
         delivery = self._services(access)
         # A client in the private network, so that nothing is looked up in the DNS.
-        envelope = Envelope(None, (Address(name, _DOMAIN),), (name,), "10.0.0.1", "mx", "ESMTP")
+        envelope = Envelope(
+            None,
+            {Address(name, _DOMAIN): Destination([LocalRecipient(name)])},
+            "10.0.0.1",
+            "mx",
+            "ESMTP",
+        )
         for attempt in range(1, self._ATTEMPTS + 1):
             incoming = await delivery.begin(envelope)
             try:

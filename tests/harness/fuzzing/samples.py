@@ -28,6 +28,10 @@ FIELDS = [
     b"Mon, 4 May 2026 10:00:00 +0200 (CEST)",
     b"ada.l@other.test",
 ]
+RETURN_ADDRESSES = [
+    b"SRS0=hash=AB=x.test=ann@a.test",
+    b'"srs1=hash=b.test==h=AB=x.test=a b"@c.test',
+]
 TYPED = [
     b'bob, Lee, Kim <kim@a.test>; "A; B" [mailto:ann@a.test]\nTeam: x@a.test (X);',
     "Jörg\tj@bücher.test\uff0cmailto:a%40b.test?cc=c@d.test \u2018e at f dot test\u2019".encode(),

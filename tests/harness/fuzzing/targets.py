@@ -24,6 +24,7 @@ from penncloud.services.mail import (
     plain_text,
     rtf,
     smime,
+    srs,
     summary,
     tnef,
     typed_addresses,
@@ -203,6 +204,14 @@ def header_field(given):
         assert addresses.parse_address(str(address)) == address
 
 
+def return_address(given):
+    rewriting = srs.Rewriting(b"key", "a.test", lambda: 0.0)
+    assert rewriting.original(_text(given)) is None
+    with suppress(addresses.BadAddress):
+        sender = addresses.parse_address(_text(given))
+        rewriting.original(rewriting.rewrite(sender).local)
+
+
 def typed_recipients(given):
     typed_addresses.read_typed(_text(given))
 
@@ -294,6 +303,7 @@ TARGETS = {
         Target(html_text, samples.HTML, 64 * _KIB),
         Target(calendar, samples.CALENDARS, 256 * _KIB),
         Target(header_field, samples.FIELDS, 256 * _KIB),
+        Target(return_address, samples.RETURN_ADDRESSES, 4 * _KIB),
         Target(typed_recipients, samples.TYPED, typed_addresses.MAX_TYPED_BYTES),
         Target(search_query, samples.QUERIES, query.MAX_CHARS),
         Target(dav_xml, samples.DAV_XML, 128 * _KIB),

@@ -1,0 +1,107 @@
+"""`penncloud mail forward` and `penncloud mail filters`: what happens to the new mail of a user."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import sys
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_user_name
+from penncloud.cli._command import DONE, add_command, add_json_option, format_json
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import get_account
+from penncloud.services.mail.rules import MailFilters
+
+
+def add_to(actions: Any) -> None:
+    forward = add_command(
+        actions,
+        "forward",
+        "show or set the addresses to which a user's mail is forwarded",
+        _run_forward,
+        details="The addresses replace the previous ones. Junk is not forwarded.",
+        example="penncloud mail forward ada ada@example.net --no-copy",
+    )
+    forward.add_argument("user", metavar="USER")
+    targets = forward.add_mutually_exclusive_group()
+    targets.add_argument(
+        "addresses", metavar="ADDRESS", nargs="*", default=[], help="a mail address, user or group"
+    )
+    targets.add_argument("--off", action="store_true", help="stop forwarding")
+    forward.add_argument(
+        "--no-copy", action="store_true", help="do not keep forwarded messages in the mailbox"
+    )
+    add_json_option(forward)
+    filters = add_command(
+        actions,
+        "filters",
+        "print or replace the filters of a user's mail as JSON",
+        _run_filters,
+        details="The format is that of /api/v1/mail/filters.",
+    )
+    filters.add_argument("user", metavar="USER")
+    filters.add_argument(
+        "--set",
+        metavar="FILE",
+        help="replace all filters by those in this file (-: standard input)",
+    )
+    for parser in (forward, filters):
+        add_cluster_options(parser)
+
+
+def _run_forward(arguments: argparse.Namespace) -> int:
+    user = get_user_name(arguments, arguments.user)
+    if arguments.no_copy and not arguments.addresses:
+        raise ConfigurationError("--no-copy needs the addresses to forward to")
+    if arguments.addresses and arguments.coordinators:
+        raise ConfigurationError("the coordinators do not know the domains; use --data or --config")
+
+    async def run(cloud: Cloud) -> int:
+        await get_account(cloud.table, user)
+        rules = cloud.mail.rules
+        if arguments.addresses or arguments.off:
+            await rules.set_forwarding(
+                actor(), user, arguments.addresses, keep_copy=not arguments.no_copy
+            )
+        found = await rules.forwarding(user)
+        if arguments.json:
+            print(format_json(addresses=found.addresses, keep_copy=found.keep_copy))
+        elif found.addresses:
+            copy = "with" if found.keep_copy else "without"
+            print(f"mail for {user} is forwarded to {', '.join(found.addresses)}, {copy} a copy")
+        else:
+            print(f"mail for {user} is not forwarded")
+        return DONE
+
+    return with_cloud(arguments, run, needs_directory=bool(arguments.addresses))
+
+
+def _run_filters(arguments: argparse.Namespace) -> int:
+    user = get_user_name(arguments, arguments.user)
+    given = _read_filters(arguments.set) if arguments.set else None
+
+    async def run(cloud: Cloud) -> int:
+        await get_account(cloud.table, user)
+        if given is not None:
+            await cloud.mail.rules.set_filters(actor(), user, given.filters)
+        print(format_json(filters=await cloud.mail.rules.filters(user)))
+        return DONE
+
+    return with_cloud(arguments, run, needs_directory=given is not None)
+
+
+def _read_filters(name: str) -> MailFilters:
+    try:
+        data = sys.stdin.buffer.read() if name == "-" else Path(name).read_bytes()
+        # Unlike msgspec, this recognizes the byte order marks and the UTF-16 of Windows.
+        return msgspec.convert(json.loads(data), MailFilters)
+    except OSError as error:
+        raise ConfigurationError(f"cannot read {name}: {error.strerror}") from error
+    except (ValueError, RecursionError) as error:
+        raise ConfigurationError(f"{name} does not contain valid filters: {error}") from error

@@ -1,0 +1,254 @@
+"""Delivers a message to mailboxes, and passes it on where users, groups and aliases forward their mail.
+
+Local targets get the message at once, with the same token. Targets elsewhere get a queue item for each
+domain, whose id is derived from the token. So a repeated delivery completes what is missing and doubles
+nothing. A mailbox that forwards gets its copy, or releases its reference to the body, only afterwards.
+
+A mailbox that wants no copy still keeps a message that one of its targets cannot take. That is also how loops
+end: a message is not passed to a mailbox that is just forwarding it, and not forwarded by an address in one
+of its fields Delivered-To (RFC 9228), which are added when it leaves.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+from urllib.parse import quote
+
+from attrs import define, field, frozen
+
+from penncloud.platform.environment import Environment
+from penncloud.services.base.addresses import Address, BadAddress, comparable, parse_address
+from penncloud.services.base.concurrency import TaskPool
+from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.destinations import Author
+from penncloud.services.mail.filters import Actions
+from penncloud.services.mail.local_delivery import LocalDelivery, RecipientsLeft
+from penncloud.services.mail.mailbox_references import mailbox_reference
+from penncloud.services.mail.queue import (
+    AlreadyQueued,
+    Forward,
+    Item,
+    Queue,
+    Recipient,
+    queue_reference,
+    submission_id,
+)
+from penncloud.services.mail.settings import Vacation
+from penncloud.services.mail.summary import Summary
+from penncloud.services.mail.tombstones import MessageExpired
+
+# A message with more Received fields is not forwarded. This ends loops through servers that remove
+# Delivered-To.
+MAX_HOPS: Final = 30
+# Local addresses that forward a message one after the other.
+MAX_CHAIN: Final = 10
+_CONCURRENT_WRITES: Final = 16
+
+
+@frozen
+class Origin:
+    """Where a message comes from. `is_own`: it was written in this cloud, so it is signed when it leaves."""
+
+    author: Author
+    is_own: bool = False
+
+
+def is_looping(summary: Summary, address: str) -> bool:
+    """Return whether an address must not forward a message, because it has probably done so before."""
+    fields = summary.headers.fields
+    earlier = (value.strip().lower() for name, value in fields if name == "delivered-to")
+    return _trace(address).encode() in earlier or (
+        sum(name == "received" for name, _ in fields) > MAX_HOPS
+    )
+
+
+def _trace(address: str) -> str:
+    """Return an address for the field Delivered-To. It is ASCII, which every server takes."""
+    return quote(comparable(address), safe="@+=!#$&'*/?^`{|}").lower()
+
+
+@frozen
+class Forwarding:
+    _environment: Environment
+    _delivery: LocalDelivery
+    _queue: Queue
+
+    async def deliver(
+        self,
+        owners: Sequence[str],
+        entry: NewEntry,
+        origin: Origin,
+        lists: Mapping[str, Sequence[str]] | None = None,
+        held: str = "",
+    ) -> dict[str, Vacation]:
+        """Deliver a message as `LocalDelivery.deliver` does, and forward it.
+
+        `lists` has the outside addresses behind its recipients. For them, the caller keeps the reference
+        `held` to the body until this returns. Raises as `LocalDelivery.deliver`.
+        """
+        journey = _Journey(self._environment, self._delivery, self._queue, entry, origin)
+        left = await journey.deliver(owners)
+        for owner in owners:
+            await journey.complete(owner, ())
+        for address, outside in (lists or {}).items():
+            await journey.expand(address, outside, (), held)
+        if left:
+            raise RecipientsLeft(left)
+        return journey.vacations
+
+
+@define
+class _Journey:
+    """The way of one message. A `path` has the local addresses that have forwarded it so far."""
+
+    _environment: Environment
+    _delivery: LocalDelivery
+    _queue: Queue
+    _entry: NewEntry
+    _origin: Origin
+    vacations: dict[str, Vacation] = field(factory=dict, init=False)
+    # Mailboxes and lists that were reached. False: it is just forwarding the message, or could not take it.
+    _owners: dict[str, bool] = field(factory=dict, init=False)
+    _lists: dict[str, bool] = field(factory=dict, init=False)
+    _outside: set[str] = field(factory=set, init=False)
+    # Mailboxes that have a reference to the body, and still have to forward the message.
+    _forwarders: dict[str, Actions] = field(factory=dict, init=False)
+
+    async def deliver(self, owners: Sequence[str]) -> Sequence[str]:
+        """Deliver to those mailboxes that do not forward the message. Return the owners who have left."""
+        self._owners.update(dict.fromkeys(owners, True))
+        try:
+            self.vacations |= await self._delivery.deliver(
+                owners, self._entry, forwarders=self._forwarders
+            )
+        except RecipientsLeft as error:
+            self._owners.update(dict.fromkeys(error.owners, False))
+            return error.owners
+        return ()
+
+    async def complete(self, owner: str, path: Sequence[str]) -> bool:
+        """Forward the message for a mailbox, if it waits for that. Return whether the message is safe."""
+        actions = self._forwarders.pop(owner, None)
+        if actions is not None:
+            self._owners[owner] = False
+            address, held = f"{owner}@{self._delivery.domain}", mailbox_reference("inbox", owner)
+            is_passed = await self._pass_on(address, actions.forward_to, path, held)
+            # If a message has no sender, nobody could be told that the next server has refused it.
+            if actions.keeps_copy or not is_passed or not self._entry.return_path:
+                await self._keep(owner)
+            else:
+                references = self._delivery.mailbox(owner).references
+                await references.release_unused("inbox", self._entry.id)
+            self._owners[owner] = True
+        return self._owners[owner]
+
+    async def _keep(self, owner: str) -> None:
+        try:
+            await self._delivery.deliver([owner], self._entry)
+        except RecipientsLeft:
+            await self._release(owner)
+
+    async def expand(
+        self, address: str, outside: Sequence[str], path: Sequence[str], held: str
+    ) -> bool:
+        """Pass the message to the outside addresses of a group or alias. Return whether all get it."""
+        key = comparable(address)
+        if key not in self._lists:
+            self._lists[key] = False
+            self._lists[key] = await self._pass_on(address, outside, path, held, kind="list")
+        return self._lists[key]
+
+    async def _pass_on(
+        self,
+        address: str,
+        targets: Sequence[str],
+        path: Sequence[str],
+        held: str,
+        kind: str = "mailbox",
+    ) -> bool:
+        """Forward the message from an address to its targets. Return whether all of them get it."""
+        if len(path) == MAX_CHAIN or is_looping(self._entry.summary, address):
+            return False
+        path = (*path, _trace(address))
+        local: list[Address] = []
+        by_domain: dict[str, list[Recipient]] = {}
+        for target in map(parse_address, targets):
+            if self._delivery.is_local(target):
+                local.append(target)
+            elif (key := comparable(str(target))) not in self._outside:
+                self._outside.add(key)
+                by_domain.setdefault(target.domain, []).append(Recipient(str(target)))
+        if by_domain:
+            await self._queue_all(f"{kind} {path[-1]}", by_domain, path, held)
+        return all([await self._pass_to_local(each, path, held) for each in local])
+
+    async def _pass_to_local(self, address: Address, path: Sequence[str], held: str) -> bool:
+        destination = await self._delivery.resolve(address)
+        if not (
+            destination.is_active
+            and destination.admits(self._origin.author)
+            and await self._delivery.has_space(destination, self._entry.summary.size)
+        ):
+            return False
+        new = [each for each in destination.owners if each not in self._owners]
+        pool = TaskPool(_CONCURRENT_WRITES)
+        for owner in new:
+            await pool.start(self._share, held, mailbox_reference("inbox", owner))
+        await pool.finish()
+        for owner in await self.deliver(new):
+            await self._release(owner)
+        results = [await self.complete(each, path) for each in destination.owners]
+        if destination.outside:
+            results.append(await self.expand(str(address), destination.outside, path, held))
+        return all(results)
+
+    async def _queue_all(
+        self, name: str, by_domain: Mapping[str, list[Recipient]], path: Sequence[str], held: str
+    ) -> None:
+        """Queue the message for some domains. `name` distinguishes its forwards from each other."""
+        now, sender = self._environment.now(), self._entry.return_path or ""
+        forward = Forward(tuple(path), await self._return_address(sender), self._origin.is_own)
+        pool = TaskPool(_CONCURRENT_WRITES)
+        for domain, recipients in by_domain.items():
+            item = Item(
+                id=submission_id(f"{name} {domain}", self._entry.token),
+                message_id=self._entry.id,
+                user=path[-1],
+                sender=sender,
+                recipients=recipients,
+                created=now,
+                due=now,
+                domain=domain,
+                forward=forward,
+            )
+            await pool.start(self._queue_once, item, held)
+        await pool.finish()
+
+    async def _queue_once(self, item: Item, held: str) -> None:
+        await self._share(held, queue_reference(item.id))
+        try:
+            await self._queue.schedule(item)
+        except AlreadyQueued:
+            queued = await self._queue.find(item.id)
+            if queued is None or queued.message_id != item.message_id:
+                await self._delivery.bodies.release(item.message_id, item.reference)
+
+    async def _return_address(self, sender: str) -> str:
+        """Return the sender for the envelope, for which our SPF record has to be the one that counts."""
+        if not sender:
+            return ""
+        try:
+            address = parse_address(sender)
+            if self._delivery.is_local(address):
+                return sender
+            return str((await self._delivery.return_addresses.rewriting()).rewrite(address))
+        except BadAddress:  # No bounce could reach it.
+            return ""
+
+    async def _share(self, held: str, new: str) -> None:
+        if not await self._delivery.bodies.share(self._entry.id, held, new):
+            raise MessageExpired
+
+    async def _release(self, owner: str) -> None:
+        await self._delivery.bodies.release(self._entry.id, mailbox_reference("inbox", owner))

@@ -1,0 +1,55 @@
+"""Decides which recipients take a received message, once its author is known. No I/O.
+
+SMTP has one reply for all recipients at that point. So if only some refuse the message, it is accepted, and
+its sender gets a notification. Junk is refused for all instead, because its sender is often forged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from penncloud.services.base.addresses import Address
+from penncloud.services.mail.destinations import Author, Destination
+from penncloud.services.mail.forwarding import is_looping
+from penncloud.services.mail.summary import Summary
+from penncloud.smtp.commands import Refusal
+
+
+def admit(
+    recipients: Mapping[Address, Destination],
+    summary: Summary,
+    author: Author,
+    *,
+    may_forward: bool,
+    is_undecided: bool,
+) -> tuple[dict[Address, Destination], dict[Address, Refusal]]:
+    """Return the recipients that take a message, and those that refuse it. Raises Refusal for all.
+
+    `is_undecided`: the author is unknown because a name server has failed.
+    """
+    accepted: dict[Address, Destination] = {}
+    refused: dict[Address, Refusal] = {}
+    for address, destination in recipients.items():
+        if not destination.admits(author):
+            if is_undecided:
+                raise Refusal(451, "4.7.0", "The sender cannot be verified now; try again later")
+            refused[address] = _members_only(address, author)
+        elif destination.owners:
+            accepted[address] = destination
+        elif not may_forward:
+            text = f"{address} only forwards mail, and this message looks like junk"
+            refused[address] = Refusal(550, "5.7.1", text)
+        elif is_looping(summary, str(address)):
+            text = f"Mail loop: {address} has forwarded this message before"
+            refused[address] = Refusal(554, "5.4.6", text)
+        else:
+            accepted[address] = destination
+    if refused and not (accepted and may_forward):
+        raise next(iter(refused.values()))
+    return accepted, refused
+
+
+def _members_only(address: Address, author: Author) -> Refusal:
+    # The reply does not tell whether an unproven From is that of a member.
+    proof = "" if author != Author() else ", and neither SPF nor DKIM confirms the address in From"
+    return Refusal(550, "5.7.2", f"Only members can write to {address}{proof}")

@@ -1,0 +1,140 @@
+"""The forms for forwarding and filters in the settings of mail."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from penncloud.services.base.migrations import UpgradePending
+from penncloud.services.mail.filters import Field, Filter, Test
+from penncloud.services.mail.rules import BadRule, FilterCondition, MailFilter
+from penncloud.services.mail.settings import MAX_CONDITIONS, MAX_FILTER_CHARS
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import Form
+from penncloud.web.core.request import WebRequest
+from penncloud.web.mail._places import place_of
+from penncloud.web.mail._settings import SettingsPages, to_settings
+
+_REFUSALS: Final = (BadRule, UpgradePending)
+_EMPTY: Final = FilterCondition("from", "")
+
+
+class RulePages(SettingsPages):
+    """Forms name a filter by its JSON, because its position may have changed in another window."""
+
+    async def change_forwarding(self, request: WebRequest) -> bytes:
+        """Forward to `addresses`, with a copy if `keep_copy` is not empty, or switch forwarding `off`."""
+        form, user = request.form(), request.login.name
+        typed = "" if form.text("off", "") else form.text("addresses", "")
+        keep_copy = bool(form.text("keep_copy", ""))
+        try:
+            await self._cloud.mail.rules.set_forwarding(user, user, [typed], keep_copy=keep_copy)
+        except _REFUSALS as error:
+            return await self.show(request, sentence(error), entered=form)
+        return to_settings(request, "forwarding")
+
+    async def edit_filter(self, request: WebRequest) -> bytes:
+        """Show the form for the filter with the `number`, or for a new one."""
+        filters = (await self._mailbox(request).settings.read()).filters
+        number = request.query.integer("number", 0, 0, len(filters))
+        if not number:
+            return await self._editor(request, MailFilter([_EMPTY]), "")
+        old = filters[number - 1]
+        return await self._editor(request, MailFilter.of(old, old.folder), _encode(old))
+
+    async def change_filters(self, request: WebRequest) -> bytes:
+        """Move a filter `up`, `delete` it, or save one, which replaces `old`.
+
+        The buttons `add` and `remove` change the conditions in the form, and save nothing.
+        """
+        form = request.form()
+        if deleted := _decode(form.text("delete", "")):
+            return await self._change(request, lambda now: [x for x in now if x != deleted])
+        if moved := _decode(form.text("up", "")):
+            return await self._change(request, lambda now: _moved_up(now, moved))
+        entered, old = _entered(form), _decode(form.text("old", ""))
+        conditions, problem = entered.conditions, ""
+        if form.text("add", ""):
+            conditions = [*conditions, _EMPTY][:MAX_CONDITIONS]
+        elif removed := form.integer("remove", 0, 0, len(conditions)):
+            conditions = [*conditions[: removed - 1], *conditions[removed:]]
+        else:
+            filled = [each for each in conditions if each.text.strip()]
+            try:
+                new = await self._cloud.mail.rules.build_filter(
+                    place_of(request).owner, replace(entered, conditions=filled), entered.move_to
+                )
+                return await self._change(request, lambda now: _saved(now, old, new))
+            except _REFUSALS as error:
+                problem = sentence(error)
+        shown = replace(entered, conditions=conditions or [_EMPTY])
+        return await self._editor(request, shown, form.text("old", ""), problem)
+
+    async def _change(
+        self, request: WebRequest, change: Callable[[list[Filter]], list[Filter]]
+    ) -> bytes:
+        owner = place_of(request).owner
+        await self._cloud.mail.rules.change_filters(request.login.name, owner, change)
+        return to_settings(request, "filters")
+
+    async def _editor(
+        self, request: WebRequest, shown: MailFilter, old: str, problem: str = ""
+    ) -> bytes:
+        """Show the form for a filter. Its `move_to` is the id of a folder."""
+        return self._context.page(
+            request,
+            "mail/filter.html",
+            **await self._frame(request),
+            shown=shown,
+            old=old,
+            problem=problem,
+            problem_status=409,
+            max_chars=MAX_FILTER_CHARS,
+            max_conditions=MAX_CONDITIONS,
+        )
+
+
+def _entered(form: Form) -> MailFilter:
+    fields, texts = form.all("field"), form.all("text")
+    tests = form.all("test") or ["contains"] * len(fields)
+    try:
+        conditions = [
+            FilterCondition(msgspec.convert(field, Field), text, msgspec.convert(test, Test))
+            for field, text, test in zip(fields, texts, tests, strict=True)
+        ]
+    except ValueError as error:
+        raise WebError(400, "Invalid filter.") from error
+    return MailFilter(
+        conditions,
+        match="any" if form.text("match", "") == "any" else "all",
+        move_to=form.text("folder", "").strip(),
+        mark_read=bool(form.text("mark_read", "")),
+        star=bool(form.text("star", "")),
+        forward_to=form.all("forward_to"),
+        continues=bool(form.text("continues", "")),
+    )
+
+
+def _encode(stored: Filter) -> str:
+    return msgspec.json.encode(stored).decode()
+
+
+def _decode(text: str) -> Filter | None:
+    try:
+        return msgspec.json.decode(text, type=Filter) if text else None
+    except msgspec.MsgspecError as error:
+        raise WebError(400, "Invalid filter.") from error
+
+
+def _saved(filters: list[Filter], old: Filter | None, new: Filter) -> list[Filter]:
+    """Return the list with `new` in the place of `old`, or else at its end, and without repetitions."""
+    replaced = [new if each == old else each for each in filters]
+    return list(dict.fromkeys([*replaced, new]))
+
+
+def _moved_up(filters: list[Filter], moved: Filter) -> list[Filter]:
+    at = filters.index(moved) if moved in filters else 0
+    return [*filters[: at - 1], moved, filters[at - 1], *filters[at + 1 :]] if at else filters

@@ -1,0 +1,53 @@
+"""Endpoints of the JSON API for forwarding and filters."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from penncloud.services.base.migrations import UpgradePending
+from penncloud.services.mail.rules import BadRule, MailFilters, TypedAddresses
+from penncloud.services.mail.settings import AutoForward
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Body, Refusal
+
+api = Endpoints("mail")
+
+_REFUSALS: Final = (
+    Refusal(409, "bad_rule", BadRule),
+    Refusal(409, "upgrade_pending", UpgradePending),
+)
+
+
+class NewForwarding(Body, frozen=True):
+    """An address without @ is a user, group or alias. Without addresses, nothing is forwarded."""
+
+    addresses: TypedAddresses
+    keep_copy: bool = True
+
+
+@api.route("GET", "/mail/forwarding")
+async def get_forwarding(call: Call) -> AutoForward:
+    """Get the addresses to which your mail is forwarded."""
+    return await call.cloud.mail.rules.forwarding(call.user)
+
+
+@api.route("PUT", "/mail/forwarding", *_REFUSALS)
+async def set_forwarding(call: Call, body: NewForwarding) -> AutoForward:
+    """Forward your new mail, except for junk, or stop that."""
+    rules = call.cloud.mail.rules
+    return await rules.set_forwarding(
+        call.user, call.user, body.addresses, keep_copy=body.keep_copy
+    )
+
+
+@api.route("GET", "/mail/filters")
+async def get_filters(call: Call) -> MailFilters:
+    """Get your filters, in the order in which they apply."""
+    return MailFilters(await call.cloud.mail.rules.filters(call.user))
+
+
+@api.route("PUT", "/mail/filters", *_REFUSALS)
+async def set_filters(call: Call, body: MailFilters) -> MailFilters:
+    """Replace all your filters."""
+    await call.cloud.mail.rules.set_filters(call.user, call.user, body.filters)
+    return await get_filters(call)

@@ -1,0 +1,40 @@
+"""Forwarding and filters in a browser."""
+
+from playwright.sync_api import expect
+
+from tests.journeys.mail_case import MailCase
+
+
+class ForwardingJourney(MailCase):
+    def test_a_filter_keeps_some_messages_and_the_others_are_forwarded(self):
+        fern, finn = self.new_user("fern.forwards"), self.new_user("finn.receives")
+        page = fern.page
+        page.goto(self.origin(fern) + "/mail/settings")
+        card = page.get_by_role("region", name="Forwarding")
+        card.get_by_label("Forward to").fill("finn.receives")
+        card.get_by_label("Keep a copy").uncheck()
+        card.get_by_role("button", name="Turn on").click()
+        expect(card.get_by_role("button", name="Turn off")).to_be_visible()
+
+        page.get_by_role("link", name="New filter").click()
+        page.get_by_label("Field").select_option("Subject")
+        page.get_by_label("Text").fill("invoice")
+        page.get_by_label("any condition").check()
+        page.get_by_role("button", name="Add condition").click()
+        second = page.get_by_role("group", name="Condition 2")
+        second.get_by_label("Field").select_option("Subject")
+        page.get_by_label("Move it to").select_option("Archive")
+        page.get_by_label("Star it").check()
+        self.check_page(fern)
+        second.get_by_label("Text").fill("receipt")
+        second.get_by_label("Text").press("Enter")
+        shown = "Subject contains invoice or Subject contains receipt → Archive, star"
+        expect(page.get_by_text(shown)).to_be_visible()
+        self.check_page(fern)
+
+        self.deliver("fern.forwards@penncloud", ["Your receipt", "Hello"])
+        self.open(finn, "Hello")
+        page.goto(self.origin(fern) + "/mail/archive")
+        expect(self.line(page, "Your receipt")).to_be_visible()
+        page.goto(self.origin(fern) + "/mail")
+        expect(page.get_by_text("No mail yet")).to_be_visible()

@@ -1,0 +1,509 @@
+"""Forwarded mail from its arrival to the next server: envelopes, bounces, loops, junk and failures."""
+
+import contextlib
+import itertools
+
+import dkim
+from attrs import evolve
+from cryptography.hazmat.primitives.asymmetric.rsa import generate_private_key
+from msgspec.structs import replace
+
+from penncloud.platform.dns import DnsClient
+from penncloud.services.base.addresses import parse_address
+from penncloud.services.mail.destinations import MembersOnly
+from penncloud.services.mail.dkim import SigningKey
+from penncloud.services.mail.forwarding import MAX_CHAIN, MAX_HOPS
+from penncloud.services.mail.rules import FilterCondition, MailFilter
+from penncloud.services.mail.settings import Vacation
+from penncloud.services.mail.srs import VALID_DAYS
+from penncloud.smtp.commands import Refusal
+from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
+from penncloud.smtp.submission import SubmissionService, UserDelivery
+from penncloud.store.table import Unavailable
+from tests.services.mail_world import MailWorld
+from tests.smtp.test_queue_runner import UNKNOWN, RunnerCase
+from tests.smtp.test_sender_check import KEY, SERVER, STRANGER, signed
+
+DAY_S = 86_400
+PRIVATE = "10.0.0.1"
+MODERN = ("8BITMIME", "SMTPUTF8")
+
+
+def letter(author="ann@x.org", subject="hi", body=b"hello\r\n", fields=b""):
+    head = f"From: <{author}>\r\nSubject: {subject}\r\nMessage-ID: <{len(subject)}@x.org>\r\n"
+    return fields + head.encode() + b"\r\n" + body
+
+
+class ForwardingCase(RunnerCase):
+    def setUp(self):
+        super().setUp()
+        self.start_server()
+
+    def start_server(self):
+        self.zone.records |= {
+            "x.org": [("TXT", f"v=spf1 ip4:{SERVER} -all")],
+            "_dmarc.x.org": [("TXT", "v=DMARC1; p=reject")],
+            KEY.dns_name: [("TXT", KEY.dns_record)],
+            "y.org": [("TXT", f"v=spf1 ip4:{SERVER} -all")],
+        }
+        world = self.world
+        self.delivery = InboundDelivery(
+            world.environment,
+            world.local_delivery,
+            world.outbox,
+            "mx.penncloud",
+            DnsClient(self.zone),
+        )
+        # Creating a key takes long, so only tests of signatures have one.
+        self.patch(type(self.keys), "find_published", self.published_key)
+
+    async def published_key(self):
+        return None
+
+    async def forward(self, user, *addresses, keep_copy=False):
+        await self.world.mail.rules.set_forwarding(user, user, addresses, keep_copy=keep_copy)
+
+    async def group(self, name="team", **settings):
+        await self.world.cloud.groups.create(name)
+        await self.world.cloud.groups.update(name, **settings)
+
+    async def receive(self, *to, message=None, sender="ann@x.org", client=SERVER):
+        addresses = [parse_address(each if "@" in each else f"{each}@penncloud") for each in to]
+        recipients = {each: await self.delivery.resolve(each) for each in addresses}
+        origin = parse_address(sender) if sender else None
+        incoming = await self.delivery.begin(Envelope(origin, recipients, client, "x.org", "ESMTP"))
+        try:
+            await incoming.write(message or letter())
+            await incoming.deliver()
+        finally:
+            await incoming.abort()
+
+    async def refusal(self, *to, **options):
+        with self.assertRaises(Refusal) as caught:
+            await self.receive(*to, **options)
+        return str(caught.exception)
+
+    async def sent(self, extensions=MODERN):
+        """Send the queue. Return sender, recipients and content of each message that has left."""
+        found = []
+        send = self.relay.send
+
+        async def send_and_read(domain, transaction):
+            content = await transaction.prepare(extensions)
+            message = b"".join([piece async for piece in content.read()])
+            self.assertEqual(content.size_bytes, len(message))
+            found.append((transaction.sender, transaction.recipients, message))
+            return await send(domain, transaction)
+
+        self.relay.send = send_and_read
+        runner = self.runner()
+        self.pass_time(1)
+        self.end(runner)
+        self.relay.send = send
+        self.assertEqual(await self.remaining_columns(), [])
+        return found
+
+    async def recipients(self):
+        return sorted(each for _, recipients, _ in await self.sent() for each in recipients)
+
+    async def counts(self, *owners, folder="inbox"):
+        return [len((await self.world.mail.mailbox(each).page(folder))[0]) for each in owners]
+
+
+class UserTests(ForwardingCase):
+    async def test_with_a_copy(self):
+        await self.forward("bob", "bob@far.org", "b@far.org", "b@other.org", keep_copy=True)
+        await self.receive("bob")
+        sent = sorted(await self.sent(), key=lambda each: each[1])
+        self.assertEqual(
+            [each[1] for each in sent], [["b@other.org"], ["bob@far.org", "b@far.org"]]
+        )
+        self.assertRegex(sent[0][0], r"^SRS0=\w+=\w\w=x\.org=ann@penncloud$")
+        [copy] = self.inbox("bob")
+        self.assertEqual(sent[0][2], b"Delivered-To: bob@penncloud\r\n" + self.raw(copy))
+
+    async def test_without_a_copy_nothing_remains(self):
+        await self.forward("bob", "bob@far.org")
+        await self.receive("bob")
+        self.assertEqual(await self.recipients(), ["bob@far.org"])
+        self.assertEqual(self.world.rows(b"message/"), [])
+        self.assertEqual(self.inbox("bob"), [])
+
+    async def test_changes_apply_to_the_next_message(self):
+        for number, addresses in enumerate(([], ["bob@far.org"], [])):
+            await self.forward("bob", *addresses)
+            await self.receive("bob", message=letter(subject="x" * number))
+        self.assertEqual(await self.recipients(), ["bob@far.org"])
+        self.assertEqual(await self.counts("bob"), [2])
+
+    async def test_signature_survives_what_we_would_convert_in_our_own_mail(self):
+        await self.forward("bob", "bob@far.org")
+        body = "Grüße ".encode() * 200 + b"\r\n.\r\n" + b"more\r\n" * 12_000
+        key = SigningKey("x.org", "rsa", generate_private_key(65537, 1024))
+        message = signed(letter(subject="Grüße", body=body), key)
+        await self.receive("bob", message=message)
+        [(_, _, forwarded)] = await self.sent(["8BITMIME"])
+        self.assertTrue(forwarded.endswith(message))
+        self.assertTrue(dkim.verify(forwarded, dnsfunc=lambda *_, **__: key.dns_record.encode()))
+
+    async def test_server_without_8_bit_gets_a_conversion(self):
+        await self.forward("bob", "bob@far.org")
+        await self.receive("bob", message=signed(letter(body="Grüße\r\n".encode())))
+        [(_, _, forwarded)] = await self.sent([])
+        self.assertTrue(forwarded.isascii())
+
+    async def test_only_our_own_mail_is_signed_and_keeps_its_sender(self):
+        async def published_key(_):
+            return SigningKey("penncloud", "ours", KEY.private_key)
+
+        self.patch(type(self.keys), "find_published", published_key)
+        await self.forward("bob", "bob@far.org")
+        await self.receive("bob", message=letter("alice@penncloud"), client=PRIVATE)
+        [(_, _, foreign)] = await self.sent()
+        self.assertNotIn(b"DKIM-Signature", foreign)
+        await self.send("bob@penncloud")
+        [(sender, _, own)] = await self.sent()
+        self.assertEqual(sender, "alice@penncloud")
+        self.assertIn(b"s=ours", own)
+
+    async def test_to_users_and_groups(self):
+        await self.group(members=["alice", "carol"], outside=["kim@far.org"])
+        await self.forward("bob", "carol", "team")
+        await self.receive("bob", "carol")
+        self.assertEqual(await self.counts("alice", "bob", "carol"), [1, 0, 1])
+        [(_, recipients, message)] = await self.sent()
+        self.assertEqual(recipients, ["kim@far.org"])
+        self.assertTrue(message.startswith(b"Delivered-To: team@penncloud\r\nDelivered-To: bob@"))
+
+    async def test_kept_if_a_local_target_cannot_take_it(self):
+        await self.forward("bob", "carol")
+        await self.world.accounts.set_enabled("carol", False)
+        await self.receive("bob")
+        self.assertEqual(await self.counts("bob", "carol"), [1, 0])
+
+    async def test_filters_forward_move_and_mark(self):
+        invoice = [FilterCondition("subject", "invoice")]
+        rule = MailFilter(invoice, move_to="Archive", star=True, forward_to=["books@far.org"])
+        await self.world.mail.rules.set_filters("bob", "bob", [rule])
+        await self.receive("bob")
+        await self.receive("bob", message=letter(subject="Your invoice"))
+        self.assertEqual(await self.recipients(), ["books@far.org"])
+        [moved], _ = await self.world.mail.mailbox("bob").page("archive")
+        self.assertEqual((moved.entry.subject, moved.flags), ("Your invoice", {"\\Flagged"}))
+
+    async def test_vacation_reply_without_a_copy(self):
+        await self.forward("bob", "bob@far.org")
+        away = Vacation("Back in May", self.world.environment.now() + DAY_S)
+        await self.world.mail.mailbox("bob").settings.change(
+            lambda old: replace(old, vacation=away)
+        )
+        await self.receive("bob")
+        self.assertEqual(await self.recipients(), ["ann@x.org", "bob@far.org"])
+
+
+class JunkTests(ForwardingCase):
+    async def test_stays_in_the_folder_junk(self):
+        await self.forward("bob", "bob@far.org", "carol")
+        await self.group(members=["alice"], outside=["kim@far.org"])
+        await self.receive("bob", "team", client=STRANGER)
+        self.assertEqual(await self.sent(), [])
+        self.assertEqual(await self.counts("alice", "bob", "carol", folder="junk"), [1, 1, 0])
+
+    async def test_by_a_filter(self):
+        await self.forward("bob", "bob@far.org")
+        rule = MailFilter([FilterCondition("from", "ann@")], move_to="Junk")
+        await self.world.mail.rules.set_filters("bob", "bob", [rule])
+        await self.receive("bob")
+        self.assertEqual(await self.sent(), [])
+        self.assertEqual(await self.counts("bob", folder="junk"), [1])
+
+    async def test_refused_if_no_mailbox_could_keep_it(self):
+        await self.world.mail.aliases.put("old", ["kim@far.org"])
+        for to in (["old"], ["bob", "old"]):
+            self.assertRegex(await self.refusal(*to, client=STRANGER), "^550 .*old@penncloud.*junk")
+        self.assertEqual(self.world.rows(b"message/"), [])
+
+    async def test_forged_mail_of_our_domain_does_not_get_our_spf(self):
+        self.zone.records["_dmarc.penncloud"] = [("TXT", "v=DMARC1; p=none")]
+        await self.forward("bob", "bob@far.org")
+        await self.receive("bob", message=letter("alice@penncloud"))
+        self.assertEqual(await self.sent(), [])
+        self.assertEqual(await self.counts("bob"), [1])
+
+
+class BounceTests(ForwardingCase):
+    async def return_address(self, sender="Ann@x.org"):
+        await self.forward("bob", "bob@far.org")
+        await self.receive("bob", sender=sender, message=signed(letter()))
+        [(address, _, _)] = await self.sent()
+        return address
+
+    async def test_refusal_of_the_next_server_goes_to_the_sender(self):
+        self.relay.replies["bob@far.org"] = UNKNOWN
+        await self.forward("bob", "bob@far.org")
+        await self.receive("bob")
+        _, (sender, recipients, report) = await self.sent()
+        self.assertEqual((sender, recipients), ("", ["ann@x.org"]))
+        self.assertIn(b"Final-Recipient: rfc822; bob@far.org\r\nAction: failed", report)
+        self.assertEqual(self.world.rows(b"message/"), [])
+
+    async def test_refusal_goes_to_a_local_author(self):
+        self.relay.replies["bob@far.org"] = UNKNOWN
+        await self.forward("bob", "bob@far.org")
+        await self.send("bob@penncloud")
+        await self.sent()
+        self.assertIn("Undelivered", self.inbox("alice")[0].entry.subject)
+
+    async def test_later_bounce_reaches_the_sender_through_any_of_our_servers(self):
+        address = await self.return_address()
+        mail = self.world.server("smtp-2").mail
+        self.delivery.local_delivery, self.delivery.outbox = mail.delivery, mail.outbox
+        for to, expected in ((address, "Ann@x.org"), (address.lower(), "ann@x.org")):
+            await self.receive(to, sender="", message=letter("mailer-daemon@far.org", expected * 2))
+            self.assertEqual([each[:2] for each in await self.sent()], [("", [expected])])
+
+    async def test_bounce_goes_to_the_first_forwarder(self):
+        address = await self.return_address("SRS0=hash=AB=x.org=a%b@first.org")
+        await self.receive(address, sender="", message=letter("mailer-daemon@far.org"))
+        self.assertEqual(await self.recipients(), ["SRS0=hash=AB=x.org=a%b@first.org"])
+
+    async def test_forged_and_old_addresses_are_refused_despite_a_catch_all(self):
+        await self.world.mail.aliases.put("*", ["alice"])
+        address = await self.return_address()
+        for forged in (address.replace("Ann", "eve"), "SRS1=aaaaaaaa=x.org==h=AB=y.org=eve"):
+            self.assertRegex(await self.refusal(forged, sender=""), "^550 5.1.1 .*not valid")
+        self.world.offset_s += (VALID_DAYS + 1) * DAY_S
+        self.assertRegex(await self.refusal(address, sender=""), "^550 5.1.1 .*expired")
+
+    async def test_message_without_a_sender_is_kept_and_causes_no_bounce(self):
+        self.relay.replies["bob@far.org"] = UNKNOWN
+        await self.forward("bob", "bob@far.org")
+        await self.receive("bob", sender="")
+        self.assertEqual([each[:2] for each in await self.sent()], [("", ["bob@far.org"])])
+        self.assertEqual(await self.counts("bob"), [1])
+
+
+class LoopTests(ForwardingCase):
+    async def bounce_around(self, to, *, change=lambda message: message):
+        """Let the other server forward everything back to us. Return how often it did."""
+        rounds = 0
+        while sent := await self.sent():
+            [(sender, _, message)] = sent
+            await self.receive(to, sender=sender, message=change(message))
+            rounds += 1
+            self.assertLess(rounds, 2 * MAX_HOPS)
+        return rounds
+
+    async def test_two_users(self):
+        await self.forward("bob", "carol")
+        await self.forward("carol", "bob")
+        await self.receive("bob")
+        self.assertEqual(await self.counts("bob", "carol"), [0, 1])
+        await self.receive("bob", "carol", message=letter(subject="both"))
+        self.assertEqual(await self.counts("bob", "carol"), [0, 2])
+
+    async def test_members_who_forward_to_their_group(self):
+        names = ["alice", "bob", "carol"]
+        await self.group(members=names, outside=["kim@far.org"])
+        for name in names:
+            await self.forward(name, "team")
+        await self.receive("team")
+        self.assertEqual(await self.counts(*names), [1, 1, 1])
+        self.assertEqual(await self.recipients(), ["kim@far.org"])
+
+    async def test_long_chain_ends_in_a_mailbox(self):
+        names = [f"u{number}" for number in range(MAX_CHAIN + 2)]
+        for name in names:
+            await self.world.accounts.create_without_password(name)
+        for name, following in itertools.pairwise(names):
+            await self.forward(name, following)
+        await self.receive(names[0])
+        self.assertEqual(await self.counts(*names), [0] * MAX_CHAIN + [1, 0])
+
+    async def test_through_another_server(self):
+        await self.forward("bob", "bob@far.org")
+        await self.receive("bob", message=signed(letter()))
+        self.assertEqual(await self.bounce_around("Bob+far"), 1)
+        self.assertEqual(await self.counts("bob"), [1])
+
+    async def test_through_a_server_that_removes_delivered_to(self):
+        await self.forward("bob", "bob@far.org")
+        await self.receive("bob", message=signed(letter()))
+        rounds = await self.bounce_around("bob", change=lambda m: m.partition(b"\r\n")[2])
+        self.assertEqual(rounds, MAX_HOPS)
+        self.assertEqual(await self.counts("bob"), [1])
+
+    async def test_alias_without_a_mailbox_refuses(self):
+        await self.world.mail.aliases.put("old", ["kim@far.org"])
+        await self.receive("old", message=signed(letter()))
+        [(sender, _, message)] = await self.sent()
+        self.assertRegex(await self.refusal("OLD", sender=sender, message=message), "^554 5.4.6")
+
+
+class ListTests(ForwardingCase):
+    async def test_each_outside_address_gets_it_once(self):
+        await self.group(members=["bob"], outside=["kim@far.org", "lee@near.org"])
+        await self.world.mail.aliases.put("info", ["team", "KIM@far.org", "max@far.org"])
+        await self.forward("bob", "lee@near.org", keep_copy=True)
+        await self.receive("info", "team+news")
+        self.assertEqual(await self.recipients(), ["kim@far.org", "lee@near.org", "max@far.org"])
+        self.assertEqual(await self.counts("bob"), [1])
+
+    async def test_from_a_user_to_a_group_with_a_mailbox(self):
+        await self.group(members=["bob"], outside=["kim@far.org"], has_mailbox=True)
+        await self.send("team@penncloud")
+        self.assertEqual(
+            [each[:2] for each in await self.sent()], [("alice@penncloud", ["kim@far.org"])]
+        )
+        self.assertEqual(await self.counts("team", "bob"), [1, 0])
+
+    async def test_only_outside_members(self):
+        await self.group(outside=["kim@far.org"])
+        await self.world.mail.aliases.put("postmaster", ["team"])
+        await self.receive("postmaster")
+        self.assertEqual(await self.recipients(), ["kim@far.org"])
+        self.assertEqual(self.world.rows(b"message/"), [])
+
+
+class MembersOnlyTests(ForwardingCase):
+    async def setUp(self):
+        super().setUp()
+        outside = ["ann@x.org", "kim@y.org"]
+        await self.group(members=["bob", "carol"], outside=outside, members_only=True)
+
+    async def test_proven_outside_members(self):
+        await self.receive("team")
+        await self.receive("team", message=letter("Kim@y.org"), sender="bounces@y.org")  # no DMARC
+        await self.receive("team", message=signed(letter()), sender="a@shop.org", client=STRANGER)
+        await self.receive("team", message=signed(letter(subject="gateway")), client=PRIVATE)
+        self.assertEqual(await self.counts("bob"), [4])
+
+    async def test_strangers_and_former_members(self):
+        await self.world.mail.aliases.put("info", ["team"])
+        await self.world.cloud.groups.update("team", outside=["kim@y.org"])
+        for to in ("team", "info", "team+tag"):
+            self.assertEqual(
+                await self.refusal(to), f"550 5.7.2 Only members can write to {to}@penncloud"
+            )
+        self.assertEqual(self.world.rows(b"message/"), [])
+
+    async def test_forged_members(self):
+        for author, client in itertools.product(
+            ("ann@x.org", "kim@y.org", "bob@penncloud"), (STRANGER, PRIVATE)
+        ):
+            refusal = await self.refusal(
+                "team", message=letter(author), sender=author, client=client
+            )
+            self.assertRegex(refusal, "^550 5.7.2 Only members .* neither SPF nor DKIM")
+        # The envelope is genuine, but not the author.
+        for message in (
+            letter("bob@penncloud"),
+            letter("eve@x.org", fields=b"From: ann@x.org\r\n"),
+        ):
+            self.assertRegex(await self.refusal("team", message=message), "^550 5.7.2")
+        self.assertRegex(await self.refusal("team", message=letter("bob@x.org")), "^550 5.7.2")
+
+    async def test_failed_lookup_is_no_verdict(self):
+        self.zone.records["x.org"] = [("TXT", "TIMEOUT")]
+        self.assertRegex(await self.refusal("team"), "^451")
+
+    async def test_other_recipients_get_it_and_the_sender_is_told_once(self):
+        for _ in range(2):
+            await self.receive("team", "alice", message=letter("eve@x.org"), sender="eve@x.org")
+        self.assertEqual(await self.counts("alice", "bob"), [1, 0])
+        [(sender, recipients, report)] = await self.sent()
+        self.assertEqual((sender, recipients), ("", ["eve@x.org"]))
+        self.assertIn(b"Only members can write to team@penncloud", report)
+        self.assertEqual(len(self.world.rows(b"message/")), 1)
+
+    async def test_users(self):
+        world, team = self.world, parse_address("team@penncloud")
+        service = SubmissionService(
+            world.environment, None, world.local_delivery, world.outbox, "mx"
+        )
+        program = UserDelivery(service, "alice", "", "")
+        await world.cloud.groups.add("team", "alice")
+        await program.resolve(team)
+        await self.send("team@penncloud")
+        await world.cloud.groups.remove("team", "alice")
+        with self.assertRaisesRegex(Refusal, "550 5.7.2 Only members"):
+            await program.resolve(team)
+        with self.assertRaises(MembersOnly):
+            await self.send("team@penncloud", token="again")
+        self.assertEqual(await self.counts("bob"), [1])
+
+    async def test_no_way_in_through_a_member_who_forwards_or_is_away(self):
+        await self.forward("bob", "team")
+        away = Vacation("Back in May", self.world.environment.now() + DAY_S)
+        await self.world.mail.mailbox("bob").settings.change(
+            lambda old: replace(old, vacation=away)
+        )
+        await self.receive("bob", message=letter("eve@z.org"), sender="team@penncloud")
+        self.assertEqual(await self.counts("bob", "carol"), [1, 0])
+        self.assertEqual(await self.sent(), [])
+
+
+class FailureTests(ForwardingCase):
+    async def prepare(self):
+        self.world = MailWorld(users=())
+        self.start_server()
+        for name in ("alice", "bob", "carol"):
+            await self.world.accounts.create_without_password(name)
+        await self.group(outside=["kim@near.org"])
+        await self.forward("bob", "bob@far.org", "carol")
+        await self.forward("carol", "carol@far.org", keep_copy=True)
+
+    async def check_once(self):
+        self.world.table.is_row_unavailable = lambda _: False
+        self.pass_time(20, 10)
+        self.assertEqual(await self.recipients(), ["bob@far.org", "carol@far.org", "kim@near.org"])
+        self.assertEqual(await self.counts("bob", "carol"), [0, 1])
+
+    def fail_after(self, count):
+        requests = itertools.count()
+        self.world.table.is_row_unavailable = lambda _: next(requests) >= count
+
+    async def test_repeated_delivery_forwards_once(self):
+        await self.prepare()
+        for _ in range(2):
+            await self.receive("bob", "team")
+        await self.check_once()
+        await self.receive("bob", "team")
+        self.assertEqual(await self.sent(), [])
+        self.assertEqual(len(self.world.rows(b"message/")), 1)
+
+    async def test_store_fails_at_each_request(self):
+        """The client repeats a message until it is accepted."""
+        for count in itertools.count():
+            await self.prepare()
+            self.fail_after(count)
+            try:
+                await self.receive("bob", "team")
+            except Unavailable:
+                self.world.table.is_row_unavailable = lambda _: False
+                await self.receive("bob", "team")
+                await self.check_once()
+            else:
+                await self.check_once()
+                break
+        self.assertGreater(count, 20)
+
+    async def test_mail_server_completes_the_forwards_of_a_submission(self):
+        for count in itertools.count():
+            await self.prepare()
+            submission = self.world.submission("bob@penncloud", "team@penncloud")
+            await self.world.outbox.send("t", evolve(submission, delay_s=1.0))
+            claimed = await self.world.outbox.claim_unsent("alice", "t")
+            self.fail_after(count)
+            with contextlib.suppress(Unavailable):
+                await self.world.outbox.process(claimed)
+                break
+            self.world.table.is_row_unavailable = lambda _: False
+            runner = self.runner()
+            self.pass_time(20, 5)
+            self.end(runner)
+            sent = [each for _, attempt in self.relay.attempts for each in attempt.recipients]
+            self.relay.attempts.clear()
+            self.assertEqual(sorted(sent), ["bob@far.org", "carol@far.org", "kim@near.org"])
+            self.assertEqual(await self.counts("bob", "carol"), [0, 1])
+        self.assertGreater(count, 20)
