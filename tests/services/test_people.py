@@ -159,12 +159,12 @@ class DirectoryTests(TestCase):
         mail = self.cloud.mail
         for name in ("ada.king2", "jm"):
             await mail.mailbox(name).settings.change(lambda old: replace(old, sender_name="Ada K"))
-        self.assertEqual(await mail.sending.sender_name("ada.king2"), "Ada K")
+        self.assertEqual(await mail.delivery.sender_name("ada.king2"), "Ada K")
         await self.migrate(SENDER_NAMES)
         people = await self.people.get_many(["ada.king2", "jm"])
         self.assertEqual([each.full_name for each in people.values()], ["Ada K", NAMES["jm"]])
         await self.people.update("ada.king2", full_name="")
-        self.assertEqual(await mail.sending.sender_name("ada.king2"), "")
+        self.assertEqual(await mail.delivery.sender_name("ada.king2"), "")
 
     async def test_job_completes_a_change_while_the_directory_was_unavailable(self):
         self.table.is_row_unavailable = lambda row: row == PEOPLE

@@ -210,9 +210,9 @@ class MailTests(MailCase):
         self.assertEqual((await self.cloud.people.get("bob")).full_name, "Bob Noyce")
         await self.bob.post("/mail/settings/vacation", {"text": "Away", "last_day": "2099-12-31"})
         await self.write(self.alice, to="bob", subject="Hello", text="x")
-        for browser, sender in ((self.bob, "Alice Liddell <alice"), (self.alice, "bob")):
+        for browser, sender in ((self.bob, "Alice Liddell <alice"), (self.alice, "Bob Noyce <bob")):
             raw = (await browser.get(f"{await self.only(browser)}/raw")).text
-            self.assertIn(f"From: {sender}@penncloud", raw)
+            self.assertIn(f"From: {sender}@penncloud>", raw)
 
     async def test_forged_sender_gets_neither_name_nor_photo(self):
         await self.cloud.people.change("alice", ProfileChange(JUERGEN, photo=Photo(b"s", b"l")))
@@ -284,7 +284,8 @@ class FieldTests(MailCase):
         await self.frontend.context.cloud.people.update("alice", full_name="Bob Jury")
         self.assertEqual(await self.chips("/people/owners", "bob jury"), ["bob", "jury"])
         await self.frontend.context.cloud.people.update("alice", full_name="Jurgen Muller")
-        self.assertEqual(await self.chips("/people/users", "Jürgen Müller"), ["!jürgen", "!müller"])
+        for url in ("/people/users", "/mail/recipients"):
+            self.assertIn("write alice or bob", await self.chips(url, "Jürgen Müller"))
 
     async def test_unclear_text_gets_a_question(self):
         self.assertIn("or two?", await self.chips("/mail/recipients", "Bob, Kim <kim@x.org>"))

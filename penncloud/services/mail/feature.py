@@ -197,7 +197,7 @@ class MailFeature(Feature):
             cluster.max_message_bytes,
             role.max_recipients_per_day if isinstance(role, Http | Smtp) else 0,
         )
-        self.sending = Sending(environment, self.delivery, self.outbox, common.people)
+        self.sending = Sending(environment, self.delivery, self.outbox)
         self.admin = MailAdministration(self.aliases, self.queue, common.audit, common.migrations)
         self.rules = Rules(self.delivery, common.accounts, common.migrations, common.audit)
         self.notices = Notices(environment, self.outbox, cluster.domain)

@@ -182,6 +182,11 @@ class LocalDelivery:
         found = [x for x in await self.find_users(parse_address(sender)) if x.is_used_by(user)]
         return found[0].user if found and all(each.group for each in found) else ""
 
+    async def sender_name(self, owner: str) -> str:
+        """Return the name for the field From: the full name of a user, or else that in the settings."""
+        person = await self._common.people.get(owner)
+        return person.full_name or (await self.mailbox(owner).settings.read()).sender_name
+
     async def sender_addresses(self, user: str) -> list[str]:
         """Return the addresses from which a user can send, the main one first. Raises Unavailable."""
         domains = self.domains

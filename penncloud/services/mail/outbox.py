@@ -393,8 +393,9 @@ class Outbox:
                 recipient = parse_address(received.return_path)
                 if not await self._local_delivery.mailbox(user).limits.may_answer(str(recipient)):
                     continue
+                name = await self._local_delivery.sender_name(user)
                 reply = OutgoingMessage(
-                    sender=NamedAddress("", f"{user}@{domain}"),
+                    sender=NamedAddress(name, f"{user}@{domain}"),
                     to=(NamedAddress("", str(recipient)),),
                     subject=f"Automatic reply: {summary.subject}",
                     text=vacation.text,

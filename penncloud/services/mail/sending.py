@@ -9,7 +9,6 @@ from attrs import evolve, frozen
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import Address, BadAddress, NamedAddress, parse_address
-from penncloud.services.identity.people import People
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.directions import with_directions
 from penncloud.services.mail.local_delivery import LocalDelivery
@@ -39,7 +38,6 @@ class Sending:
     _environment: Environment
     _delivery: LocalDelivery
     _outbox: Outbox
-    _people: People
 
     async def send(
         self,
@@ -60,7 +58,7 @@ class Sending:
         message = evolve(
             message,
             html=await self._environment.run_in_thread(with_directions, message.html),
-            sender=NamedAddress(await self.sender_name(group or user), sender),
+            sender=NamedAddress(await self._delivery.sender_name(group or user), sender),
             to=recipients.to,
             cc=recipients.cc,
         )
@@ -72,11 +70,6 @@ class Sending:
         bcc = ", ".join(map(str, recipients.bcc))
         submission = Submission(user, sender, recipients.addresses, write, delay_s, bcc)
         return await self._outbox.send(token, submission)
-
-    async def sender_name(self, owner: str) -> str:
-        """Return the name for the field From: the full name of a user, or else that in the settings."""
-        person = await self._people.get(owner)
-        return person.full_name or (await self._delivery.mailbox(owner).settings.read()).sender_name
 
     async def _sender(self, user: str, typed: str) -> str:
         main = f"{user}@{self._delivery.domain}"

@@ -37,7 +37,9 @@ class MailSettings(msgspec.Struct, frozen=True):
     filters: list[Filter] = []
     vacation: Vacation | None = None
     writes_plain_text: bool = False  # new messages begin without formatting
-    sender_name: str = ""  # in front of the address of the user's messages
+    sender_name: str = (
+        ""  # for From, of a group. Until the migration, also of a user without a full name
+    )
     signature: str = ""  # plain text
     forwarding: AutoForward = AutoForward()
 

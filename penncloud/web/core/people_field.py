@@ -12,6 +12,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.services.identity.profiles import Person
+from penncloud.services.identity.user_names import AmbiguousNames
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 
@@ -53,6 +54,11 @@ async def with_usernames(context: WebContext, text: str) -> str:
         # Words in lower case are usernames, whatever somebody has chosen as a full name.
         if not piece.isascii() or (len(piece.split()) > 1 and not piece.islower()):
             named = await context.cloud.people.named(piece)
-            if len(named) == 1:
+            if len(named) > 1:
+                users = " or ".join(each.name for each in named[:5])
+                raise AmbiguousNames(
+                    f"several people are called “{piece.strip()[:100]}”; write {users}"
+                )
+            if named:
                 pieces[index] = named[0].name
     return ", ".join(each.strip() for each in pieces)

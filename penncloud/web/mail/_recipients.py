@@ -19,6 +19,7 @@ from penncloud.services.base.addresses import (
 from penncloud.services.base.concurrency import gather
 from penncloud.services.identity.names import find_name
 from penncloud.services.identity.profiles import Person
+from penncloud.services.identity.user_names import AmbiguousNames
 from penncloud.services.mail.destinations import Author, MembersOnly
 from penncloud.services.mail.outbox import MAX_RECIPIENTS, UnknownRecipients
 from penncloud.services.mail.sending import InvalidMessage, Recipients
@@ -55,7 +56,10 @@ class RecipientPages(Pages):
 
     async def chips(self, request: WebRequest) -> bytes:
         """Return the recipients in a text as chips, each with what is wrong with it."""
-        text = await people_field.with_usernames(self._context, request.form().text("text", ""))
+        try:
+            text = await people_field.with_usernames(self._context, request.form().text("text", ""))
+        except AmbiguousNames as error:
+            return people_field.chips(self._context, request, (), sentence(error))
         entries, questions = await _read_field(self._context, text)
         if questions:
             return people_field.chips(self._context, request, (), " ".join(_sentences(questions)))

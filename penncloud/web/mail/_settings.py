@@ -47,7 +47,7 @@ class SettingsPages(MailPages):
             max_chars=MAX_NAME_CHARS,
             max_text_chars=_MAX_TEXT_CHARS,
             max_sender_name_chars=MAX_FULL_NAME_CHARS,
-            sender_name=await self._cloud.mail.sending.sender_name(mailbox.name),
+            sender_name=await self._cloud.mail.delivery.sender_name(mailbox.name),
             max_signature_chars=_MAX_SIGNATURE_CHARS,
         )
 
