@@ -8,6 +8,7 @@ from typing import Final
 
 from attrs import evolve
 
+from penncloud.cli._demo_team import add_team_folder
 from penncloud.deploy.local_cluster import LocalCluster
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster
@@ -110,6 +111,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
         for name in PEOPLE:
             await accounts.create(name, PASSWORD)
         await _add_files(cloud)
+        await add_team_folder(cloud, PEOPLE[:3], reader=PEOPLE[3])
         await _add_mails(cloud)
         await _add_mail_rules(cloud)
         for minutes, (author, text) in zip(range(30, 0, -5), _CHAT, strict=True):

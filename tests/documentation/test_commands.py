@@ -36,7 +36,10 @@ EXECUTED_BY = {
     r"penncloud job (list --failing|retry( files-cleanup ada)?)": "tests.cli.test_job.JobCommandTests",
     r"penncloud (user admin|group delete) NAME": "tests.cli.test_accounts.AuditLogTests",
     r"penncloud token (create|revoke)": "tests.cli.test_accounts.ListTests.test_tokens",
-    r"penncloud user (export \S+ \S+|release NAME|delete NAME --(cancel|yes( --transfer-to USER)?))": (
+    r"penncloud user (export \S+ \S+|release NAME|delete NAME --(cancel|yes( --transfer-to \w+)?))": (
+        "tests.cli.test_leaving.LeavingCommandTests"
+    ),
+    r"penncloud (link (list|revoke LINK)|group set NAME --(no-)?folder)": (
         "tests.cli.test_leaving.LeavingCommandTests"
     ),
     r"penncloud user deletions": "tests.cli.test_accounts.ListTests.test_json",
