@@ -31,7 +31,6 @@ from penncloud.platform.config import Http, Smtp, parse_address, read_file, sect
 from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.cloud import Cloud
-from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.mail.dkim_keys import KeyNotPublished
 from penncloud.services.mail.dns_records import RecordCheck, RecordChecker
 from penncloud.services.mail.queue import Item, NotChanged, Queue
@@ -184,8 +183,7 @@ def _run_reindex(arguments: argparse.Namespace) -> int:
     arguments.user = get_user_name(arguments, arguments.user)
 
     async def rebuild(cloud: Cloud) -> int:
-        if not await cloud.accounts.exists(arguments.user):
-            raise NoSuchAccount(f"There is no account {arguments.user}.")
+        await cloud.mail.shared.check_owner(arguments.user)
         count = await cloud.mail.index(cloud.mail.mailbox(arguments.user)).rebuild()
         print(f"{count:,} {'message' if count == 1 else 'messages'} indexed")
         return DONE

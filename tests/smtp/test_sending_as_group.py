@@ -29,8 +29,9 @@ class SendingAsGroupTests(SharedCase):
         )
         delivery = await service.log_in(user, PASSWORD, "127.0.0.1")
         await delivery.authorize_sender(parse_address(sender))
-        recipients = (parse_address("x@example.org"),)
-        envelope = Envelope(parse_address(sender), recipients, (), "127.0.0.1", "pc", "ESMTP")
+        recipient = parse_address("x@example.org")
+        recipients = {recipient: await delivery.resolve(recipient)}
+        envelope = Envelope(parse_address(sender), recipients, "127.0.0.1", "pc", "ESMTP")
         message = await delivery.begin(envelope)
         await message.write(raw)
         await message.deliver()
@@ -73,7 +74,7 @@ class SendingAsGroupTests(SharedCase):
         await self.submit()
         mail = self.world.mail
         (item,) = [each async for each in mail.queue.all()]
-        reports = StatusNotifier(mail.environment, mail.local_delivery, "mx.test")
+        reports = StatusNotifier(mail.environment, mail.local_delivery, mail.outbox, "mx.test")
         await reports.notify(item, [Recipient("x@example.org", "5.1.1")], "failed")
         self.assertEqual(
             (await self.counts("info"), await self.counts("bob")), ({"inbox": 3, "sent": 1}, {})

@@ -16,7 +16,7 @@ from penncloud.web.core.request import WebRequest
 _REACHES: Final = {
     "account": "See your quota and used space, change your profile, and find people",
     "files": "Manage your shares and links",
-    "mail": "Send mail, and change its forwarding and filters",
+    "mail": "Read, sort and send mail, and change its forwarding and filters",
     "groups": "See your groups, and change the members of those that you manage",
     "tokens": "Create and revoke your tokens",
     "admin": "Everything that an administrator can do",

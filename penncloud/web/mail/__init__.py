@@ -15,7 +15,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import RowHint
-from penncloud.web.mail import _apps, _rules_api
+from penncloud.web.mail import _apps, _mailbox_api, _rules_api
 from penncloud.web.mail._api import api
 from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
@@ -42,6 +42,7 @@ def mount(app: Application, context: WebContext) -> None:
     add_filters(context)
     _apps.mount(app, context)
     api.mount(app, context)
+    _mailbox_api.api.mount(app, context)
     _rules_api.api.mount(app, context)
     places = Places(app, context)
     get, post = places.route, partial(places.route, methods=["POST"])

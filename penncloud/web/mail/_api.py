@@ -107,7 +107,7 @@ class _Attachments:
     max_body_bytes=lambda cluster: cluster.max_message_bytes,
 )
 async def send_mail(call: Call, body: NewMessage, idempotency_key: _Key = "") -> Sent:
-    """Send a message, and keep a copy in your folder Sent.
+    """Send a message, and keep a copy in Sent: yours, or that of the group's mailbox that it is from.
 
     With the header Idempotency-Key, you can repeat the request for two days, and it is sent only once.
     """

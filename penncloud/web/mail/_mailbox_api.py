@@ -1,0 +1,222 @@
+"""Endpoints of the JSON API for reading and organizing mail, the user's own and that of groups."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.mail.exchange import MailFolder
+from penncloud.services.mail.folders import NoSuchFolder
+from penncloud.services.mail.mailbox_cells import FLAGGED, MAX_UID, SEEN
+from penncloud.services.mail.mailbox_reader import MailboxMessage, NoSuchEntry
+from penncloud.services.mail.mailbox_storage import MailboxClosed
+from penncloud.services.mail.search import query
+from penncloud.services.mail.shared_mailboxes import (
+    ListedMailbox,
+    MailboxAccess,
+    NoSuchMailbox,
+    ReadOnlyMailbox,
+)
+from penncloud.services.mail.teamwork import ANSWERED, ANSWERED_BY, SENT_BY, members_in
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+from penncloud.web.mail._layout import sorted_folders
+from penncloud.web.mail._messages import MessageNotFound, Messages
+from penncloud.web.mail._search import parse_position
+
+api = Endpoints("mail")
+
+_MAILBOX: Final = "/mail/mailboxes/{owner}"
+_MESSAGES: Final = _MAILBOX + "/folders/{folder}/messages"
+_MESSAGE: Final = _MESSAGES + "/{uid}"
+_NOT_FOUND: Final = (
+    Refusal(404, "no_such_mailbox", (NoSuchMailbox, MailboxClosed)),
+    Refusal(404, "no_such_folder", NoSuchFolder),
+    Refusal(404, "no_such_message", (NoSuchEntry, MessageNotFound)),
+)
+_READ_ONLY: Final = Refusal(403, "read_only", ReadOnlyMailbox)
+# The end of the year 9999. An imported message can claim any date.
+_LATEST_S: Final = 253_402_300_799
+_Uid = Annotated[int, Meta(ge=1, le=MAX_UID)]
+
+
+class MailFolderInfo(msgspec.Struct):
+    """`name` has the names of its parents, as in `Projects/2026`."""
+
+    id: str
+    name: str
+    messages: int
+    unread: int
+
+
+class MailboxInfo(msgspec.Struct):
+    """`owner` is you, or one of your groups if it is `shared`."""
+
+    owner: str
+    address: str
+    shared: bool
+    can_edit: bool
+    folders: list[MailFolderInfo]
+
+
+class MessageInfo(msgspec.Struct):
+    """A message in a folder. In a group's mailbox, `answered_by` and `sent_by` have names of members."""
+
+    folder: str
+    uid: int
+    message_id: str
+    sender: str = msgspec.field(name="from")
+    to: str
+    subject: str
+    snippet: str
+    date: datetime
+    size: int
+    read: bool
+    starred: bool
+    answered: bool
+    answered_by: list[str]
+    sent_by: str | None
+
+
+class MessageText(MessageInfo):
+    """A message with its plain text, which `is_cut` if it is very long, and the names of its files."""
+
+    text: str
+    is_cut: bool
+    attachments: list[str]
+
+
+class MessageMarks(Body, frozen=True):
+    """What is left out stays as it is."""
+
+    read: bool | msgspec.UnsetType = msgspec.UNSET
+    starred: bool | msgspec.UnsetType = msgspec.UNSET
+
+
+class MessageMove(Body, frozen=True):
+    """The id of a folder, and its `mailbox` if that is another one."""
+
+    folder: Name
+    mailbox: Annotated[str, Meta(max_length=254)] = ""
+
+
+@api.route("GET", "/mail/mailboxes")
+async def list_mailboxes(call: Call, paging: Paging) -> Page[MailboxInfo]:
+    """List your mailbox and those of your groups, with their folders."""
+    found = [_mailbox_info(call, each) for each in await call.cloud.mail.shared.all(call.user)]
+    return paging.cut(found, lambda each: f"{each.shared:d}{each.owner}")
+
+
+@api.route("GET", _MESSAGES, *_NOT_FOUND[:2])
+async def list_messages(call: Call, owner: Name, folder: Name, paging: Paging) -> Page[MessageInfo]:
+    """List the messages of a folder, the newest first."""
+    mailbox = (await _open(call, owner)).mailbox
+    await mailbox.folder(folder)
+    messages, more = await mailbox.page(folder, before=paging.after, limit=paging.limit)
+    return Page(list(map(_info, messages)), messages[-1].position if more and messages else "")
+
+
+@api.route(
+    "GET",
+    _MAILBOX + "/search",
+    _NOT_FOUND[0],
+    Refusal(409, "bad_query", query.BadQuery),
+    items="messages",
+)
+async def search_messages(
+    call: Call, owner: Name, paging: Paging, q: Annotated[str, Meta(max_length=query.MAX_CHARS)]
+) -> Page[MessageInfo]:
+    """Search a mailbox as its pages do, the newest message first. Dates are in UTC."""
+    mail, mailbox = call.cloud.mail, (await _open(call, owner)).mailbox
+    addresses = (await mail.delivery.sender_addresses(mailbox.name))[: query.MAX_ADDRESSES]
+    circumstances = query.Circumstances(int(call.cloud.environment.now()), "UTC", tuple(addresses))
+    found = await mail.search(mailbox).search(
+        query.parse_query(q, circumstances), before=parse_position(paging.after), limit=paging.limit
+    )
+    return Page(list(map(_info, found.messages)), "-".join(map(str, found.next or ())))
+
+
+@api.route("GET", _MESSAGE, _NOT_FOUND[0], _NOT_FOUND[2])
+async def get_message(call: Call, owner: Name, folder: Name, uid: _Uid) -> MessageText:
+    """Get a message with its text. It is not marked as read."""
+    messages = Messages(call.cloud)
+    parsed = await messages.open((await _open(call, owner)).owner, folder, uid)
+    text, is_cut = await messages.text(parsed)
+    names = [each.part.download_name for each in parsed.contents.attachments]
+    fields = msgspec.structs.asdict(_info(parsed.message))
+    return MessageText(**fields, text=text, is_cut=is_cut, attachments=names)
+
+
+@api.route("PATCH", _MESSAGE, _NOT_FOUND[0], _NOT_FOUND[2], _READ_ONLY)
+async def mark_message(
+    call: Call, owner: Name, folder: Name, uid: _Uid, body: MessageMarks
+) -> MessageInfo:
+    """Mark a message as read or unread, or change its star. In a group's mailbox, that is for all."""
+    access = await _open(call, owner)
+    access.check_editable()
+    marks = {SEEN: body.read, FLAGGED: body.starred}
+    added = {flag for flag, is_set in marks.items() if is_set is True}
+    removed = {flag for flag, is_set in marks.items() if is_set is False}
+    await access.mailbox.change_flags(folder, [uid], lambda old: (old | added) - removed)
+    return _info(await access.mailbox.get(folder, uid))
+
+
+@api.route(
+    "POST",
+    _MESSAGE + "/move",
+    *_NOT_FOUND,
+    _READ_ONLY,
+    Refusal(409, "quota_exceeded", QuotaExceeded),
+)
+async def move_message(
+    call: Call, owner: Name, folder: Name, uid: _Uid, body: MessageMove
+) -> MessageInfo:
+    """Move a message, which gives it a new `uid`. To delete it, move it to the folder `trash`."""
+    source, target = await _open(call, owner), await _open(call, body.mailbox or owner)
+    source.check_editable()
+    target.check_editable()
+    moved = await call.cloud.mail.shared.exchange.move(
+        MailFolder(source.mailbox, folder), [uid], MailFolder(target.mailbox, body.folder)
+    )
+    if uid not in moved:
+        raise NoSuchEntry("this message has been moved or deleted")
+    return _info(await target.mailbox.get(body.folder, moved[uid]))
+
+
+async def _open(call: Call, owner: str) -> MailboxAccess:
+    return await call.cloud.mail.shared.open(call.name(owner), call.user)
+
+
+def _mailbox_info(call: Call, listed: ListedMailbox) -> MailboxInfo:
+    access = listed.access
+    folders = [
+        MailFolderInfo(each.folder.id, each.folder.name, each.messages, each.unread)
+        for each in sorted_folders(listed.overview)
+        if each.folder.is_selectable
+    ]
+    address = f"{access.owner}@{call.cloud.cluster.domain}"
+    return MailboxInfo(access.owner, address, access.is_shared, access.can_edit, folders)
+
+
+def _info(message: MailboxMessage) -> MessageInfo:
+    entry, flags = message.entry, message.flags
+    return MessageInfo(
+        folder=message.folder,
+        uid=message.uid,
+        message_id=entry.message_id,
+        sender=entry.sender,
+        to=entry.to,
+        subject=entry.subject,
+        snippet=entry.snippet,
+        date=datetime.fromtimestamp(int(min(max(0, entry.date), _LATEST_S)), UTC),
+        size=entry.size,
+        read=not message.unread,
+        starred=message.is_starred,
+        answered=ANSWERED in flags,
+        answered_by=members_in(flags, ANSWERED_BY),
+        sent_by=next(iter(members_in(flags, SENT_BY)), None),
+    )

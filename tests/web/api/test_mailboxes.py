@@ -1,0 +1,85 @@
+"""Reading and organizing mail. Ada works in the mailbox of info, and Grace reads it."""
+
+from tests.web.api.case import ApiCase, basic
+
+INFO = "/mail/mailboxes/info"
+INBOX = f"{INFO}/folders/inbox/messages"
+
+
+class MailboxTests(ApiCase):
+    async def create_accounts(self):
+        await super().create_accounts()
+        await self.cloud.groups.create("info", members=["ada", "grace"])
+        await self.cloud.groups.update("info", has_mailbox=True, readers=["grace"])
+        self.grace = self.client(basic("grace"))
+        await self.ask("Opening hours")
+
+    async def ask(self, subject):
+        self.now += 1
+        await self.admin.call(
+            "POST", "/mail/send", {"to": ["info"], "subject": subject, "text": "When?"}
+        )
+
+    async def counts(self, client):
+        return {
+            each["owner"]: {
+                one["id"]: one["messages"] for one in each["folders"] if one["messages"]
+            }
+            for each in (await client.call("GET", "/mail/mailboxes"))["mailboxes"]
+        }
+
+    async def test_answer_is_in_the_groups_sent_and_everybody_sees_who_wrote_it(self):
+        question = await self.ada.call("GET", f"{INBOX}/1")
+        self.assertEqual((question["text"].strip(), question["answered"]), ("When?", False))
+        answer = {"to": ["admin"], "from": "info@penncloud", "in_reply_to": question["message_id"]}
+        for is_repeated in (False, True):
+            sent = await self.ada.call("POST", "/mail/send", answer, idempotency_key="a")
+            self.assertEqual(sent["repeated"], is_repeated)
+        self.assertEqual(await self.counts(self.ada), {"ada": {}, "info": {"inbox": 1, "sent": 1}})
+        self.assertEqual((await self.grace.call("GET", f"{INBOX}/1"))["answered_by"], ["ada"])
+        copy = await self.grace.call("GET", f"{INFO}/folders/sent/messages/1")
+        self.assertEqual((copy["from"], copy["sent_by"]), ("info@penncloud", "ada"))
+
+    async def test_lists_and_searches_have_pages(self):
+        await self.ask("Closing hours")
+        for path in (f"{INBOX}?limit=1", f"{INFO}/search?q=hours&limit=1"):
+            first = await self.grace.call("GET", path)
+            second = await self.grace.call("GET", f"{path}&cursor={first['next_cursor']}")
+            subjects = [each["subject"] for each in first["messages"] + second["messages"]]
+            self.assertEqual(subjects, ["Closing hours", "Opening hours"])
+
+    async def test_marks_move_with_the_message_to_another_mailbox(self):
+        await self.ada.call("PATCH", f"{INBOX}/1", {"read": True, "starred": True})
+        await self.ada.call("PATCH", f"{INBOX}/1", {"read": False})
+        move = {"mailbox": "ada", "folder": "nothing"}
+        self.assertEqual(
+            await self.ada.refusal("POST", f"{INBOX}/1/move", move), (404, "no_such_folder")
+        )
+        moved = await self.ada.call("POST", f"{INBOX}/1/move", move | {"folder": "archive"})
+        self.assertEqual((moved["read"], moved["starred"]), (False, True))
+        self.assertEqual(await self.counts(self.ada), {"ada": {"archive": 1}, "info": {}})
+
+    async def test_readers_only_read(self):
+        await self.admin.call("POST", "/mail/send", {"to": ["grace"]})
+        own = "/mail/mailboxes/grace/folders/inbox/messages/1/move"
+        for method, path, body, code in (
+            ("PATCH", f"{INBOX}/1", {"read": True}, "read_only"),
+            ("POST", f"{INBOX}/1/move", {"mailbox": "grace", "folder": "inbox"}, "read_only"),
+            ("POST", own, {"mailbox": "info", "folder": "inbox"}, "read_only"),
+            ("POST", "/mail/send", {"to": ["ada"], "from": "info@penncloud"}, "foreign_sender"),
+        ):
+            self.assertEqual(await self.grace.refusal(method, path, body), (403, code))
+
+    async def test_former_members_and_administrators_have_no_access(self):
+        await self.cloud.groups.remove("info", "ada")
+        for client in (self.ada, self.admin):
+            self.assertNotIn("info", await self.counts(client))
+            for method, path, body in (
+                ("GET", INBOX, None),
+                ("GET", f"{INBOX}/1", None),
+                ("GET", f"{INFO}/search?q=hours", None),
+                ("GET", "/mail/mailboxes/grace/folders/inbox/messages", None),
+                ("PATCH", f"{INBOX}/1", {"read": True}),
+                ("POST", f"{INBOX}/1/move", {"folder": "trash"}),
+            ):
+                self.assertEqual(await client.refusal(method, path, body), (404, "no_such_mailbox"))
