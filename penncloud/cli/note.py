@@ -33,7 +33,7 @@ def add_to(commands: Any) -> None:
         "create or change a text file with the text from stdin",
         _save,
         details="The file keeps its charset and line ends.",
-        example="penncloud note save ada /notes.md < notes.md",
+        example="penncloud note save ada /notes.md",
     )
     save.add_argument(
         "--etag",

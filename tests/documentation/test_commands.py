@@ -35,6 +35,7 @@ EXECUTED_BY = {
     r"penncloud completion( bash > \S+)?": "tests.cli.test_completion.CompletionTests.test_bash",
     r"penncloud job (list --failing|retry( files-cleanup ada)?)": "tests.cli.test_job.JobCommandTests",
     r"penncloud (user admin|group delete) NAME": "tests.cli.test_accounts.AuditLogTests",
+    r"penncloud oidc (list|link USER SUBJECT|unlink USER)": "tests.cli.test_notes_and_links.LinkTests",
     r"penncloud token (create|revoke)": "tests.cli.test_accounts.ListTests.test_tokens",
     r"penncloud user (export \S+ \S+|release NAME|delete NAME --(cancel|yes( --transfer-to \w+)?))": (
         "tests.cli.test_leaving.LeavingCommandTests"

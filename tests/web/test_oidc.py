@@ -235,6 +235,9 @@ class LinkTests(OidcCase):
         self.assertEqual(await self.user_of(await self.enter("grace")), "grace")
         links = (await self.admin.call("GET", "/oidc/links?limit=1"))["links"]
         self.assertEqual([each["user"] for each in links], ["ada"])
+        console = self.frontend.browser()
+        await console.log_in("admin")
+        self.assertIn("grace@example.org", (await console.get("/admin/users/grace")).text)
         for method in ("GET", "PUT", "DELETE"):
             body = {"subject": "x"} if method == "PUT" else None
             self.assertIn(

@@ -1,7 +1,8 @@
 """Links between accounts and the people at an OpenID Connect provider, by issuer and subject.
 
 The account decides: an entry of the index counts only while the account has the same link. The index is
-written before a link and deleted after it, so a crash leaves only entries that do not count.
+written before a link and deleted after it, so a crash leaves only entries that do not count. If replacing
+a link is interrupted, neither link opens the account until that is repeated.
 """
 
 from __future__ import annotations
