@@ -36,6 +36,10 @@ EXECUTED_BY = {
     r"penncloud job (list --failing|retry( files-cleanup ada)?)": "tests.cli.test_job.JobCommandTests",
     r"penncloud (user admin|group delete) NAME": "tests.cli.test_accounts.AuditLogTests",
     r"penncloud oidc (list|link USER SUBJECT|unlink USER)": "tests.cli.test_notes_and_links.LinkTests",
+    r"penncloud (user import FILE\.csv|user list --csv|settings|audit( --csv)?)": (
+        "tests.cli.test_joining.JoiningCommandTests"
+    ),
+    r"penncloud group (set|show) NAME": "tests.cli.test_accounts.GroupSettingsTests",
     r"penncloud token (create|revoke)": "tests.cli.test_accounts.ListTests.test_tokens",
     r"penncloud user (export \S+ \S+|release NAME|delete NAME --(cancel|yes( --transfer-to \w+)?))": (
         "tests.cli.test_leaving.LeavingCommandTests"

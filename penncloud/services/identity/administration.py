@@ -14,6 +14,7 @@ import msgspec
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import chunks
 from penncloud.services.base.audit import AuditLog
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.times import utc_time
@@ -33,6 +34,7 @@ from penncloud.services.identity.profiles import Person, ProfileChange, check_fu
 from penncloud.services.identity.quotas import Quotas, Usage
 
 _CONCURRENT_READS: Final = 50
+_NAMES_IN_ENTRY: Final = 50
 
 
 class OwnAccount(PennCloudError):
@@ -282,7 +284,8 @@ class UserAdministration:
 
     async def add_members(self, actor: str, name: str, users: Sequence[str]) -> Group:
         group = await self._groups.add(name, *users)
-        await self._audit.record(actor, f"add {', '.join(users)} to group", name)
+        for some in chunks(users, _NAMES_IN_ENTRY):
+            await self._audit.record(actor, f"add {', '.join(some)} to group", name)
         return group
 
     async def remove_members(self, actor: str, name: str, users: Sequence[str]) -> Group:

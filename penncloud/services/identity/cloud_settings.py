@@ -9,6 +9,7 @@ from typing import Final, Literal, TypedDict, Unpack, get_args
 import msgspec
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.sizes import quota_text, size_text
 from penncloud.services.base.audit import AuditLog
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import RowKind
@@ -92,10 +93,9 @@ class CloudSettings:
         new = msgspec.structs.replace(old, **changes)
         if new != old:
             await self._migrations.require_upgrade("these settings")
-            value = msgspec.json.encode(new)
-            await self._table.put_if_version(_ROW, _COLUMN, version, value)
+            await self._table.put_if_version(_ROW, _COLUMN, version, msgspec.json.encode(new))
             self._kept = new
-            await self._audit.record(actor, "change settings", value.decode())
+            await self._audit.record(actor, "change settings", _describe(new))
         return new
 
     async def _read(self, deadline_s: float | None = None) -> tuple[Settings, int]:
@@ -103,3 +103,9 @@ class CloudSettings:
         self._kept = Settings() if cell is None else msgspec.json.decode(cell.value, type=Settings)
         self._read_at = self._now()
         return self._kept, 0 if cell is None else cell.version
+
+
+def _describe(settings: Settings) -> str:
+    quota = settings.default_quota_bytes
+    size = size_text(quota) if quota else quota_text(quota)
+    return f"sign-up: {settings.sign_up or 'default'}, quota: {size}"

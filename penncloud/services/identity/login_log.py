@@ -23,6 +23,7 @@ from penncloud.store.table import (
     DeleteCell,
     IfVersion,
     PutCell,
+    SubOperation,
     Table,
     prefix_stop,
 )
@@ -77,7 +78,10 @@ class LoginLog:
     async def _write(self, name: str, action: str, address: str) -> None:
         entry_id = self._environment.entropy(4).hex()
         entry = AuditEntry(self._environment.now(), name, action, address, "done", entry_id)
-        operations = [PutCell(entry.column, msgspec.json.encode(entry)), AddToCell(_COUNT, 1)]
+        operations: list[SubOperation] = [
+            PutCell(entry.column, msgspec.json.encode(entry)),
+            AddToCell(_COUNT, 1),
+        ]
         try:
             result = await self._table.mutate(LOGINS_ROW, operations, deadline_s=_DEADLINE_S)
             if result.sums[0] > MAX_ENTRIES:

@@ -227,11 +227,10 @@ def _given_name_first(name: str) -> str:
 def _pasted(text: str, domains: Sequence[str]) -> Iterator[Listed]:
     has_addresses = "@" in text
     for number, line in enumerate(re.split(r"\r{0,2}\n|\r", text.lstrip("\ufeff")), 1):
-        if not line.strip(' \t,;"') or line.lower().startswith("sep="):
-            continue
-        for part in (
-            line.split(";") if len(line.encode(errors="replace")) > MAX_TYPED_BYTES else [line]
-        ):
+        is_long = len(line.encode(errors="replace")) > MAX_TYPED_BYTES
+        for part in line.split(";") if is_long else [line]:
+            if not part.strip(' \t,;"') or part.lower().startswith("sep="):
+                continue
             try:
                 entries = _entries(part) if has_addresses else _usernames(part)
             except _BadRow as error:

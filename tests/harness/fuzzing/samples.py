@@ -137,3 +137,9 @@ MBOXES = [
     b"From - Mon May 04 10:00:00 2026\r\nX-Mozilla-Status: 0001\r\nX-Mozilla-Keys: a b\r\n"
     b"Subject: c\r\n\r\nd",
 ]
+
+PEOPLE_LISTS = [
+    b'sep=;\r\nTitle\r\n\r\nUsername;Name;E-Mail;Groups\r\nada;"Lovelace, \xc4da";a@b.test;"x,\ny"\r\n',
+    b'First Name,Last Name,E-mail 1 - Value\n="A",\'-B,a@b.test ::: c@cloud.test\n',
+    "A B <a@b.test>; c@d.test\nE\tF\tg@h.test\n".encode("utf-16"),
+]

@@ -13,7 +13,8 @@ from penncloud.imap import append, binary, fetch, listing, search, sorting, stru
 from penncloud.imap.command import parse_command
 from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
-from penncloud.services.base import addresses
+from penncloud.services.base import addresses, csv_tables
+from penncloud.services.joining import people_lists
 from penncloud.services.mail import (
     contents,
     dkim,
@@ -216,6 +217,13 @@ def typed_recipients(given):
     typed_addresses.read_typed(_text(given))
 
 
+def people_list(given):
+    with suppress(csv_tables.NotATable, people_lists.BadList):
+        for each in people_lists.read_people(csv_tables.decode_table(given), ["cloud.test"]).people:
+            assert each.problem or each.username or each.address
+            assert len(each.address.encode()) < 1000
+
+
 def search_query(given):
     with suppress(query.BadQuery):
         query.parse_query(_text(given), query.Circumstances(1_800_000_000, "Europe/Berlin"))
@@ -305,6 +313,7 @@ TARGETS = {
         Target(header_field, samples.FIELDS, 256 * _KIB),
         Target(return_address, samples.RETURN_ADDRESSES, 4 * _KIB),
         Target(typed_recipients, samples.TYPED, typed_addresses.MAX_TYPED_BYTES),
+        Target(people_list, samples.PEOPLE_LISTS, 64 * _KIB),
         Target(search_query, samples.QUERIES, query.MAX_CHARS),
         Target(dav_xml, samples.DAV_XML, 128 * _KIB),
         Target(dav_header, samples.DAV_HEADERS, 32 * _KIB),
