@@ -14,13 +14,14 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.base.addresses import NamedAddress
+from penncloud.services.base.addresses import NamedAddress, parse_address
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.entries import ROOT
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.rules import FilterCondition, MailFilter
+from penncloud.services.mail.sending import Recipients
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 
 PEOPLE: Final = ("ada", "grace", "linus", "margaret")
@@ -114,6 +115,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
         await add_team_folder(cloud, PEOPLE[:3], reader=PEOPLE[3])
         await _add_mails(cloud)
         await _add_mail_rules(cloud)
+        await _add_shared_mailbox(cloud)
         for minutes, (author, text) in zip(range(30, 0, -5), _CHAT, strict=True):
             chat = _ago(cloud, minutes / 60).chat
             await chat.post(author, text, environment.entropy(16).hex())
@@ -166,6 +168,33 @@ async def _add_mails(cloud: Cloud) -> None:
         )
         await earlier.mail.delivery.deliver([PEOPLE[0]], entry)
         await writer.settle()
+
+
+async def _add_shared_mailbox(cloud: Cloud) -> None:
+    """Linus has written to the office twice, and Margaret has answered once."""
+    ada, grace, linus, margaret = PEOPLE
+    await cloud.groups.create("office", "Rooms, keys and orders", [ada, grace, margaret])
+    await cloud.groups.update("office", has_mailbox=True, readers=[grace])
+    office, asker = (f"{name}@{cloud.cluster.domain}" for name in ("office", linus))
+
+    async def send(hours: float, user: str, subject: str, text: str, answered: str = "") -> None:
+        earlier, (sender, to) = _ago(cloud, hours), (office, asker) if answered else (asker, office)
+        recipients = Recipients((NamedAddress("", to),), (), (), (parse_address(to),))
+        message = OutgoingMessage(
+            sender=NamedAddress("", ""),
+            to=(),
+            subject=subject,
+            text=text,
+            date=earlier.environment.now(),
+            message_id="",
+            in_reply_to=answered,
+        )
+        await earlier.mail.sending.send(user, subject, sender, recipients, message)
+
+    await send(5, linus, "Room for Thursday", "Is the large room free from 14:00?")
+    question = (await cloud.mail.mailbox("office").get("inbox", 1)).entry.message_id
+    await send(4, margaret, "Re: Room for Thursday", "Yes, it is yours until 16:00.", question)
+    await send(1, linus, "Key for the server room", "Could I get a second key?")
 
 
 async def _add_mail_rules(cloud: Cloud) -> None:
