@@ -143,3 +143,9 @@ PEOPLE_LISTS = [
     b'First Name,Last Name,E-mail 1 - Value\n="A",\'-B,a@b.test ::: c@cloud.test\n',
     "A B <a@b.test>; c@d.test\nE\tF\tg@h.test\n".encode("utf-16"),
 ]
+
+TEXT_FILES = (
+    'Name;Preis\r\n"Käse;\nalt";3,50\rBrot\n'.encode("cp1252"),
+    "# Grüße\r\n\r\n- a\tb\n".encode("utf-16"),
+    "sep=,\n€,1\n".encode("utf-8-sig"),
+)

@@ -14,6 +14,7 @@ from penncloud.imap.command import parse_command
 from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
 from penncloud.services.base import addresses, csv_tables
+from penncloud.services.files.text_formats import NotEditable, StoredText
 from penncloud.services.joining import people_lists
 from penncloud.services.mail import (
     contents,
@@ -35,6 +36,7 @@ from penncloud.services.mail.imports.mbox import read_mbox
 from penncloud.services.mail.imports.source import Unreadable
 from penncloud.services.mail.line_ends import with_crlf
 from penncloud.services.mail.search import query, texts
+from penncloud.services.previews.tables import render_table
 from penncloud.smtp import commands, conversion, data
 from penncloud.web.core import conditions, forms
 from penncloud.web.core.errors import WebError
@@ -295,6 +297,14 @@ def mbox(given):
             each.content.close()
 
 
+def text_file(given):
+    with suppress(NotEditable):
+        stored = StoredText.decode(given)
+        assert stored.encode(stored.text) == given
+    with suppress(csv_tables.NotATable):
+        render_table(given)
+
+
 _KIB = 1024
 TARGETS = {
     each.run.__name__: each
@@ -319,6 +329,7 @@ TARGETS = {
         Target(dav_header, samples.DAV_HEADERS, 32 * _KIB),
         Target(form, samples.FORMS, 256 * _KIB),
         Target(bulk_upload, samples.BULK_UPLOADS, 256 * _KIB),
+        Target(text_file, samples.TEXT_FILES, 64 * _KIB),
         Target(mbox, samples.MBOXES, 64 * _KIB),
     )
 }
