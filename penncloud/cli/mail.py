@@ -31,6 +31,7 @@ from penncloud.platform.config import Http, Smtp, parse_address, read_file, sect
 from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import get_account
 from penncloud.services.mail.dkim_keys import KeyNotPublished
 from penncloud.services.mail.dns_records import RecordCheck, RecordChecker
 from penncloud.services.mail.queue import Item, NotChanged, Queue
@@ -90,12 +91,22 @@ def add_to(commands: Any) -> None:
     reindex = add_command(
         actions,
         "reindex",
-        "create the search index of a user's mail again",
+        "create the search index and the conversations of a user's mail again",
         _run_reindex,
         details="Until it is complete, searches find only a part of the messages, newest first.",
     )
     reindex.add_argument("user", metavar="USER")
     add_cluster_options(reindex)
+    view = add_command(
+        actions, "view", "show or change whether webmail lists conversations for a user", _run_view
+    )
+    view.add_argument("user", metavar="USER")
+    view.add_argument(
+        "--conversations",
+        action=argparse.BooleanOptionalAction,
+        help="one row for each conversation, or for each message",
+    )
+    add_cluster_options(view)
     dns = add_command(
         actions,
         "dns",
@@ -184,11 +195,27 @@ def _run_reindex(arguments: argparse.Namespace) -> int:
 
     async def rebuild(cloud: Cloud) -> int:
         await cloud.mail.shared.check_owner(arguments.user)
-        count = await cloud.mail.index(cloud.mail.mailbox(arguments.user)).rebuild()
+        mailbox = cloud.mail.mailbox(arguments.user)
+        await cloud.mail.conversations(mailbox).discard()
+        count = await cloud.mail.index(mailbox).rebuild()
         print(f"{count:,} {'message' if count == 1 else 'messages'} indexed")
         return DONE
 
     return with_cloud(arguments, rebuild)
+
+
+def _run_view(arguments: argparse.Namespace) -> int:
+    user = get_user_name(arguments, arguments.user)
+
+    async def view(cloud: Cloud) -> int:
+        await get_account(cloud.table, user)
+        mailbox = cloud.mail.mailbox(user)
+        if arguments.conversations is not None:
+            await mailbox.folder_list.set_conversations(are_shown=arguments.conversations)
+        print("conversations" if (await mailbox.overview()).shows_conversations else "messages")
+        return DONE
+
+    return with_cloud(arguments, view)
 
 
 def _run_dns(arguments: argparse.Namespace) -> int:

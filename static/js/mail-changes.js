@@ -2,7 +2,7 @@
 // next to the list. Without scripts, the same forms load the list again.
 
 import { request } from "./http.js";
-import { checkboxOf, linkOf, refresh, rows } from "./mail-list.js";
+import { checkboxOf, currentRow, keyOf, linkOf, refresh, rows } from "./mail-list.js";
 import { mailUrl, messageAt } from "./mail-place.js";
 import { isPaneShown, leaveMessage } from "./reading-pane.js";
 
@@ -49,13 +49,13 @@ document.addEventListener("click", ({ target, shiftKey }) => {
   const row = target.closest("#list .message-row");
   if (row && target === checkboxOf(row)) {
     const all = rows();
-    const ends = [all.findIndex((each) => linkOf(each).pathname === lastClicked), all.indexOf(row)].sort((a, b) => a - b);
+    const ends = [all.findIndex((each) => keyOf(each) === lastClicked), all.indexOf(row)].sort((a, b) => a - b);
     if (shiftKey && ends[0] >= 0) {
       for (const each of all.slice(ends[0], ends[1] + 1)) {
         checkboxOf(each).checked = target.checked;
       }
     }
-    lastClicked = linkOf(row).pathname;
+    lastClicked = keyOf(row);
   }
 });
 
@@ -143,13 +143,15 @@ notices?.addEventListener("click", ({ target }) => {
 
 /**
  * Remove messages from the list. If one of them is shown next to it, close it and move the focus to the next row. The next
- * message is not opened, because that would mark it as read.
+ * message is not opened, because that would mark it as read. `areWhole`: their conversations are removed with them.
  */
-function removeMessages(paths) {
+function removeMessages(paths, areWhole = true) {
   const all = rows();
-  const isRemoved = (row) => paths.includes(linkOf(row).pathname);
-  if (isPaneShown() && paths.includes(location.pathname)) {
-    const index = all.findIndex((row) => linkOf(row).pathname === location.pathname);
+  const current = currentRow();
+  const hasOpenMessage = paths.includes(location.pathname);
+  const isRemoved = (row) => areWhole && (paths.includes(linkOf(row).pathname) || (row === current && hasOpenMessage));
+  if (isPaneShown() && (hasOpenMessage || (current && isRemoved(current)))) {
+    const index = all.indexOf(current);
     const next = [...all.slice(index + 1), ...all.slice(0, Math.max(index, 0)).reverse()].find((row) => !isRemoved(row));
     leaveMessage();
     if (next && index >= 0) {
@@ -161,12 +163,16 @@ function removeMessages(paths) {
   }
 }
 
-/** Change messages, for example {action: "move", target: "archive"}. `paths` are their addresses. */
-export function changeMessages(action, paths) {
+/**
+ * Change messages, for example {action: "move", target: "archive"}. `paths` are their addresses. If `form` has the field
+ * `conversations`, they stand for their conversations.
+ */
+export function changeMessages(action, paths, form = document.getElementById("list")) {
+  const field = form?.elements.conversations;
   if (action.action === "move" || action.action === "delete") {
-    removeMessages(paths);
+    removeMessages(paths, Boolean(form));
   }
-  return run({ ...action, messages: paths.map(messageAt) });
+  return run({ ...action, messages: paths.map(messageAt), conversations: field && Number(field.value) });
 }
 
 export const selectedPaths = () => selectedRows().map((row) => linkOf(row).pathname);
@@ -214,7 +220,7 @@ document.addEventListener("submit", async (event) => {
   const form = event.target;
   const isList = form.id === "list";
   const action = event.submitter && actionOf(form, event.submitter);
-  if (!action || !(isList || (form.id === "changes" && isPaneShown()))) {
+  if (!action || !(isList || (["changes", "single"].includes(form.id) && isPaneShown()))) {
     return;
   }
   event.preventDefault();
@@ -227,7 +233,7 @@ document.addEventListener("submit", async (event) => {
   if (isList) {
     changeSelection(action);
   } else {
-    changeMessages(action, [location.pathname]);
+    changeMessages(action, [location.pathname], form.id === "single" ? null : form);
   }
 });
 

@@ -28,7 +28,8 @@ document.addEventListener("dragstart", (event) => {
   }
   dragged = row;
   const count = checkboxOf(row).checked ? selectedPaths().length : 1;
-  label.textContent = count === 1 ? "Move message" : `Move ${count} messages`;
+  const noun = row.dataset.thread ? "conversation" : "message";
+  label.textContent = count === 1 ? `Move ${noun}` : `Move ${count} ${noun}s`;
   event.dataTransfer.effectAllowed = "all";
   event.dataTransfer.setDragImage(label, -12, -12);
 });

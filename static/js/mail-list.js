@@ -28,10 +28,16 @@ export const rows = () => [...document.querySelectorAll("#list .message-row")];
 export const linkOf = (row) => row.querySelector("a");
 export const checkboxOf = (row) => row.querySelector("input");
 
+/** Return what identifies a row. That of a conversation leads to another message after each reply. */
+export const keyOf = (row) => row.dataset.thread ?? linkOf(row).pathname;
+
 let currentPath = location.pathname;
 
-/** Return the row of the message that is shown next to the list. */
-export const currentRow = () => rows().find((row) => linkOf(row).pathname === currentPath);
+/** Return the row of the message that is shown next to the list, or that of its conversation. */
+export function currentRow() {
+  const thread = document.getElementById("message")?.dataset.thread;
+  return rows().find((row) => linkOf(row).pathname === currentPath) ?? rows().find((row) => keyOf(row) === thread);
+}
 
 /** Mark the row of the message with this address as the current one. */
 export function setCurrent(path) {
@@ -134,7 +140,7 @@ function replace(page) {
 }
 
 function replaceRows(list, newList) {
-  const selected = new Set(rows().filter((row) => checkboxOf(row).checked).map((row) => linkOf(row).pathname));
+  const selected = new Set(rows().filter((row) => checkboxOf(row).checked).map(keyOf));
   const focused = document.activeElement;
   const focusedRow = focused?.closest(".message-row");
   const focusedPage = list.contains(focused) ? focused.rel : "";
@@ -146,9 +152,8 @@ function replaceRows(list, newList) {
     list.replaceChildren(...newList.childNodes);
   }
   for (const row of rows()) {
-    const { pathname } = linkOf(row);
-    checkboxOf(row).checked = selected.has(pathname);
-    if (focusedRow && linkOf(focusedRow).pathname === pathname) {
+    checkboxOf(row).checked = selected.has(keyOf(row));
+    if (focusedRow && keyOf(focusedRow) === keyOf(row)) {
       row.querySelector(focused.tagName.toLowerCase()).focus({ preventScroll: true });
     }
   }

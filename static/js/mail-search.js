@@ -1,10 +1,9 @@
 // Shows the results of a mail search while the user types.
 
-import { refresh, showList } from "./mail-list.js";
+import { showList } from "./mail-list.js";
 import { mailUrl } from "./mail-place.js";
 
 const DELAY_MS = 200;
-const CONTINUE_MS = 2000;
 const form = document.querySelector(".mail-search");
 let timer = 0;
 let running = new AbortController();
@@ -20,15 +19,6 @@ async function search() {
     // Aborted by the next search, or the server cannot be reached: Enter loads the page.
   }
 }
-
-// Each search adds messages to an incomplete index.
-async function complete() {
-  if (!document.hidden && document.querySelector("#list [data-incomplete]")) {
-    await refresh();
-  }
-  setTimeout(complete, CONTINUE_MS);
-}
-setTimeout(complete, CONTINUE_MS);
 
 form.addEventListener("input", () => {
   clearTimeout(timer);

@@ -11,6 +11,7 @@ import { markRead } from "./reading-pane.js";
 
 // The tabs of a browser share a limited number of topics.
 const MAX_FOLLOWED_GROUPS = 8;
+const CONTINUE_MS = 2000;
 
 const message = document.getElementById("message");
 
@@ -36,6 +37,9 @@ async function toggleStar(button) {
   const body = new URLSearchParams(
     isInList ? { [button.name]: button.value } : { uid: button.form.elements.uid.value, as: button.value },
   );
+  if (isInList && button.form.elements.conversations) {
+    body.set("conversations", button.form.elements.conversations.value);
+  }
   await request(isInList ? button.formAction : button.form.action, { method: "POST", body });
   button.setAttribute("aria-pressed", String(!isStarred));
   if (isInList) {
@@ -57,6 +61,15 @@ if (document.getElementById("mail-list") && !document.getElementById("list")) {
   refresh(); // The page of a message has no list yet.
 }
 subscribe("mail", { onEvent: refresh });
+
+// No event tells that the index of the search, or of the conversations, has become complete.
+async function complete() {
+  if (!document.hidden && document.querySelector("#list [data-incomplete]")) {
+    await refresh();
+  }
+  setTimeout(complete, CONTINUE_MS);
+}
+setTimeout(complete, CONTINUE_MS);
 
 const followed = new Set();
 

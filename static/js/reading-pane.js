@@ -6,6 +6,8 @@ import { currentRow, linkOf, listUrl, loadPage, parsePage, rows, setCurrent, sho
 import { mailUrl, messageAt } from "./mail-place.js";
 import { fitFrames } from "./message-frame.js";
 
+const MAX_MARKED = 50; // by one request
+
 const isWide = matchMedia("(min-width: 72rem)"); // as in css/mail.css
 const pane = document.getElementById("reading");
 const list = document.getElementById("mail-list");
@@ -17,7 +19,7 @@ export const isPaneShown = () => Boolean(pane && list && isWide.matches);
 
 const isMessage = ({ origin, pathname }) => origin === location.origin && (messageAt(pathname)?.[0] ?? "drafts") !== "drafts";
 
-/** Mark a message as read. This is a separate request, because GET must not change data. */
+/** Mark the messages that an element names as read. This is a separate request, because GET must not change data. */
 export async function markRead(element) {
   const { unread, folder } = element?.dataset ?? {};
   if (!unread) {
@@ -25,7 +27,10 @@ export async function markRead(element) {
   }
   delete element.dataset.unread;
   try {
-    await request(`${mailUrl}/${folder}/mark`, { method: "POST", body: new URLSearchParams({ uid: unread, as: "read" }) });
+    for (const uids = unread.split(" "); uids.length;) {
+      const fields = uids.splice(0, MAX_MARKED).map((uid) => ["uid", uid]);
+      await request(`${mailUrl}/${folder}/mark`, { method: "POST", body: new URLSearchParams([...fields, ["as", "read"]]) });
+    }
   } catch {
     // It stays unread until it is opened again.
   }
@@ -35,6 +40,7 @@ function show(page) {
   shownUrl = location.href;
   pane.replaceChildren(...page.getElementById("reading").childNodes);
   pane.scrollTop = 0;
+  setCurrent(location.pathname);
   document.title = page.title;
   fitFrames(pane);
   markRead(document.getElementById("message"));
@@ -125,7 +131,7 @@ if (pane && list) {
   });
 
   pane.addEventListener("submit", (event) => {
-    if (isPaneShown() && event.target.id !== "changes") {
+    if (isPaneShown() && !["changes", "single"].includes(event.target.id)) {
       event.preventDefault();
       submit(event.target, event.submitter).catch((error) => event.target.prepend(createProblem(error.message)));
     }

@@ -97,6 +97,11 @@ class QueueTests(SynchronousTestCase):
         self.assertEqual(code, 1)
         self.assertEqual(lines, ["unknown: the message is not in the queue", "1 message on hold"])
 
+    def test_view(self) -> None:
+        self.assertEqual(self.mail("view", "bob"), (0, ["conversations"]))
+        self.mail("view", "bob", "--no-conversations")
+        self.assertEqual(self.mail("view", "bob"), (0, ["messages"]))
+
     def test_reindex(self) -> None:
         sending = self.world.outbox.send("u", self.world.submission("bob@penncloud"))
         self.successResultOf(Deferred.fromCoroutine(sending))

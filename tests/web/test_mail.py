@@ -750,7 +750,7 @@ class MailTests(MailCase):
     async def _count_reads(self, path: str) -> int:
         """Return how many reads of the store a page of bob needs."""
         reads: list[str] = []
-        for name in ("get", "get_many", "scan"):
+        for name in ("get_with_ranges", "get", "get_many", "scan"):
             original = getattr(MemoryTable, name)
 
             async def counting(*args: Any, _read: Any = original, **kwargs: Any) -> Any:
@@ -763,11 +763,17 @@ class MailTests(MailCase):
         return len(reads)
 
     async def test_number_of_reads(self) -> None:
-        """An inbox needs session, folders and messages; a message also its body and its thread."""
+        """An inbox needs session, folders and messages; a message also its body and its thread.
+
+        Conversations also need their order and their totals.
+        """
         for day in (3, 1, 2):
             for n in range(30):
                 await self.deliver_only(b"Subject: %d\r\n\r\n" % n, date=day * 86400.0 + n)
         await self.change(self.bob, "/mail/inbox/7", "star", star="7")
+        await self.bob.get("/mail")
+        self.assertEqual(await self._count_reads("/mail"), 5)
+        await self.bob.post("/mail/inbox/view", {"conversations": ""})
         self.assertEqual(await self._count_reads("/mail"), 3)
         self.assertEqual(await self._count_reads("/mail/inbox/7"), 5)
 

@@ -47,6 +47,7 @@ class MailCostTests(TestCase):
             await box.additions.add("inbox", entry)
         await box.move("inbox", [2], "archive")
         await self.mail.index(box).update()
+        await self.mail.conversations(box).page(await box.folders(), "inbox")
         return box
 
     async def test_reads_do_not_grow_with_the_mailbox(self):

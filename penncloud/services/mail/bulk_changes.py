@@ -27,6 +27,7 @@ from penncloud.services.mail.mailbox_cells import BULK, FLAGGED, MAX_UID, SEEN
 from penncloud.services.mail.search.query import MAX_CHARS, BadQuery, Circumstances, parse_query
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.search.segments import Document
+from penncloud.services.mail.threads import thread_uids, threads_of
 from penncloud.store.table import PutCell
 
 # Messages that can be selected one by one.
@@ -43,11 +44,15 @@ MARKS: Final[Mapping[str, tuple[str, bool]]] = {
     "unstarred": (FLAGGED, False),
 }
 
+# A conversation is unread or starred if one of its messages is, so these need no others.
+MARKS_OF_ONE: Final = frozenset({"unread", "starred"})
+
 Uid = Annotated[int, msgspec.Meta(ge=0, le=MAX_UID)]
+_Thread = Annotated[str, msgspec.Meta(max_length=100)]
 
 
-# The `query` of a change that has a `search`. Servers of 0.3 know no operators such as `-word` and would
-# change other messages, but they refuse this query.
+# The `query` of a change that has a `search` or `threads`. Servers of 0.3 know neither those nor operators
+# such as `-word`, and would change other messages, but they refuse this query.
 _SEE_SEARCH: Final = "is:search"
 
 
@@ -67,12 +72,14 @@ class BulkChange(msgspec.Struct, frozen=True, omit_defaults=True):
     """A change and its progress.
 
     It applies to `messages`, to those in `folder` up to `last_uid`, or to those that match `search` or else
-    `query` and are older than `before`.
+    `query` and are older than `before`. With `conversations`, each of `messages` stands for the messages of
+    its thread in its folder, up to that UID. So a reply that the user has not seen is left alone.
     """
 
     action: Literal["move", "delete", "read", "unread", "starred", "unstarred"]
     target: str = ""  # folder of "move", or OWNER/FOLDER in another mailbox
     messages: Annotated[list[tuple[str, Uid]], msgspec.Meta(max_length=MAX_SELECTED)] = []
+    conversations: Uid | None = None
     folder: str = ""
     last_uid: Uid = 0
     query: Annotated[str, msgspec.Meta(max_length=MAX_CHARS)] = ""
@@ -84,9 +91,12 @@ class BulkChange(msgspec.Struct, frozen=True, omit_defaults=True):
     modseq: int = 0  # of the mailbox before the change
     target_uid: Uid = 0  # of the newest message in `target` before the change
     total: int = 0  # messages, or 0 if they are not counted
+    # Folder and id of the `conversations`. They take the place of `messages` if they have too many.
+    threads: Annotated[list[tuple[str, _Thread]], msgspec.Meta(max_length=MAX_SELECTED)] = []
     # Progress
     done: int = 0  # messages
-    next_uid: int = 0
+    next_thread: int = 0
+    next_uid: Annotated[int, msgspec.Meta(ge=0, le=MAX_UID + 1)] = 0
     is_complete: bool = False
 
 
@@ -132,6 +142,8 @@ class BulkChanges:
         used = {change.folder, *(folder_id for folder_id, _ in change.messages)}
         if not used - {""} <= folders.keys() or (change.target and target.id not in others):
             raise NoSuchFolder("this folder does not exist")
+        if change.conversations is not None and change.action not in MARKS_OF_ONE:
+            change = await self._with_threads(change)
         return replace(
             change,
             id=self._environment.entropy(16).hex(),
@@ -144,6 +156,29 @@ class BulkChanges:
         if self._other is not None and name == change.target:
             return MailFolder(self._other.mailbox, name.rpartition("/")[2])
         return MailFolder(self._mailbox, name)
+
+    async def _with_threads(self, change: BulkChange) -> BulkChange:
+        """Return a change with the threads of its `messages`, and with all their messages if they are few."""
+        threads = [
+            (folder_id, thread)
+            for folder_id, uids, _ in _parts(change, change.messages)
+            for thread in await threads_of(self._mailbox, folder_id, uids)
+        ]
+        change, messages = replace(change, threads=threads), set(change.messages)
+        async for _, folder_id, uid in self._thread_messages(change):
+            messages.add((folder_id, uid))
+            if len(messages) > MAX_SELECTED:
+                return replace(change, messages=[], query=_SEE_SEARCH)
+        return replace(change, messages=sorted(messages))
+
+    async def _thread_messages(self, change: BulkChange) -> AsyncIterator[tuple[int, str, int]]:
+        """Yield the remaining messages of `threads`: the number of the thread, the folder and the UID."""
+        for number, (folder_id, thread) in enumerate(change.threads):
+            if number >= change.next_thread:
+                first = change.next_uid if number == change.next_thread else 0
+                span = range(first, (change.conversations or 0) + 1)
+                async for uid in thread_uids(self._row, folder_id, thread, span):
+                    yield number, folder_id, uid
 
     async def run(self, change: BulkChange, seconds: float = 0) -> BulkChange:
         """Continue a change for about this time, at least by one step. Return its progress.
@@ -230,11 +265,24 @@ class BulkChanges:
             return self._undo_move(change) if change.action == "move" else self._undo_mark(change)
         if change.messages:
             return self._change_selected(change)
+        if change.threads:
+            return self._change_threads(change)
         return self._change_folder(change) if change.folder else self._change_found(change)
 
     async def _change_selected(self, change: BulkChange) -> AsyncIterator[_Step]:
         parts = _parts(change, change.messages)
         yield parts, _advance(change, parts)
+
+    async def _change_threads(self, change: BulkChange) -> AsyncIterator[_Step]:
+        messages: list[tuple[str, int]] = []
+        async for number, folder_id, uid in self._thread_messages(change):
+            messages.append((folder_id, uid))
+            if len(messages) == _MESSAGES_PER_STEP:
+                parts, messages = _parts(change, messages), []
+                change = replace(_advance(change, parts), next_thread=number, next_uid=uid + 1)
+                yield parts, change
+        parts = _parts(change, messages)
+        yield parts, replace(_advance(change, parts), next_thread=len(change.threads))
 
     async def _change_folder(self, change: BulkChange) -> AsyncIterator[_Step]:
         while True:

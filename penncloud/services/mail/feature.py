@@ -22,6 +22,7 @@ from penncloud.services.mail.administration import MailAdministration
 from penncloud.services.mail.aliases import Aliases
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.bulk_changes import BulkChanges
+from penncloud.services.mail.conversations import GROUPING, Conversations
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.drafts import Drafts
 from penncloud.services.mail.export import export_mailbox
@@ -64,6 +65,7 @@ _MAILBOX: Final = RowKind(
         "folders/shared/GROUP": "empty; this group of the owner has or had a mailbox",
         "unsubscribed/GROUP": "JSON list of its folders that the owner's mail programs do not show",
         "announced": "empty; the owner is a group, and its members have `folders/shared/`",
+        "folders/conversations": "`off`: webmail lists single messages for the owner",
         "last-created": "`Folder.created` of the newest folder, which may have been deleted",
         "deleted-folder/FOLDER": "empty; the folder is deleted, but not yet its messages",
         "subscribed/NAME": "empty; a subscription that has outlived its folder",
@@ -103,7 +105,7 @@ _ROWS: Final = (
     _MAILBOX,
     RowKind(
         "mail-index/{owner}",
-        "The search index and the listings of a mailbox, which can be created again from the messages.",
+        "The search index, listings and conversations of a mailbox, which follow from its messages.",
         {
             "2-state": "the published segments and the indexed messages, `IndexState` as JSON",
             "2-segment/ID/documents/NUMBER": "up to 1,000 messages of a segment, from NUMBER on",
@@ -111,6 +113,11 @@ _ROWS: Final = (
             "2-segment/ID/words/TERM": "the terms of that block without their messages",
             "listing": "the modification sequence of each folder when the listings were last stored",
             "listing/FOLDER": "the UIDs, flags and total size of a folder's messages",
+            "conversations": "how far the conversations are indexed, `Progress` as JSON",
+            "conversation/order/FOLDER/TIME/UID": "a thread at its newest message; digits inverted",
+            "conversation/thread/THREAD": "its totals and newest messages in each folder",
+            "conversation/older/THREAD/FOLDER/TIME/UID": "another of its messages; digits inverted",
+            "conversation/message/FOLDER/UID": "what a message has added to its thread",
             "flags": "version 0.3: UIDs of the unread, starred and answered messages",
             "state": "version 0.3: like `2-state`, with other terms",
             "segment/ID/PART": "version 0.3: like `2-segment`, with other terms",
@@ -216,6 +223,9 @@ class MailFeature(Feature):
     def search(self, mailbox: MailboxReader) -> MailSearch:
         return MailSearch(mailbox, self.bodies)
 
+    def conversations(self, mailbox: MailboxReader) -> Conversations:
+        return Conversations(mailbox, self._common.jobs)
+
     def bulk_changes(self, mailbox: Mailbox) -> BulkChanges:
         return BulkChanges(mailbox, self.search(mailbox))
 
@@ -229,6 +239,7 @@ class MailFeature(Feature):
         return {
             UPKEEP: self._keep_up,
             INDEXING: self._index_new,
+            GROUPING: self._group,
             COLLECTION: self.garbage_collector.run,
             TRAINING_JOB: None,
         }
@@ -277,11 +288,12 @@ class MailFeature(Feature):
         if await mailbox.row.has_cells(TRAINING):
             await self._common.jobs.schedule(TRAINING_JOB, owner)
         # If one of them fails, the others are still completed.
-        has_expiring, has_running_changes, _ = await gather(
+        has_expiring, has_running_changes, *_ = await gather(
             (
                 clean_up(mailbox),
                 self.bulk_changes(mailbox).complete_abandoned(),
                 self._keep_index(mailbox),
+                self.conversations(mailbox).keep_up(),
             )
         )
         now = self._environment.now()
@@ -309,6 +321,13 @@ class MailFeature(Feature):
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
         await self.shared.follow_member(group, user, is_member=is_member)
+
+    async def _group(self, owner: str) -> float | None:
+        mailbox = self.mailbox(owner)
+        has_more = (
+            await self._can_change(mailbox) and await self.conversations(mailbox).group_more()
+        )
+        return self._environment.now() if has_more else None
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         addresses = await self.delivery.sender_addresses(owner)

@@ -15,7 +15,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import RowHint
-from penncloud.web.mail import _apps, _mailbox_api, _rules_api
+from penncloud.web.mail import _apps, _conversations_api, _mailbox_api, _rules_api
 from penncloud.web.mail._api import api
 from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
@@ -44,6 +44,7 @@ def mount(app: Application, context: WebContext) -> None:
     api.mount(app, context)
     _mailbox_api.api.mount(app, context)
     _rules_api.api.mount(app, context)
+    _conversations_api.api.mount(app, context)
     places = Places(app, context)
     get, post = places.route, partial(places.route, methods=["POST"])
     messages = Messages(context.cloud)
@@ -54,6 +55,7 @@ def mount(app: Application, context: WebContext) -> None:
     get("/search")(SearchPages(context).search)
     get("/new", is_personal=True)(mailbox.new_messages)
     get("/<folder_id>")(mailbox.folder)
+    post("/<folder_id>/view", is_for_readers=True)(mailbox.switch_view)
     get(message)(mailbox.message)
     get(f"{message}/html")(mailbox.html)
     post(f"{message}/images")(mailbox.images)

@@ -1,7 +1,8 @@
 """Moving, deleting and marking messages.
 
 Forms send the UIDs of messages in one folder. Scripts use `change`, which can change many messages and does
-not load the list again.
+not load the list again. With the field `conversations`, a UID stands for the messages of its thread up to
+that UID, as in `BulkChange`.
 """
 
 from __future__ import annotations
@@ -10,11 +11,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from penncloud.services.mail.bulk_changes import MARKS, BulkChange, BulkChanges, OtherMailbox
+from penncloud.services.mail.bulk_changes import (
+    MARKS,
+    MARKS_OF_ONE,
+    BulkChange,
+    BulkChanges,
+    OtherMailbox,
+)
 from penncloud.services.mail.exchange import MailFolder
 from penncloud.services.mail.folders import TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox_cells import FLAGGED, MAX_UID
 from penncloud.services.mail.search.query import BadQuery
+from penncloud.services.mail.threads import with_threads
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
@@ -39,16 +47,20 @@ class ChangePages(MailPages):
             raise WebError(400, "Messages cannot be moved to this folder.")
         other, target_id = await self._target(request, target)
         source = MailFolder(self._mailbox(request), folder_id)
+        chosen = selected(request)
+        uids = await self._with_threads(request, folder_id, chosen)
         try:
             moved = await self._cloud.mail.shared.exchange.move(
-                source, selected(request), MailFolder(other.access.mailbox, target_id)
+                source, uids, MailFolder(other.access.mailbox, target_id)
             )
         except NoSuchFolder as error:
             raise WebError(404, "There is no such folder.") from error
         if form.text("undo", ""):
             return see_other(request, other.folder_path(target_id))
-        uids = "-".join(map(str, moved.values()))
-        done = f"?to={target}&moved={uids}" if moved else ""
+        new_uids = "-".join(str(new) for old, new in moved.items() if old in chosen)
+        done = f"?to={target}&moved={new_uids}" if moved else ""
+        if moved.keys() - set(chosen):
+            done += f"&span={min(moved.values())}-{max(moved.values())}"
         return see_other(request, place_of(request).folder_path(folder_id) + done)
 
     async def _target(self, request: WebRequest, text: str) -> tuple[Place, str]:
@@ -62,12 +74,29 @@ class ChangePages(MailPages):
         access.check_editable()
         return Place(access), folder_id
 
+    async def _with_threads(
+        self, request: WebRequest, folder_id: str, uids: list[int]
+    ) -> list[int]:
+        """Add the messages for which these stand. The field can also be FIRST-LAST, to undo a move."""
+        text = request.form().text("conversations", "")
+        if not text:
+            return uids
+        first, _, last = text.rpartition("-")
+        span = range(_uid(first or "0"), _uid(last) + 1)
+        return await with_threads(self._mailbox(request), folder_id, uids, span)
+
     async def delete(self, request: WebRequest) -> bytes:
         """Delete messages in the trash, after a confirmation."""
-        uids = selected(request)
-        if uids and not request.form().text("confirmed", ""):
+        form, chosen = request.form(), selected(request)
+        uids = await self._with_threads(request, TRASH, chosen)
+        if uids and not form.text("confirmed", ""):
             return self._context.page(
-                request, "mail/delete.html", uids=uids, mail_url=place_of(request).url
+                request,
+                "mail/delete.html",
+                uids=chosen,
+                count=len(uids),
+                conversations=form.text("conversations", ""),
+                mail_url=place_of(request).url,
             )
         await self._mailbox(request).delete(TRASH, uids)
         return see_other(request, place_of(request).folder_path(TRASH))
@@ -78,9 +107,11 @@ class ChangePages(MailPages):
         flag, is_set = MARKS.get(form.text("as", ""), ("", False))
         if not flag:
             raise WebError(400, "Messages cannot be marked like this.")
-        changed = frozenset({flag})
+        changed, uids = frozenset({flag}), selected(request)
+        if form.text("as") not in MARKS_OF_ONE:
+            uids = await self._with_threads(request, folder_id, uids)
         await self._mailbox(request).change_flags(
-            folder_id, selected(request), lambda old: old | changed if is_set else old - changed
+            folder_id, uids, lambda old: old | changed if is_set else old - changed
         )
         return see_other(request, place_of(request).folder_path(folder_id))
 
@@ -124,12 +155,14 @@ class ChangePages(MailPages):
         )
 
     async def star(self, request: WebRequest, folder_id: str) -> bytes:
-        """Add or remove the star of one message in a list. The selection does not matter."""
+        """Add or remove the star of one row in a list. The selection does not matter."""
         form = request.form()
         star, unstar = form.text("star", ""), form.text("unstar", "")
-        uid, flags = _uid(star or unstar), frozenset({FLAGGED})
+        uids, flags = [_uid(star or unstar)], frozenset({FLAGGED})
+        if not star:
+            uids = await self._with_threads(request, folder_id, uids)
         await self._mailbox(request).change_flags(
-            folder_id, [uid], lambda old: old | flags if star else old - flags
+            folder_id, uids, lambda old: old | flags if star else old - flags
         )
         return see_other(request, place_of(request).folder_path(folder_id))
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 from markupsafe import Markup
 
 from penncloud.services.base.addresses import NamedAddress, comparable, parse_address_list
-from penncloud.services.identity.profiles import Person
+from penncloud.services.mail.conversations import Conversation
 from penncloud.services.mail.folders import DRAFTS, SENT, Folder
 from penncloud.services.mail.mailbox_cells import Entry
 from penncloud.services.mail.mailbox_reader import MailboxMessage
@@ -35,15 +35,22 @@ def add_filters(context: WebContext) -> None:
         """Render a row. Its time depends on the zone."""
         return str(template.message_row(*arguments))
 
-    def rows(messages: Sequence[MailboxMessage], mail_url: str, known: Correspondents) -> Markup:
-        def shown(each: MailboxMessage) -> tuple[Person, ...]:
+    def rows(
+        items: Sequence[MailboxMessage | Conversation], mail_url: str, known: Correspondents
+    ) -> Markup:
+        def render(item: MailboxMessage | Conversation) -> str:
+            each, conversation = (
+                (item.newest, item) if isinstance(item, Conversation) else (item, None)
+            )
             is_outgoing = each.folder in (SENT, DRAFTS)
-            return known.recipients(each.entry) if is_outgoing else (known.sender(each.entry),)
+            people = known.recipients(each.entry) if is_outgoing else (known.sender(each.entry),)
+            senders = conversation and tuple(
+                known.sender(x.entry) for x in conversation.participants
+            )
+            return row(zone, each, mail_url, people, known.done_by(each), conversation, senders)
 
         zone = reader_zone.get()
-        return Markup(
-            "\n".join(row(zone, x, mail_url, shown(x), known.done_by(x)) for x in messages)
-        )
+        return Markup("\n".join(map(render, items)))
 
     templates.globals["message_rows"] = rows
 

@@ -48,20 +48,15 @@ class MailPages(Pages):
             "mailboxes": list(shown.values()),
             "folders": shown[place.owner].folders,
             "is_pane_on": own_overview.has_reading_pane,
+            "are_conversations_on": own_overview.shows_conversations,
         }
 
     async def _panes(
-        self,
-        request: WebRequest,
-        template: str,
-        overview: Overview,
-        *,
-        can_have_pane: bool = True,
-        **values: Any,
+        self, request: WebRequest, template: str, overview: Overview, **values: Any
     ) -> bytes:
-        """Render a page with a list or a message. On wide screens, it shows both."""
+        """Render a page with results or a message. On wide screens, it shows both."""
         frame = await self._frame(request, overview)
-        frame["has_reading_pane"] = can_have_pane and frame["is_pane_on"]
+        frame["has_reading_pane"] = frame["is_pane_on"]
         return self._context.page(request, template, **frame | values)
 
 

@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
+from contextlib import suppress
+from urllib.parse import quote
+
+from attrs import frozen
 
 from penncloud.services.base.addresses import parse_address_list
 from penncloud.services.base.concurrency import both
 from penncloud.services.mail import mime
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.contents import Contents
+from penncloud.services.mail.conversations import Conversation, NotGroupedYet
 from penncloud.services.mail.folders import DRAFTS, INBOX, JUNK, TRASH
 from penncloud.services.mail.mailbox_cells import SEEN, added_fields
 from penncloud.services.mail.mailbox_cleanup import EXPIRE_DAYS
@@ -29,6 +35,8 @@ from penncloud.web.mail._replies import offers_reply_to_all
 _MAX_ANNOUNCED = 5
 # Messages of a conversation on each side of the open one. A link leads to the next.
 _SHOWN_NEIGHBOURS = THREAD_NEIGHBOURS - 1
+# Unread messages of a conversation whose texts are loaded with it.
+MAX_EXPANDED = 10
 _POSITION = re.compile("[0-9a-f]{12}/[0-9a-f]{16}")
 # Content security policy of the frame that shows HTML mail. The message cannot run scripts, submit forms or
 # load anything except images and our font. With "allow-same-origin", the script of the page can measure the
@@ -68,6 +76,16 @@ _CUT_NOTICE = (
 )
 
 
+@frozen
+class _Rows:
+    """A page of a list. `messages` are those whose people it shows, and `older` begins the next page."""
+
+    items: Sequence[MailboxMessage | Conversation]
+    messages: Sequence[MailboxMessage]
+    older: str
+    are_grouped: bool = False
+
+
 class MailboxPages(MessagePages):
     """Routes for reading mail."""
 
@@ -78,26 +96,27 @@ class MailboxPages(MessagePages):
         if before and not _POSITION.fullmatch(before):
             raise WebError(400, "Invalid message position.")
         sent = request.query.text("sent", "")
-        mailbox = self._mailbox(request)
-        overview, (messages, more) = await both(
-            mailbox.overview(), mailbox.page(folder_id, before=before, limit=MESSAGES_PER_PAGE)
+        overview = await self._mailbox(request).overview()
+        folders = overview.folders
+        folder, frame = _find(folders, folder_id), await self._frame(request, overview)
+        # Drafts are opened one by one, for editing.
+        wants_conversations = frame["are_conversations_on"] and folder_id != DRAFTS
+        rows = await self._rows(
+            request, folders, folder_id, before, are_grouped=wants_conversations
         )
-        # A mailbox of version 0.2 is empty until `overview` has converted it.
-        if not messages:
-            messages, more = await mailbox.page(folder_id, before=before, limit=MESSAGES_PER_PAGE)
-        folder = _find(overview.folders, folder_id)
-        return await self._panes(
+        span = request.query.text("span", "")
+        return self._context.page(
             request,
             "mail/list.html",
-            overview,
-            # Drafts are opened for editing.
-            can_have_pane=folder_id != DRAFTS,
+            **frame,
+            has_reading_pane=frame["is_pane_on"] and folder_id != DRAFTS,
             folder=folder,
             selection={"folder": folder_id, "last_uid": folder.last_uid},
-            messages=messages,
-            correspondents=await Correspondents.of(self._cloud, messages),
-            more=more,
+            rows=rows,
+            is_being_grouped=wants_conversations and not rows.are_grouped,
+            correspondents=await Correspondents.of(self._cloud, rows.messages),
             before=before,
+            moved_span=span if re.fullmatch("[0-9]+-[0-9]+", span) else "",
             sent=sent,
             can_undo=bool(sent)
             and await self._cloud.mail.outbox.is_waiting(request.login.name, sent),
@@ -105,6 +124,35 @@ class MailboxPages(MessagePages):
             moved_to=request.query.text("to", ""),
             expire_days=EXPIRE_DAYS if folder_id in (JUNK, TRASH) else None,
         )
+
+    async def _rows(
+        self,
+        request: WebRequest,
+        folders: list[FolderStatus],
+        folder_id: str,
+        before: str,
+        *,
+        are_grouped: bool,
+    ) -> _Rows:
+        """Return a page of conversations if they are wanted and known, or else of messages."""
+        mailbox, limit = self._mailbox(request), MESSAGES_PER_PAGE
+        if are_grouped:
+            with suppress(NotGroupedYet):
+                conversations = self._cloud.mail.conversations(mailbox)
+                found, older = await conversations.page(
+                    folders, folder_id, before=before, limit=limit
+                )
+                shown = [each for row in found for each in (row.newest, *row.participants)]
+                return _Rows(found, shown, older, are_grouped=True)
+        messages, more = await mailbox.page(folder_id, before=before, limit=limit)
+        return _Rows(messages, messages, messages[-1].position if more and messages else "")
+
+    async def switch_view(self, request: WebRequest, folder_id: str) -> bytes:
+        """List conversations for the user if the field `conversations` is not empty, or else messages."""
+        await self._cloud.mail.mailbox(request.login.name).folder_list.set_conversations(
+            are_shown=bool(request.form().text("conversations", ""))
+        )
+        return see_other(request, place_of(request).folder_path(quote(folder_id, safe="")))
 
     async def new_messages(self, request: WebRequest) -> bytes:
         """Return the unread messages that were delivered to the inbox after the UID `after`, as JSON."""
@@ -173,6 +221,8 @@ class MailboxPages(MessagePages):
             shows_images=always_shows_images or request.query.text("images", "") == "1",
             earlier=[each for each in earlier[:_SHOWN_NEIGHBOURS][::-1] if each.folder != TRASH],
             later=[each for each in later[:_SHOWN_NEIGHBOURS] if each.folder != TRASH],
+            unread=[each for each in thread if each.unread and each.folder == folder_id],
+            max_expanded=MAX_EXPANDED,
             next_earlier=earlier[_SHOWN_NEIGHBOURS:],
             next_later=later[_SHOWN_NEIGHBOURS:],
         )

@@ -30,15 +30,15 @@ from penncloud.web.mail._search import parse_position
 
 api = Endpoints("mail")
 
-_MAILBOX: Final = "/mail/mailboxes/{owner}"
-_MESSAGES: Final = _MAILBOX + "/folders/{folder}/messages"
+MAILBOX: Final = "/mail/mailboxes/{owner}"
+_MESSAGES: Final = MAILBOX + "/folders/{folder}/messages"
 _MESSAGE: Final = _MESSAGES + "/{uid}"
-_NOT_FOUND: Final = (
+NOT_FOUND: Final = (
     Refusal(404, "no_such_mailbox", (NoSuchMailbox, MailboxClosed)),
     Refusal(404, "no_such_folder", NoSuchFolder),
     Refusal(404, "no_such_message", (NoSuchEntry, MessageNotFound)),
 )
-_READ_ONLY: Final = Refusal(403, "read_only", ReadOnlyMailbox)
+READ_ONLY: Final = Refusal(403, "read_only", ReadOnlyMailbox)
 # The end of the year 9999. An imported message can claim any date.
 _LATEST_S: Final = 253_402_300_799
 _Uid = Annotated[int, Meta(ge=1, le=MAX_UID)]
@@ -111,19 +111,21 @@ async def list_mailboxes(call: Call, paging: Paging) -> Page[MailboxInfo]:
     return paging.cut(found, lambda each: f"{each.shared:d}{each.owner}")
 
 
-@api.route("GET", _MESSAGES, *_NOT_FOUND[:2])
+@api.route("GET", _MESSAGES, *NOT_FOUND[:2])
 async def list_messages(call: Call, owner: Name, folder: Name, paging: Paging) -> Page[MessageInfo]:
     """List the messages of a folder, the newest first."""
-    mailbox = (await _open(call, owner)).mailbox
+    mailbox = (await open_mailbox(call, owner)).mailbox
     await mailbox.folder(folder)
     messages, more = await mailbox.page(folder, before=paging.after, limit=paging.limit)
-    return Page(list(map(_info, messages)), messages[-1].position if more and messages else "")
+    return Page(
+        list(map(message_info, messages)), messages[-1].position if more and messages else ""
+    )
 
 
 @api.route(
     "GET",
-    _MAILBOX + "/search",
-    _NOT_FOUND[0],
+    MAILBOX + "/search",
+    NOT_FOUND[0],
     Refusal(409, "bad_query", query.BadQuery),
     items="messages",
 )
@@ -131,52 +133,55 @@ async def search_messages(
     call: Call, owner: Name, paging: Paging, q: Annotated[str, Meta(max_length=query.MAX_CHARS)]
 ) -> Page[MessageInfo]:
     """Search a mailbox as its pages do, the newest message first. Dates are in UTC."""
-    mail, mailbox = call.cloud.mail, (await _open(call, owner)).mailbox
+    mail, mailbox = call.cloud.mail, (await open_mailbox(call, owner)).mailbox
     addresses = (await mail.delivery.sender_addresses(mailbox.name))[: query.MAX_ADDRESSES]
     circumstances = query.Circumstances(int(call.cloud.environment.now()), "UTC", tuple(addresses))
     found = await mail.search(mailbox).search(
         query.parse_query(q, circumstances), before=parse_position(paging.after), limit=paging.limit
     )
-    return Page(list(map(_info, found.messages)), "-".join(map(str, found.next or ())))
+    return Page(list(map(message_info, found.messages)), "-".join(map(str, found.next or ())))
 
 
-@api.route("GET", _MESSAGE, _NOT_FOUND[0], _NOT_FOUND[2])
+@api.route("GET", _MESSAGE, NOT_FOUND[0], NOT_FOUND[2])
 async def get_message(call: Call, owner: Name, folder: Name, uid: _Uid) -> MessageText:
     """Get a message with its text. It is not marked as read."""
     messages = Messages(call.cloud)
-    parsed = await messages.open((await _open(call, owner)).owner, folder, uid)
+    parsed = await messages.open((await open_mailbox(call, owner)).owner, folder, uid)
     text, is_cut = await messages.text(parsed)
     names = [each.part.download_name for each in parsed.contents.attachments]
-    fields = msgspec.structs.asdict(_info(parsed.message))
+    fields = msgspec.structs.asdict(message_info(parsed.message))
     return MessageText(**fields, text=text, is_cut=is_cut, attachments=names)
 
 
-@api.route("PATCH", _MESSAGE, _NOT_FOUND[0], _NOT_FOUND[2], _READ_ONLY)
+@api.route("PATCH", _MESSAGE, NOT_FOUND[0], NOT_FOUND[2], READ_ONLY)
 async def mark_message(
     call: Call, owner: Name, folder: Name, uid: _Uid, body: MessageMarks
 ) -> MessageInfo:
     """Mark a message as read or unread, or change its star. In a group's mailbox, that is for all."""
-    access = await _open(call, owner)
+    access = await open_mailbox(call, owner)
     access.check_editable()
     marks = {SEEN: body.read, FLAGGED: body.starred}
     added = {flag for flag, is_set in marks.items() if is_set is True}
     removed = {flag for flag, is_set in marks.items() if is_set is False}
     await access.mailbox.change_flags(folder, [uid], lambda old: (old | added) - removed)
-    return _info(await access.mailbox.get(folder, uid))
+    return message_info(await access.mailbox.get(folder, uid))
 
 
 @api.route(
     "POST",
     _MESSAGE + "/move",
-    *_NOT_FOUND,
-    _READ_ONLY,
+    *NOT_FOUND,
+    READ_ONLY,
     Refusal(409, "quota_exceeded", QuotaExceeded),
 )
 async def move_message(
     call: Call, owner: Name, folder: Name, uid: _Uid, body: MessageMove
 ) -> MessageInfo:
     """Move a message, which gives it a new `uid`. To delete it, move it to the folder `trash`."""
-    source, target = await _open(call, owner), await _open(call, body.mailbox or owner)
+    source, target = (
+        await open_mailbox(call, owner),
+        await open_mailbox(call, body.mailbox or owner),
+    )
     source.check_editable()
     target.check_editable()
     moved = await call.cloud.mail.shared.exchange.move(
@@ -184,10 +189,10 @@ async def move_message(
     )
     if uid not in moved:
         raise NoSuchEntry("this message has been moved or deleted")
-    return _info(await target.mailbox.get(body.folder, moved[uid]))
+    return message_info(await target.mailbox.get(body.folder, moved[uid]))
 
 
-async def _open(call: Call, owner: str) -> MailboxAccess:
+async def open_mailbox(call: Call, owner: str) -> MailboxAccess:
     return await call.cloud.mail.shared.open(call.name(owner), call.user)
 
 
@@ -202,7 +207,7 @@ def _mailbox_info(call: Call, listed: ListedMailbox) -> MailboxInfo:
     return MailboxInfo(access.owner, address, access.is_shared, access.can_edit, folders)
 
 
-def _info(message: MailboxMessage) -> MessageInfo:
+def message_info(message: MailboxMessage) -> MessageInfo:
     entry, flags = message.entry, message.flags
     return MessageInfo(
         folder=message.folder,

@@ -1,0 +1,140 @@
+"""Endpoints of the JSON API for the conversations of a mailbox."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, Literal
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from penncloud.services.mail.bulk_changes import MAX_SELECTED, BulkChange, Uid
+from penncloud.services.mail.conversations import Conversation, NotGroupedYet
+from penncloud.services.mail.mailbox_cells import MAX_UID
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+from penncloud.web.mail._mailbox_api import (
+    MAILBOX,
+    NOT_FOUND,
+    READ_ONLY,
+    MessageInfo,
+    message_info,
+    open_mailbox,
+)
+
+api = Endpoints("mail")
+
+_CONVERSATIONS: Final = MAILBOX + "/folders/{folder}/conversations"
+# How long a request changes messages.
+_SECONDS: Final = 10.0
+
+
+class ConversationInfo(msgspec.Struct):
+    """A conversation in a folder, whose highest UID was `last_uid`.
+
+    Only `messages` and `participants`, the last senders, include other folders.
+    """
+
+    id: str
+    newest: MessageInfo
+    participants: list[str]
+    messages: int
+    unread: int
+    starred: bool
+    has_attachments: bool
+    last_uid: int
+
+
+class ConversationChange(Body, frozen=True):
+    """`uids` has a message of each conversation. With `last_uid` of the list, later replies are left alone.
+
+    `target` is the folder for the action `move`.
+    """
+
+    action: Literal["move", "read", "unread", "starred", "unstarred"]
+    uids: Annotated[list[Uid], Meta(min_length=1, max_length=MAX_SELECTED)]
+    target: Name = "archive"
+    last_uid: Uid = MAX_UID
+
+
+class ChangedMessages(msgspec.Struct):
+    """If a change is not complete, the servers complete it within minutes."""
+
+    messages: int
+    is_complete: bool
+
+
+class MailView(msgspec.Struct):
+    """Whether webmail lists conversations, and shows messages next to the list."""
+
+    conversations: bool
+    reading_pane: bool
+
+
+class MailViewChange(Body, frozen=True):
+    """Missing fields stay as they are."""
+
+    conversations: bool | UnsetType = UNSET
+    reading_pane: bool | UnsetType = UNSET
+
+
+@api.route("GET", _CONVERSATIONS, *NOT_FOUND[:2], Refusal(409, "not_grouped_yet", NotGroupedYet))
+async def list_conversations(
+    call: Call, owner: Name, folder: Name, paging: Paging
+) -> Page[ConversationInfo]:
+    """List the conversations of a folder, the newest first."""
+    mailbox = (await open_mailbox(call, owner)).mailbox
+    folders = await mailbox.folders()
+    found, after = await call.cloud.mail.conversations(mailbox).page(
+        folders, folder, before=paging.after, limit=paging.limit
+    )
+    last_uid = next(each.last_uid for each in folders if each.folder.id == folder)
+    return Page([_info(each, last_uid) for each in found], after)
+
+
+@api.route("POST", _CONVERSATIONS + "/change", *NOT_FOUND[:2], READ_ONLY)
+async def change_conversations(
+    call: Call, owner: Name, folder: Name, body: ConversationChange
+) -> ChangedMessages:
+    """Move or mark the messages that conversations have in a folder."""
+    access = await open_mailbox(call, owner)
+    access.check_editable()
+    changes = call.cloud.mail.bulk_changes(access.mailbox)
+    change = BulkChange(
+        body.action,
+        target=body.target if body.action == "move" else "",
+        messages=[(folder, uid) for uid in body.uids],
+        conversations=body.last_uid,
+    )
+    change = await changes.run(await changes.start(change), _SECONDS)
+    return ChangedMessages(change.done, change.is_complete)
+
+
+@api.route("GET", "/mail/view")
+async def get_mail_view(call: Call) -> MailView:
+    """Show how webmail lists your mail."""
+    overview = await call.cloud.mail.mailbox(call.user).overview()
+    return MailView(overview.shows_conversations, overview.has_reading_pane)
+
+
+@api.route("PATCH", "/mail/view")
+async def change_mail_view(call: Call, body: MailViewChange) -> MailView:
+    """Change how webmail lists your mail, and that of your groups for you."""
+    folder_list = call.cloud.mail.mailbox(call.user).folder_list
+    if body.conversations is not UNSET:
+        await folder_list.set_conversations(are_shown=body.conversations)
+    if body.reading_pane is not UNSET:
+        await folder_list.set_reading_pane(is_shown=body.reading_pane)
+    return await get_mail_view(call)
+
+
+def _info(conversation: Conversation, last_uid: int) -> ConversationInfo:
+    return ConversationInfo(
+        id=conversation.newest.entry.thread,
+        newest=message_info(conversation.newest),
+        participants=[each.entry.sender for each in conversation.participants],
+        messages=conversation.messages,
+        unread=conversation.unread,
+        starred=conversation.is_starred,
+        has_attachments=conversation.has_attachments,
+        last_uid=last_uid,
+    )
