@@ -39,6 +39,7 @@ class FilterTests(SynchronousTestCase):
             ("to_or_cc", "is", "p1@long.example", "juergen@uni.example"),
             ("subject", "contains", "GROSSE", "kleine"),
             ("subject", "is", "große rechnung", "große"),
+            ("subject", "contains", "\u200eGroße\u00a0 Rechnung\0", "\u200e"),
             ("list", "is", "club.lists.example", "club"),
             ("list", "contains", "the club", "uni"),
         ):

@@ -99,7 +99,8 @@ class _Message:
             whole, parts = self._read(condition.field)
             self._fields[condition.field] = _folded(whole), list(map(_folded, parts))
         whole, parts = self._fields[condition.field]
-        text = _folded(condition.text)
+        # An empty text would be part of every field.
+        text = _folded(condition.text) or condition.text
         match condition.test:
             case "contains":
                 return text in whole
@@ -129,4 +130,8 @@ class _Message:
 
 
 def _folded(text: str) -> str:
-    return unicodedata.normalize("NFC", text).casefold()
+    """Return a text without the differences that readers do not see, which pasted text often has."""
+    if not (text.isascii() and text.isprintable()):
+        normal = unicodedata.normalize("NFKC", text)
+        text = "".join(each for each in normal if each.isprintable() or each.isspace())
+    return " ".join(text.casefold().split())
