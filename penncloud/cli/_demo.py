@@ -17,14 +17,24 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.addresses import NamedAddress, parse_address
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.entries import ROOT
+from penncloud.services.identity.profiles import ProfileChange
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.rules import FilterCondition, MailFilter
 from penncloud.services.mail.sending import Recipients
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
+from penncloud.services.previews.portraits import make_photo
+from penncloud.services.previews.renderer import Renderer
 
 PEOPLE: Final = ("ada", "grace", "linus", "margaret")
+# Full name, time zone, and the number of the picture that is the photo. Ada sees the times of the browser.
+_PROFILES: Final = (
+    ("Ada Lovelace", "", None),
+    ("Grace Hopper", "America/New_York", 1),
+    ("Linus Åkerström", "Europe/Helsinki", None),
+    ("Margaret Hamilton", "America/New_York", 4),
+)
 PASSWORD: Final = "sample-cloud"
 
 
@@ -111,6 +121,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
                 return ""
         for name in PEOPLE:
             await accounts.create(name, PASSWORD)
+        await _add_profiles(cloud)
         await _add_files(cloud)
         await add_team_folder(cloud, PEOPLE[:3], reader=PEOPLE[3])
         await _add_mails(cloud)
@@ -126,6 +137,13 @@ def _ago(cloud: Cloud, hours: float) -> Cloud:
     """Return the services with a clock that is set back."""
     environment = evolve(cloud.environment, now=lambda: cloud.environment.now() - hours * 3600)
     return Cloud(cloud.table, environment, cloud.cluster)
+
+
+async def _add_profiles(cloud: Cloud) -> None:
+    renderer = Renderer(cloud.environment.reactor)
+    for name, (full_name, zone, number) in zip(PEOPLE, _PROFILES, strict=True):
+        photo = await make_photo(renderer, name, _picture(number)) if number else None
+        await cloud.people.change(name, ProfileChange(full_name, zone, photo))
 
 
 async def _add_files(cloud: Cloud) -> None:

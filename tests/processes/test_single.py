@@ -81,6 +81,10 @@ class SingleTests(SynchronousTestCase):
         ada.log_in(PASSWORD)
         self.assertEqual(len(ada.inbox()), 6)
         self.assertIn(b"compiler", ada.download("notes.md"))
+        profile = cluster.penncloud("user", "profile", "grace").stdout.decode()
+        self.assertEqual(
+            profile, "full name: Grace Hopper\ntime zone: America/New_York\nphoto: yes\n"
+        )
         chat = ada.chat_messages()
         self.assertEqual(len(chat), 6)
         cluster.stop()

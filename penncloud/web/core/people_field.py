@@ -46,7 +46,10 @@ def chips(
 
 
 async def with_usernames(context: WebContext, text: str) -> str:
-    """Return a list without mail addresses with the username for each full name that a user has."""
+    """Return a list without mail addresses with the username for each full name that a user has.
+
+    Raises AmbiguousNames.
+    """
     pieces = [piece for piece in _SEPARATORS.split(text) if piece.strip()]
     if "@" in text or len(pieces) > MAX_ENTRIES:
         return text
