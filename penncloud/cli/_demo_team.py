@@ -7,6 +7,8 @@ from typing import Final
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.file_tree import Item
 from penncloud.services.identity.names import find_name
+from penncloud.services.joining.feature import JoiningFeature
+from penncloud.services.joining.imports import ImportOptions
 
 TEAM: Final = "lab"
 
@@ -17,7 +19,10 @@ async def add_team_folder(cloud: Cloud, editors: tuple[str, str, str], reader: s
     if await find_name(cloud.table, TEAM) or await cloud.accounts.exists(TEAM):
         return  # Sample people must not get into a real group.
     await cloud.groups.create(TEAM, "Everybody who works on the engine", [*editors, reader])
-    await cloud.groups.update(TEAM, readers=[reader], has_folder=True)
+    await cloud.groups.update(TEAM, readers=[reader], managers=[first], has_folder=True)
+    newcomer = "Charles Babbage <charles@example.org>"
+    options = ImportOptions([TEAM], sends_mail=False)
+    await cloud.feature(JoiningFeature).imports.run("admin", newcomer, options, cloud_url="")
     home = cloud.files.home
     top = await home(first).lookup([TEAM])
     runs = await home(second).create_folder(top.id, "Measurements")
