@@ -130,7 +130,10 @@ async def list_messages(call: Call, owner: Name, folder: Name, paging: Paging) -
     items="messages",
 )
 async def search_messages(
-    call: Call, owner: Name, paging: Paging, q: Annotated[str, Meta(max_length=query.MAX_CHARS)]
+    call: Call,
+    owner: Name,
+    paging: Paging,
+    q: Annotated[str, Meta(max_length=query.MAX_CHARS)] = "",
 ) -> Page[MessageInfo]:
     """Search a mailbox as its pages do, the newest message first. Dates are in UTC."""
     mail, mailbox = call.cloud.mail, (await open_mailbox(call, owner)).mailbox

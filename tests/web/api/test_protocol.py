@@ -55,7 +55,8 @@ class ErrorTests(ApiCase):
         """`not_found` means that there is no such route."""
         for endpoint in self.frontend.context.endpoints:
             if endpoint.variables and endpoint.method in ("GET", "DELETE"):
-                path = endpoint.path.format_map(dict.fromkeys(endpoint.variables, "nonsense"))
+                names = dict.fromkeys(endpoint.variables, "nonsense")
+                path = endpoint.path.format_map(names | {"uid": "1"})
                 declared = [(each.status, each.code) for each in endpoint.refusals]
                 self.assertIn(await self.admin.refusal(endpoint.method, path), declared, path)
 
