@@ -84,6 +84,7 @@ _MAILS: Final = (
     (26, "margaret", "Slides for Thursday", "I will send mine tonight. Please do the same."),
     (7, "SOSP <pc@sosp.example>", "Your submission 172", "We are happy to accept your paper."),
     (3, "linus", "Lunch?", "At noon, in the new canteen behind the library?"),
+    (2, "margaret", "Re: Lunch?", "Count me in. I will be five minutes late."),
     (
         1,
         "grace",
@@ -161,6 +162,7 @@ async def _add_files(cloud: Cloud) -> None:
 async def _add_mails(cloud: Cloud) -> None:
     bodies, domain = cloud.mail.bodies, cloud.cluster.domain
     to = NamedAddress("", f"{PEOPLE[0]}@{domain}")
+    by_subject: dict[str, str] = {}
     for hours, sender, subject, text in _MAILS:
         earlier = _ago(cloud, hours)
         name, _, address = sender.rstrip(">").rpartition(" <")
@@ -174,7 +176,9 @@ async def _add_mails(cloud: Cloud) -> None:
             text=text,
             date=earlier.environment.now(),
             message_id=f"<{message_id}@{domain}>",
+            in_reply_to=by_subject.get(subject.removeprefix("Re: "), ""),
         )
+        by_subject[subject] = message.message_id
         references = [mailbox_reference("inbox", PEOPLE[0])]
         head = bytearray()
         async for piece in compose(message, "boundary"):

@@ -156,6 +156,16 @@ class ListTests(ConversationsCase):
         await self.world.mail.repair_restored(b"mail/bob")
         self.assertEqual(await self.rows(), [("c", 1, 1)])
 
+    async def test_damaged_index_can_be_discarded(self):
+        await self.add(*"aab")
+        await self.page()
+        for column in self.world.table.columns(b"mail-index/bob"):
+            if b"/order/" in column:
+                await self.world.table.delete(b"mail-index/bob", column)
+        self.assertEqual(await self.rows(), [])
+        await self.conversations.discard()
+        await self.check_all()
+
     async def test_interrupted_steps_are_continued(self):
         await self.add(*"abc" * 40)
         self.world.table.loses_responses = True

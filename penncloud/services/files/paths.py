@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from attrs import define, field, frozen
 
-from penncloud.services.base.blobs import BLOB_COLUMN, chunk_row, inline_column
+from penncloud.services.base.blobs import chunk_row, inline_column
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.base.declarations import USED
 from penncloud.services.base.locks import LOCKS
@@ -47,7 +47,7 @@ from penncloud.services.identity.grants import Grants
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.names import GROUPS
 from penncloud.services.identity.quotas import Quotas
-from penncloud.store.table import Cell, StorageFailed
+from penncloud.store.table import BLOB_COLUMN, Cell, StorageFailed
 from penncloud.store.wire.limits import MAX_SCAN_CELLS
 
 _MAX_REQUESTS: Final = 2 * MAX_DEPTH
