@@ -92,16 +92,14 @@ GET: Final = "select version, value from cells where shard = %s and row = %b and
 # these subqueries, it looks up each whole key.
 _KEYS: Final = "(select %s::int as shard, %b::bytea as row, unnest(%b::bytea[]) as col) as wanted"
 _HAS_KEY: Final = "cells.shard = wanted.shard and cells.row = wanted.row and cells.col = wanted.col"
-# Sources for `scan_cells`.
+# A source for `scan_cells`.
 IN_COLUMNS: Final = (
     f"(select cell.* from {_KEYS}, lateral (select * from cells where {_HAS_KEY} limit 1) as cell)"
     " as found"
 )
 # The subqueries hide the row. If the planner underestimated its size, it would sort the whole range.
-FROM_COLUMN: Final = (
-    "cells where shard = (select %s::int) and row = (select %b::bytea) and col >= %b"
-)
-FROM_CELL: Final = "cells where shard = %s and (row, col) >= (%b, %b)"
+FROM_COLUMN: Final = "shard = (select %s::int) and row = (select %b::bytea) and col >= %b"
+FROM_CELL: Final = "shard = %s and (row, col) >= (%b, %b)"
 _GET_CELLS: Final = f"select col, version, value from {IN_COLUMNS}"
 # Servers of release 0.3 write no marks. After such a gap, the earlier ones would have wrong positions.
 _NEXT_VERSION: Final = f"""
@@ -145,7 +143,8 @@ select row, col, version, size,
        case when total <= %s or number = 1 then substr(value, 1, %s) end
 from (select row, col, version, value, octet_length(value) as size,
              sum(least(octet_length(value), %s)) over page as total, row_number() over page as number
-      from {source} window page as (order by {order}) order by {order} limit %s) as page
+      from {source} where {condition}
+      window page as (order by {order}) order by {order} limit %s) as page
 order by {order}"""
 
 Connection: TypeAlias = psycopg.Connection[Any]
@@ -417,17 +416,18 @@ def _write(connection: Connection, shard: int, version: int, effects: Sequence[E
 
 def scan_cells(
     connection: Connection,
-    source: str,
+    condition: str,
     arguments: Sequence[object],
     limit: int,
     max_value: int | None,
     *,
     reverse: bool = False,
+    source: str = "cells",
 ) -> Cells:
     """Return up to `limit` cells, and fewer if they exceed MAX_SCAN_BYTES."""
     shown = MAX_VALUE_BYTES if max_value is None else max_value
     order = "row desc, col desc" if reverse else "row, col"
-    query = _SCAN.replace("{source}", source).replace("{order}", order)
+    query = _SCAN.format(source=source, condition=condition, order=order)
     parameters = (MAX_SCAN_BYTES, shown, shown, *arguments, limit + 1)
     rows = connection.cursor(binary=True).execute(query, parameters).fetchall()
     cells = []

@@ -153,7 +153,9 @@ class PostgresTable(ReadMethods, MutationMethods):
             found = Cells((), more=False)
             if cols:
                 arguments = shard_of(row), row, cols
-                found = scan_cells(connection, IN_COLUMNS, arguments, len(cols), max_value)
+                found = scan_cells(
+                    connection, "true", arguments, len(cols), max_value, source=IN_COLUMNS
+                )
             for each in request.ranges:
                 if found.more:
                     break
@@ -176,10 +178,10 @@ class PostgresTable(ReadMethods, MutationMethods):
         deadline_s: float | None = None,
     ) -> Page:
         check_scan(row, limit)
-        source, arguments = _within(row, start, stop)
+        condition, arguments = _within(row, start, stop)
 
         def read(connection: Connection) -> Cells:
-            return scan_cells(connection, source, arguments, limit, max_value, reverse=reverse)
+            return scan_cells(connection, condition, arguments, limit, max_value, reverse=reverse)
 
         return expect_page(await self._read(read, deadline_s))
 
@@ -310,7 +312,7 @@ class PostgresTable(ReadMethods, MutationMethods):
 
 
 def _within(row: bytes, start: bytes, stop: bytes) -> tuple[str, list[object]]:
-    """Return the source of a range of columns, and its arguments."""
+    """Return the condition for a range of columns, and its arguments."""
     if stop:
         return FROM_COLUMN + " and col < %b", [shard_of(row), row, start, stop]
     return FROM_COLUMN, [shard_of(row), row, start]
