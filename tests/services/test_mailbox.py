@@ -137,6 +137,20 @@ class MailboxTests(TestCase):
         self.assertEqual([each.folder for each in found], ["inbox", "sent", "inbox"])
         self.assertEqual([each.entry.parent for each in found], ["0", root, mine])
 
+    async def test_replies_may_arrive_before_their_parents(self) -> None:
+        many = b" ".join(b"<%d@x>" % number for number in (1, 2, *range(10, 70)))
+        headers = (
+            b"Message-ID: <3@x>\r\nReferences: %b\r\nSubject: AW: [lab] Plan:  May" % many,
+            b"Message-ID: <2@x>\r\nIn-Reply-To: <1@x>\r\nSubject: Re: Plan: May",
+            b"Message-ID: <1@x>\r\nSubject: Plan: May",
+            b"Message-ID: <4@x>\r\nSubject: Plan: May",
+            b"Message-ID: <1@x>\r\nSubject: A script that repeats its Message-ID",
+        )
+        for number, header in enumerate(headers):
+            await self.deliver(str(number), header + b"\r\n\r\n")
+        found = await self.box.thread(await self.box.get("inbox", 3))
+        self.assertEqual([each.uid for each in found], [1, 2, 3])
+
     async def test_copy_keeps_its_thread(self) -> None:
         """A reply finds its parent until the last copy of the parent is deleted."""
         root = await self.deliver("1", b"Message-ID: <1@x>\r\n\r\n")

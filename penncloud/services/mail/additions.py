@@ -23,7 +23,7 @@ from penncloud.services.mail.mailbox_cells import (
 from penncloud.services.mail.mailbox_references import References
 from penncloud.services.mail.mailbox_storage import MailboxRow
 from penncloud.services.mail.summary import Summary
-from penncloud.services.mail.threads import Threads
+from penncloud.services.mail.threads import Threads, new_thread
 from penncloud.store.table import (
     Conflict,
     IfVersion,
@@ -151,7 +151,7 @@ class Additions:
         entry = Entry(
             id=id_,
             parent=parent.id if parent else "0",
-            thread=parent.thread if parent else id_,
+            thread=parent.thread if parent else new_thread(summary, id_),
             sender=summary.sender,
             to=summary.to,
             subject=summary.subject,

@@ -42,6 +42,7 @@ LISTED_FIELDS: Final = frozenset(
 # If they are longer, they are read from the message.
 _MAX_LISTED_BYTES: Final = 2000
 _SUBJECT_CHARS = 300
+_MAX_REFERENCES = 1000
 _ADDRESSES_CHARS = 500
 _SNIPPET_CHARS = 140
 # Part of the text that is searched for the snippet. HTML mail often begins with style sheets.
@@ -87,6 +88,8 @@ def summarize(head: bytes, size: int) -> Summary:
     senders = headers.addresses("from", 1) or headers.addresses("sender", 1)
     to = ", ".join(str(shown) for shown in headers.addresses("to", 20))
     mixed = headers.raw("content-type") or b""
+    references = headers.message_ids("references", _MAX_REFERENCES)
+    del references[1:-19]  # Threads need the first message and the nearest ones.
     return Summary(
         sender=str(senders[0])[:_ADDRESSES_CHARS] if senders else "",
         to=to[:_ADDRESSES_CHARS],
@@ -95,7 +98,7 @@ def summarize(head: bytes, size: int) -> Summary:
         size=size,
         message_id=next(iter(headers.message_ids("message-id")), ""),
         in_reply_to=tuple(headers.message_ids("in-reply-to", 5)),
-        references=tuple(headers.message_ids("references", 20)),
+        references=tuple(references),
         # Further parts may follow after the head.
         has_attachments=(size > len(head[:HEAD_BYTES]) and b"multipart/mixed" in mixed.lower())
         or _has_files(found),

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import re
 from collections.abc import AsyncIterator, Iterable, Mapping
 from typing import Final
 
@@ -30,6 +32,8 @@ from penncloud.store.table import (
 
 # Message-IDs that are looked up to find the parent of a message.
 _MAX_PARENT_LOOKUPS: Final = 6
+# What replies and mailing lists put before a subject ends with one of these, in any language.
+_PREFIX_END: Final = re.compile(r"[:\]\N{FULLWIDTH COLON}]")
 
 
 class Threads:
@@ -52,6 +56,19 @@ class Threads:
             return []
         threaded = self._known[entry.message_id] = ThreadedMessage(entry.id, entry.thread)
         return [PutCell(mid_column(entry.message_id), msgspec.json.encode(threaded))]
+
+
+def new_thread(summary: Summary, id_: str) -> str:
+    """Return the thread of a message whose parents are not in the mailbox.
+
+    It follows from the first Message-ID of the conversation. So a parent that arrives later gets the same
+    one, without a read. It also follows from the subject, because some scripts repeat their Message-ID.
+    """
+    first = next(iter((*summary.references, *summary.in_reply_to)), summary.message_id)
+    if not first:
+        return id_
+    topic = "".join(_PREFIX_END.split(summary.subject)[-1].split())
+    return hashlib.sha256(f"{first} {topic}".encode(errors="replace")).hexdigest()[:32]
 
 
 async def find_threaded(row: MailboxRow, message_ids: Iterable[str]) -> dict[str, ThreadedMessage]:
