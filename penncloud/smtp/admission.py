@@ -9,15 +9,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from penncloud.services.base.addresses import Address
+from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.destinations import Author, Destination
 from penncloud.services.mail.forwarding import is_looping
-from penncloud.services.mail.summary import Summary
 from penncloud.smtp.commands import Refusal
 
 
 def admit(
     recipients: Mapping[Address, Destination],
-    summary: Summary,
+    message: NewEntry,
     author: Author,
     *,
     may_forward: bool,
@@ -34,12 +34,16 @@ def admit(
             if is_undecided:
                 raise Refusal(451, "4.7.0", "The sender cannot be verified now; try again later")
             refused[address] = _members_only(address, author)
+        elif (forwarder := destination.full_forwarder) and (
+            not may_forward or not message.return_path or is_looping(message.summary, forwarder)
+        ):
+            refused[address] = mailbox_full()  # It would have to keep this message.
         elif destination.owners:
             accepted[address] = destination
         elif not may_forward:
             text = f"{address} only forwards mail, and this message looks like junk"
             refused[address] = Refusal(550, "5.7.1", text)
-        elif is_looping(summary, str(address)):
+        elif is_looping(message.summary, str(address)):
             text = f"Mail loop: {address} has forwarded this message before"
             refused[address] = Refusal(554, "5.4.6", text)
         else:
@@ -47,6 +51,11 @@ def admit(
     if refused and not (accepted and may_forward):
         raise next(iter(refused.values()))
     return accepted, refused
+
+
+def mailbox_full() -> Refusal:
+    """The sender's server tries again for some days. Meanwhile the user can delete something."""
+    return Refusal(452, "4.2.2", "This mailbox is full")
 
 
 def _members_only(address: Address, author: Author) -> Refusal:

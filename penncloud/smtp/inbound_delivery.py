@@ -31,7 +31,7 @@ from penncloud.services.mail.queue import queue_reference, submission_id
 from penncloud.services.mail.settings import Vacation
 from penncloud.services.mail.srs import is_rewritten
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
-from penncloud.smtp.admission import admit
+from penncloud.smtp.admission import admit, mailbox_full
 from penncloud.smtp.commands import Refusal, qualified
 from penncloud.smtp.dsn import StatusNotifier
 from penncloud.smtp.mx import is_public
@@ -112,10 +112,11 @@ class InboundDelivery:
             if not found.recipients:
                 raise Refusal(550, "5.1.1", "No such user here")
             raise Refusal(550, "5.2.1", "This mailbox is disabled")
-        if not await self.local_delivery.has_space(found, size_bytes):
-            # The sender's server tries again for some days. Meanwhile the user can delete something.
-            raise Refusal(452, "4.2.2", "This mailbox is full")
-        return found
+        if await self.local_delivery.has_space(found, size_bytes):
+            return found
+        if forwarder := await self.local_delivery.only_forwarding(found, size_bytes):
+            return evolve(found, full_forwarder=forwarder)
+        raise mailbox_full()
 
     async def begin(self, envelope: Envelope) -> IncomingMessage:
         """Prepare to store a message. Raises Unavailable."""
@@ -250,7 +251,7 @@ class IncomingMessage:
                 qualified(each, local_delivery.domain): to
                 for each, to in self._envelope.recipients.items()
             },
-            new_entry.summary,
+            new_entry,
             origin.author,
             may_forward=may_forward,
             is_undecided=verdict.is_undecided,

@@ -231,6 +231,82 @@ class JunkTests(ForwardingCase):
         self.assertEqual(await self.counts("bob"), [1])
 
 
+class FullMailboxTests(ForwardingCase):
+    async def setUp(self):
+        super().setUp()
+        await self.fill("bob")
+        await self.forward("bob", "bob@far.org", "carol")
+
+    async def fill(self, user):
+        await self.receive(user, message=letter(subject="the first one"))
+        await self.world.accounts.set_quota(user, 1)
+
+    async def test_takes_what_it_only_forwards(self):
+        await self.receive("bob")
+        await self.send("bob@penncloud")
+        self.assertEqual(await self.recipients(), ["bob@far.org"] * 2)
+        self.assertEqual(await self.counts("bob", "carol"), [1, 2])
+
+    async def test_refuses_messages_that_it_would_keep(self):
+        looping = letter(fields=b"Delivered-To: bob@penncloud\r\n")
+        for options in ({"client": STRANGER}, {"sender": ""}, {"message": looping}):
+            self.assertRegex(await self.refusal("bob+tag", **options), "^452 4.2.2")
+
+    async def test_refuses_all_if_its_settings_keep_some(self):
+        await self.forward("bob", "bob@far.org", keep_copy=True)
+        self.assertRegex(await self.refusal("bob"), "^452 4.2.2")
+        await self.forward("bob", "bob@far.org")
+        rule = MailFilter([FilterCondition("from", "ann@")], move_to="Archive")
+        await self.world.mail.rules.set_filters("bob", "bob", [rule])
+        self.assertRegex(await self.refusal("bob"), "^452 4.2.2")
+
+    async def test_refuses_all_if_a_local_target_could_refuse(self):
+        await self.group(members=["alice"], members_only=True)
+        await self.fill("carol")
+        for target in ("carol", "team"):
+            await self.forward("bob", target)
+            self.assertRegex(await self.refusal("bob"), "^452 4.2.2")
+
+
+class LeaverTests(ForwardingCase):
+    async def setUp(self):
+        super().setUp()
+        await self.forward("bob", "bob@far.org")
+
+    async def test_disabled_user_forwards_nothing_until_enabled(self):
+        await self.group(members=["bob", "carol"])
+        await self.world.accounts.set_enabled("bob", False)
+        self.assertRegex(await self.refusal("bob"), "^550 5.2.1")
+        await self.receive("team")
+
+        async def report():
+            yield letter("mailer-daemon@penncloud")
+
+        await self.world.outbox.send_notice(parse_address("team@penncloud"), report())
+        self.assertEqual(await self.sent(), [])
+        await self.world.accounts.set_enabled("bob", True)
+        await self.receive("bob", message=letter(subject="welcome back"))
+        self.assertEqual(await self.recipients(), ["bob@far.org"])
+
+    async def test_mail_on_its_way_goes_to_the_heir(self):
+        submission = self.world.submission("bob@penncloud")
+        await self.world.outbox.send("t", evolve(submission, delay_s=1.0))
+        await self.world.cloud.deletions.start("bob", "carol", actor="admin")
+        await self.world.mail.hand_over("bob", "carol")
+        await self.world.outbox.process(await self.world.outbox.claim_unsent("alice", "t"))
+        self.assertEqual(await self.sent(), [])
+        self.assertEqual(await self.counts("carol"), [1])
+
+    async def test_mail_on_its_way_is_returned_without_an_heir(self):
+        submission = self.world.submission("bob@penncloud")
+        await self.world.outbox.send("t", evolve(submission, delay_s=1.0))
+        await self.world.cloud.deletions.start("bob", actor="admin")
+        await self.world.mail.mailbox("bob").row.close()
+        await self.world.outbox.process(await self.world.outbox.claim_unsent("alice", "t"))
+        self.assertEqual(await self.sent(), [])
+        self.assertIn("Undelivered", self.inbox("alice")[0].entry.subject)
+
+
 class BounceTests(ForwardingCase):
     async def return_address(self, sender="Ann@x.org"):
         await self.forward("bob", "bob@far.org")

@@ -53,12 +53,14 @@ class Author:
 class Destination:
     """The mailboxes and outside addresses behind a local address.
 
-    `closed_groups` are the groups behind it that accept mail only from members.
+    `closed_groups` are the groups behind it that accept mail only from members. `full_forwarder` is the
+    address of its mailbox if that is full, and takes only the messages that it forwards.
     """
 
     recipients: Sequence[LocalRecipient] = ()
     outside: Sequence[str] = ()
     closed_groups: Sequence[Group] = ()
+    full_forwarder: str = ""
 
     @property
     def enabled(self) -> list[LocalRecipient]:

@@ -7,6 +7,8 @@ nothing. A mailbox that forwards gets its copy, or releases its reference to the
 A mailbox that wants no copy still keeps a message that one of its targets cannot take. That is also how loops
 end: a message is not passed to a mailbox that is just forwarding it, and not forwarded by an address in one
 of its fields Delivered-To (RFC 9228), which are added when it leaves.
+
+The mailbox of a user who is disabled or gone forwards nothing, also if the message was accepted before.
 """
 
 from __future__ import annotations
@@ -88,9 +90,8 @@ class Forwarding:
         `held` to the body until this returns. Raises as `LocalDelivery.deliver`.
         """
         journey = _Journey(self._environment, self._delivery, self._queue, entry, origin)
-        left = await journey.deliver(owners)
-        for owner in owners:
-            await journey.complete(owner, ())
+        await journey.deliver(owners)
+        left = [owner for owner in owners if not await journey.complete(owner, ())]
         for address, outside in (lists or {}).items():
             await journey.expand(address, outside, (), held)
         if left:
@@ -133,21 +134,26 @@ class _Journey:
         if actions is not None:
             self._owners[owner] = False
             address, held = f"{owner}@{self._delivery.domain}", mailbox_reference("inbox", owner)
-            is_passed = await self._pass_on(address, actions.forward_to, path, held)
+            is_passed = await self._delivery.is_enabled(owner) and await self._pass_on(
+                address, actions.forward_to, path, held
+            )
             # If a message has no sender, nobody could be told that the next server has refused it.
             if actions.keeps_copy or not is_passed or not self._entry.return_path:
-                await self._keep(owner)
+                self._owners[owner] = await self._keep(owner) or is_passed
             else:
                 references = self._delivery.mailbox(owner).references
                 await references.release_unused("inbox", self._entry.id)
-            self._owners[owner] = True
+                self._owners[owner] = True
         return self._owners[owner]
 
-    async def _keep(self, owner: str) -> None:
+    async def _keep(self, owner: str) -> bool:
+        """Add the message to a mailbox, or to that of an heir. Return False if there is neither."""
         try:
             await self._delivery.deliver([owner], self._entry)
         except RecipientsLeft:
             await self._release(owner)
+            return False
+        return True
 
     async def expand(
         self, address: str, outside: Sequence[str], path: Sequence[str], held: str

@@ -169,6 +169,29 @@ class LocalDelivery:
                 return True
         return not destination.enabled
 
+    async def only_forwarding(self, destination: Destination, size_bytes: int = 0) -> str:
+        """Return the address of the one mailbox there if it needs no space for ordinary mail, or else "".
+
+        It would keep what a local target refuses, so these have to take all. Raises Unavailable.
+        """
+        if len(destination.owners) != 1:
+            return ""
+        [owner] = destination.owners
+        settings = await self.mailbox(owner).settings.read()
+        if not settings.only_forwards:
+            return ""
+        for address in filter(self.is_local, map(parse_address, settings.forwarding_targets)):
+            target = await self.resolve(address)
+            is_open = target.is_active and not target.closed_groups and owner not in target.owners
+            if not (is_open and await self.has_space(target, size_bytes)):
+                return ""
+        return f"{owner}@{self.domain}"
+
+    async def is_enabled(self, user: str) -> bool:
+        """Return whether an account exists and is neither disabled nor leaving. Raises Unavailable."""
+        account = await self._accounts.get(user)
+        return account is not None and not account.disabled
+
     async def can_send_from(self, user: str, address: Address) -> bool:
         """Return whether a user can use this address as the sender. Raises Unavailable."""
         if not self.is_local(address):

@@ -427,7 +427,10 @@ class Outbox:
                 unknown.append(str(address))
             elif not found.admits(Author(user)):
                 closed.append(str(address))
-            elif not await self._local_delivery.has_space(found):
+            elif not (
+                await self._local_delivery.has_space(found)
+                or await self._local_delivery.only_forwarding(found)
+            ):
                 full.append(str(address))
         if unknown:
             raise UnknownRecipients(unknown)

@@ -173,7 +173,7 @@ class Rules:
         def checked(old: MailSettings) -> MailSettings:
             nonlocal before, after
             new = change(old)
-            before, after = _targets(old), _targets(new)
+            before, after = old.forwarding_targets, new.forwarding_targets
             if len(new.filters) > MAX_FILTERS:
                 raise BadRule(f"there can be at most {MAX_FILTERS} filters")
             if len(after) > MAX_FORWARDS:
@@ -224,9 +224,3 @@ class Rules:
     async def _folders(self, owner: str) -> list[Folder]:
         statuses = await self._delivery.mailbox(owner).folders()
         return [each.folder for each in statuses if each.folder.is_selectable]
-
-
-def _targets(settings: MailSettings) -> frozenset[str]:
-    return frozenset(settings.forwarding.addresses).union(
-        *(each.forward_to for each in settings.filters)
-    )

@@ -43,6 +43,17 @@ class MailSettings(msgspec.Struct, frozen=True):
     signature: str = ""  # plain text
     forwarding: AutoForward = AutoForward()
 
+    @property
+    def forwarding_targets(self) -> frozenset[str]:
+        """All addresses to which the mailbox forwards, with those of its filters."""
+        return frozenset(self.forwarding.addresses).union(*(x.forward_to for x in self.filters))
+
+    @property
+    def only_forwards(self) -> bool:
+        """Whether `actions_for` forwards every message without a copy."""
+        keeps_some = self.forwarding.keep_copy or any(each.folder for each in self.filters)
+        return bool(self.forwarding.addresses) and not keeps_some
+
     def actions_for(self, summary: Summary) -> Actions:
         """Return what happens to a message for the inbox. One that a filter moves is always kept."""
         if not self.filters and not self.forwarding.addresses:
