@@ -41,11 +41,11 @@ def add_to(actions: Any) -> None:
     filters = add_command(
         actions,
         "filters",
-        "print or replace the filters of a user's mail as JSON",
+        "print or replace the filters of a mailbox as JSON",
         _run_filters,
         details="The format is that of /api/v1/mail/filters.",
     )
-    filters.add_argument("user", metavar="USER")
+    filters.add_argument("user", metavar="USER", help="a user, or a group with a shared mailbox")
     filters.add_argument(
         "--set",
         metavar="FILE",
@@ -87,7 +87,7 @@ def _run_filters(arguments: argparse.Namespace) -> int:
     given = _read_filters(arguments.set) if arguments.set else None
 
     async def run(cloud: Cloud) -> int:
-        await get_account(cloud.table, user)
+        await cloud.mail.shared.check_owner(user)
         if given is not None:
             await cloud.mail.rules.set_filters(actor(), user, given.filters)
         print(format_json(filters=await cloud.mail.rules.filters(user)))

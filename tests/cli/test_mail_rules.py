@@ -47,6 +47,17 @@ class RuleCommandTests(test_accounts.CommandCase):
         with self.assertRaisesRegex(ConfigurationError, "missing required field `conditions`"):
             self.run_command("mail", "filters", "carol", f"--set={path}")
 
+    def test_filters_of_a_shared_mailbox(self):
+        path = Path(self.mktemp())
+        rule = {"conditions": [{"field": "subject", "text": "urgent"}], "star": True}
+        path.write_text(json.dumps({"filters": [rule]}))
+        self.run_command("group", "create", "sales")
+        with self.assertRaisesRegex(NoSuchAccount, "has no mailbox"):
+            self.run_command("mail", "filters", "sales", f"--set={path}")
+        self.run_command("group", "set", "sales", "--mailbox")
+        self.run_command("mail", "filters", "sales", f"--set={path}")
+        self.assertIn("urgent", self.run_command("mail", "filters", "sales"))
+
     def test_alias_with_an_outside_address(self):
         self.run_command("alias", "set", "info", "bob@penncloud", "kim@far.org")
         self.assertIn("bob kim@far.org", self.run_command("alias", "list"))

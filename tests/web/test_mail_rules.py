@@ -99,6 +99,23 @@ class ForwardingTests(RulesCase):
         [exported] = json.loads(archive.read("mail/filters.json"))
         self.assertEqual((exported["folder"], exported["forward_to"]), ("Archive", ["kim@far.org"]))
 
+    async def test_only_members_who_can_edit_reach_the_filters_of_a_group(self):
+        await self.cloud.groups.create("team", members=["ada"])
+        await self.cloud.groups.update("team", has_mailbox=True)
+        url, body = "/mail/mailboxes/team/filters", {"filters": [{**RULE, "forward_to": []}]}
+        self.assertEqual(await self.ada.refusal("PUT", url, {"filters": [RULE]}), (409, "bad_rule"))
+        await self.ada.call("PUT", url, body)
+        self.assertEqual((await self.ada.call("GET", url), await self.filters()), (body, []))
+        for changes, refusal in (
+            ({"readers": ["ada"]}, (403, "read_only")),
+            ({"members": []}, (404, "no_such_mailbox")),
+        ):
+            await self.cloud.groups.update("team", **changes)
+            self.assertEqual(await self.ada.refusal("PUT", url, {"filters": []}), refusal)
+            self.assertEqual(await self.ada.refusal("GET", url), refusal)
+        of_grace = "/mail/mailboxes/grace/filters"
+        self.assertEqual(await self.ada.refusal("GET", of_grace), (404, "no_such_mailbox"))
+
     async def test_mailbox_of_a_group_has_filters_but_does_not_forward(self):
         await self.cloud.groups.create("team", members=["ada"])
         await self.cloud.groups.update("team", has_mailbox=True)

@@ -8,7 +8,8 @@ from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.mail.rules import BadRule, MailFilters, TypedAddresses
 from penncloud.services.mail.settings import AutoForward
 from penncloud.web.core.api import Call, Endpoints
-from penncloud.web.core.endpoints import Body, Refusal
+from penncloud.web.core.endpoints import Body, Name, Refusal
+from penncloud.web.mail._mailbox_api import MAILBOX, NOT_FOUND, READ_ONLY, open_mailbox
 
 api = Endpoints("mail")
 
@@ -51,3 +52,22 @@ async def set_filters(call: Call, body: MailFilters) -> MailFilters:
     """Replace all your filters."""
     await call.cloud.mail.rules.set_filters(call.user, call.user, body.filters)
     return await get_filters(call)
+
+
+@api.route("GET", MAILBOX + "/filters", NOT_FOUND[0], READ_ONLY)
+async def get_mailbox_filters(call: Call, owner: Name) -> MailFilters:
+    """Get the filters of a mailbox that you can edit."""
+    return MailFilters(await call.cloud.mail.rules.filters(await _editable(call, owner)))
+
+
+@api.route("PUT", MAILBOX + "/filters", NOT_FOUND[0], READ_ONLY, *_REFUSALS)
+async def set_mailbox_filters(call: Call, owner: Name, body: MailFilters) -> MailFilters:
+    """Replace all filters of a mailbox. Those of a group cannot forward."""
+    await call.cloud.mail.rules.set_filters(call.user, await _editable(call, owner), body.filters)
+    return await get_mailbox_filters(call, owner)
+
+
+async def _editable(call: Call, owner: str) -> str:
+    access = await open_mailbox(call, owner)
+    access.check_editable()
+    return access.owner
