@@ -35,6 +35,8 @@ _MODULES: Final = (
     "settings",
     "audit",
     "token",
+    "folder",
+    "share",
     "link",
     "oidc",
     "note",

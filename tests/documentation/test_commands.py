@@ -35,6 +35,7 @@ EXECUTED_BY = {
     r"penncloud completion( bash > \S+)?": "tests.cli.test_completion.CompletionTests.test_bash",
     r"penncloud job (list --failing|retry( files-cleanup ada)?)": "tests.cli.test_job.JobCommandTests",
     r"penncloud (user admin|group delete) NAME": "tests.cli.test_accounts.AuditLogTests",
+    r"penncloud (folder|share) \w+ USER.*": "tests.cli.test_team_files.TeamFileTests",
     r"penncloud oidc (list|link USER SUBJECT|unlink USER)": "tests.cli.test_notes_and_links.LinkTests",
     r"penncloud (user import FILE\.csv|user list --csv|settings|audit( --csv)?)": (
         "tests.cli.test_joining.JoiningCommandTests"

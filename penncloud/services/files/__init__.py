@@ -26,6 +26,7 @@ The whole
 - `service`: the object that leads to everything above, and the cleanup
 - `finding`: the searches of apps
 - `sharing`, `link_administration`: who may share what, for pages, apps and the API; the links of all owners
+- `public_forms`: shares, trash and activity as the API and the commands show them
 - `migrations`, `references`: conversions of old data; the blobs that a backup needs
 - `export`, `inheritance`, `deletion`: what happens to the files of an owner who leaves
 - `feature`: the declaration of rows and jobs

@@ -85,6 +85,11 @@ class Given(Generic[_Access_co]):
         return None if self.found is None else (*self.found[0].names, self.found[1].name)
 
 
+def id_of_share(entry: Entry, recipient: str) -> str:
+    """Return the `Given.id` of the share of an entry, which is given as a user sees it."""
+    return f"{entry.id.rpartition(SEPARATOR)[2]}:{recipient}"
+
+
 @frozen
 class Sharing:
     """`notify` sends a user a mail with a subject and a text. Methods raise the errors of `Shares`.
@@ -163,7 +168,15 @@ class Sharing:
 
     # -- changing --------------------------------------------------------------------------------------
 
-    async def share(self, user: str, entry: Entry, names: Sequence[str], *, can_edit: bool) -> None:
+    async def share(
+        self,
+        user: str,
+        entry: Entry,
+        names: Sequence[str],
+        *,
+        can_edit: bool,
+        sends_mail: bool = True,
+    ) -> None:
         """Share with all these users and groups, or with none if one is refused. Notify new recipients."""
         if len(names) > MAX_USERS_AT_ONCE:
             raise CannotShare(f"enter at most {MAX_USERS_AT_ONCE} users at a time")
@@ -172,7 +185,8 @@ class Sharing:
         told = {user}
         for name, users in members.items():
             is_group = users is not None
-            if await origin.shares.share(stored, name, can_edit=can_edit, is_group=is_group):
+            is_new = await origin.shares.share(stored, name, can_edit=can_edit, is_group=is_group)
+            if is_new and sends_mail:
                 recipients = {name} if users is None else set(users)
                 await self._send_notices(user, sorted(recipients - told), stored)
                 told |= recipients
@@ -181,7 +195,7 @@ class Sharing:
         self, user: str, entry: Entry, name: str, *, can_edit: bool
     ) -> Given[Share]:
         await self.share(user, entry, [name], can_edit=can_edit)
-        return await self.find_share(user, f"{entry.id.rpartition(SEPARATOR)[2]}:{name}")
+        return await self.find_share(user, id_of_share(entry, name))
 
     async def delete_share(self, user: str, share_id: str) -> None:
         """End a share. Raises NoSuchShare."""

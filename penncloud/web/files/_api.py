@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from datetime import date, datetime
 from typing import Annotated, Final
 
@@ -13,8 +12,8 @@ from penncloud.services.base.times import utc_time
 from penncloud.services.files.entries import BadName, Entry, FilesError, NoSuchEntry
 from penncloud.services.files.links import Link as StoredLink
 from penncloud.services.files.links import NoSuchLink
+from penncloud.services.files.public_forms import Share, names_in, path_text, public_share
 from penncloud.services.files.shares import NoSuchShare
-from penncloud.services.files.shares import Share as StoredShare
 from penncloud.services.files.sharing import Given
 from penncloud.services.identity.passwords import MAX_BYTES
 from penncloud.web.core.api import Call, Endpoints
@@ -36,21 +35,6 @@ class NewShare(Body, frozen=True):
     path: FilePath
     recipient: Name
     can_edit: bool = False
-
-
-class Share(msgspec.Struct):
-    """The access of a user or group to a file or folder. `path` is null while that is deleted.
-
-    `owner` is you, or the group in whose team folder it is.
-    """
-
-    id: str
-    path: str | None
-    recipient: str
-    can_edit: bool
-    created: datetime
-    is_group: bool
-    owner: str
 
 
 class NewLink(Body, frozen=True):
@@ -97,7 +81,7 @@ async def list_shares(call: Call, paging: Paging) -> Page[Share]:
     """List what you share with others, and what is shared from the team folders that you can edit."""
     sharing = call.cloud.sharing
     page = paging.cut(await sharing.shares(await sharing.origins(call.user)), lambda each: each.id)
-    return Page([_share(each) for each in await sharing.locate(page.items)], page.after)
+    return Page([public_share(each) for each in await sharing.locate(page.items)], page.after)
 
 
 @api.route("POST", "/shares", NO_SUCH_FILE, _CANNOT_SHARE, status=201)
@@ -106,7 +90,7 @@ async def create_share(call: Call, body: NewShare) -> Share:
     entry, recipient = await _entry(call, body.path), call.name(body.recipient)
     sharing = call.cloud.sharing
     given = await sharing.share_with_one(call.user, entry, recipient, can_edit=body.can_edit)
-    return _share(*await sharing.locate([given]))
+    return public_share(*await sharing.locate([given]))
 
 
 @api.route("DELETE", "/shares/{id}", Refusal(404, "no_such_share", NoSuchShare))
@@ -151,29 +135,8 @@ async def delete_link(call: Call, id: Name) -> None:
     await call.cloud.sharing.delete_link(call.user, id)
 
 
-def names_in(path: str) -> list[str]:
-    return [each for each in path.split("/") if each]
-
-
-def path_text(names: Iterable[str]) -> str:
-    return "/" + "/".join(names)
-
-
 async def _entry(call: Call, path: str) -> Entry:
     return await call.cloud.files.home(call.user).lookup(names_in(path))
-
-
-def _share(given: Given[StoredShare]) -> Share:
-    grant = given.access
-    return Share(
-        id=given.id,
-        path=None if given.path is None else path_text(given.path),
-        recipient=grant.user,
-        can_edit=grant.can_edit,
-        created=utc_time(grant.created),
-        is_group=grant.is_group,
-        owner=given.origin.owner,
-    )
 
 
 def _link(call: Call, given: Given[StoredLink]) -> Link:

@@ -1,0 +1,101 @@
+"""`penncloud share`: list, add and end the shares of a user."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any
+
+from penncloud.cli._cloud import actor, with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_user_name, get_user_names
+from penncloud.cli._command import (
+    DONE,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
+from penncloud.services.cloud import Cloud
+from penncloud.services.files.public_forms import Share, names_in, path_text, public_share
+from penncloud.services.files.sharing import id_of_share
+from penncloud.services.identity.accounts import get_account
+
+
+def add_to(commands: Any) -> None:
+    actions = add_group(commands, "share", "list, add and end the shares of a user")
+    list_ = add_command(
+        actions, "list", "list what a user shares, also from team folders that they can edit", _list
+    )
+    add_json_option(list_)
+    add = add_command(
+        actions,
+        "add",
+        "share a file or folder, or change the right of its recipients",
+        _add,
+        details="The recipients get no mail about it.",
+        example="penncloud share add ada /Photos lab --edit",
+    )
+    add.add_argument("--edit", action="store_true", help="let the recipients edit")
+    remove = add_command(actions, "remove", "end a share", _remove)
+    for parser in (list_, add, remove):
+        parser.add_argument("name", metavar="USER", help="name or mail address of the account")
+        add_cluster_options(parser)
+    for parser in (add, remove):
+        parser.add_argument("path", metavar="PATH", help="as the user sees it")
+    add.add_argument("recipients", metavar="RECIPIENT", nargs="+", help="users and groups")
+    remove.add_argument("recipient", metavar="RECIPIENT", help="a user or group")
+
+
+def _list(arguments: argparse.Namespace) -> int:
+    user = get_user_name(arguments, arguments.name)
+
+    async def show(cloud: Cloud) -> int:
+        await get_account(cloud.table, user)
+        sharing = cloud.sharing
+        given = await sharing.locate(await sharing.shares(await sharing.origins(user)))
+        shares = list(map(public_share, given))
+        await cloud.audit.record(actor(), "list shares", user)
+        if arguments.json:
+            print(format_json(shares=shares))
+        else:
+            print(format_table(("RECIPIENT", "ACCESS", "OWNER", "PATH"), list(map(_row, shares))))
+        return DONE
+
+    return with_cloud(arguments, show)
+
+
+def _row(share: Share) -> tuple[str, ...]:
+    return share.recipient, "edit" if share.can_edit else "view", share.owner, share.path or "-"
+
+
+def _add(arguments: argparse.Namespace) -> int:
+    user, path = get_user_name(arguments, arguments.name), names_in(arguments.path)
+    names = get_user_names(arguments, arguments.recipients)
+
+    async def add(cloud: Cloud) -> int:
+        await get_account(cloud.table, user)
+        entry = await cloud.files.home(user).lookup(path)
+        # A command does not know the address of the cloud, which the mail contains.
+        await cloud.sharing.share(user, entry, names, can_edit=arguments.edit, sends_mail=False)
+        await cloud.audit.record(
+            actor(), f"share with {', '.join(names)}", f"{user}: {path_text(path)}"
+        )
+        return DONE
+
+    return with_cloud(arguments, add, needs_directory=True)
+
+
+def _remove(arguments: argparse.Namespace) -> int:
+    user, path = get_user_name(arguments, arguments.name), names_in(arguments.path)
+    recipient = get_user_name(arguments, arguments.recipient)
+
+    async def remove(cloud: Cloud) -> int:
+        await get_account(cloud.table, user)
+        entry = await cloud.files.home(user).lookup(path)
+        await cloud.sharing.delete_share(user, id_of_share(entry, recipient))
+        await cloud.audit.record(
+            actor(), f"end share with {recipient}", f"{user}: {path_text(path)}"
+        )
+        return DONE
+
+    return with_cloud(arguments, remove)

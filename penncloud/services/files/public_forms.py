@@ -1,0 +1,111 @@
+"""Paths, shares, trash and activity in their form for scripts, in the API and in `--json`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import datetime
+
+import msgspec
+
+from penncloud.services.base.times import utc_time
+from penncloud.services.files.activity import read_activity
+from penncloud.services.files.changes import Action
+from penncloud.services.files.entries import Folder, Kind, NoSuchEntry
+from penncloud.services.files.service import Files
+from penncloud.services.files.shares import Share as StoredShare
+from penncloud.services.files.sharing import Given
+from penncloud.services.files.trash import TrashedEntry
+
+
+class Share(msgspec.Struct):
+    """The access of a user or group to a file or folder. `path` is null while that is deleted.
+
+    `owner` is you, or the group in whose team folder it is.
+    """
+
+    id: str
+    path: str | None
+    recipient: str
+    can_edit: bool
+    created: datetime
+    is_group: bool
+    owner: str
+
+
+class Deleted(msgspec.Struct):
+    """A file or folder in the trash, and the `path` that it had."""
+
+    id: str
+    path: str
+    kind: Kind
+    size_bytes: int
+    deleted: datetime
+    deleted_by: str | None
+
+
+class Activity(msgspec.Struct):
+    """A change. `old_path` is set for a move or renaming; a path outside of the folder is null.
+
+    `actor` is `*` for the visitor of a link.
+    """
+
+    action: Action
+    actor: str | None
+    time: datetime
+    kind: Kind
+    path: str | None
+    old_path: str | None
+
+
+def names_in(path: str) -> list[str]:
+    return [each for each in path.split("/") if each]
+
+
+def path_text(names: Iterable[str]) -> str:
+    return "/" + "/".join(names)
+
+
+def public_share(given: Given[StoredShare]) -> Share:
+    grant = given.access
+    return Share(
+        id=given.id,
+        path=None if given.path is None else path_text(given.path),
+        recipient=grant.user,
+        can_edit=grant.can_edit,
+        created=utc_time(grant.created),
+        is_group=grant.is_group,
+        owner=given.origin.owner,
+    )
+
+
+def public_deleted(trashed: TrashedEntry) -> Deleted:
+    return Deleted(
+        trashed.id.replace("/", "-"),  # The API has it in URLs.
+        path_text((*trashed.path, trashed.entry.name)),
+        trashed.entry.kind,
+        trashed.entry.size,
+        utc_time(trashed.deleted),
+        trashed.actor or None,
+    )
+
+
+def stored_trash_id(public_id: str) -> str:
+    return public_id.replace("-", "/")
+
+
+async def public_activity(files: Files, user: str, path: str) -> list[Activity]:
+    """Return `read_activity` for the folder that a user sees at a path. Raises NoSuchEntry."""
+    folder = await files.home(user).resolve(names_in(path))
+    if not isinstance(folder, Folder):
+        raise NoSuchEntry(f"“{folder.name}” is not a folder")
+    return [
+        Activity(
+            each.action,
+            each.actor or None,
+            utc_time(each.time),
+            each.kind,
+            None if each.folder is None else path_text((*each.folder, each.name)),
+            None if each.old_folder is None else path_text((*each.old_folder, each.old_name)),
+        )
+        for each in await read_activity(files, user, folder.id)
+    ]
