@@ -1,7 +1,8 @@
 """Decides which recipients take a received message, once its author is known. No I/O.
 
 SMTP has one reply for all recipients at that point. So if only some refuse the message, it is accepted, and
-its sender gets a notification. Junk is refused for all instead, because its sender is often forged.
+its sender gets a notification. That must not reach a forged sender. So junk, and mail whose sender SPF does
+not confirm, is refused for all instead.
 """
 
 from __future__ import annotations
@@ -13,26 +14,24 @@ from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.destinations import Author, Destination
 from penncloud.services.mail.forwarding import is_looping
 from penncloud.smtp.commands import Refusal
+from penncloud.smtp.sender_check import SenderVerdict
 
 
 def admit(
     recipients: Mapping[Address, Destination],
     message: NewEntry,
     author: Author,
+    verdict: SenderVerdict,
     *,
     may_forward: bool,
-    is_undecided: bool,
 ) -> tuple[dict[Address, Destination], dict[Address, Refusal]]:
-    """Return the recipients that take a message, and those that refuse it. Raises Refusal for all.
-
-    `is_undecided`: the author is unknown because a name server has failed.
-    """
+    """Return the recipients that take a message, and those that refuse it. Raises Refusal for all."""
     accepted: dict[Address, Destination] = {}
     refused: dict[Address, Refusal] = {}
     for address, destination in recipients.items():
         if not destination.admits(author):
-            if is_undecided:
-                raise Refusal(451, "4.7.0", "The sender cannot be verified now; try again later")
+            if verdict.is_undecided:
+                raise _unverified()
             refused[address] = _members_only(address, author)
         elif (forwarder := destination.full_forwarder) and (
             not may_forward or not message.return_path or is_looping(message.summary, forwarder)
@@ -50,12 +49,18 @@ def admit(
             accepted[address] = destination
     if refused and not (accepted and may_forward):
         raise next(iter(refused.values()))
+    if refused and verdict.sender_spf not in (None, "pass"):
+        raise _unverified() if verdict.sender_spf == "temperror" else next(iter(refused.values()))
     return accepted, refused
 
 
 def mailbox_full() -> Refusal:
     """The sender's server tries again for some days. Meanwhile the user can delete something."""
     return Refusal(452, "4.2.2", "This mailbox is full")
+
+
+def _unverified() -> Refusal:
+    return Refusal(451, "4.7.0", "The sender cannot be verified now; try again later")
 
 
 def _members_only(address: Address, author: Author) -> Refusal:

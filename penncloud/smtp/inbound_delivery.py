@@ -253,8 +253,8 @@ class IncomingMessage:
             },
             new_entry,
             origin.author,
+            verdict,
             may_forward=may_forward,
-            is_undecided=verdict.is_undecided,
         )
         self._owners = owners = owners_of(accepted.values())
         lists = {str(each): to.outside for each, to in accepted.items() if to.outside}

@@ -49,7 +49,7 @@ class SenderVerdict:
 
     `author` is the address in From if the message passes DMARC, or would pass it if the domain had a record.
     `is_undecided`: there is none only because a lookup has failed. `imitates_us`: there is none, although
-    From is in or near a local domain.
+    From is in or near a local domain. `sender_spf` is the result for the envelope, or None without a sender.
     """
 
     field: bytes
@@ -58,6 +58,7 @@ class SenderVerdict:
     author: str = ""
     is_undecided: bool = False
     imitates_us: bool = False
+    sender_spf: spf.Result | None = None
 
     def verifies(self, shown_sender: str) -> bool:
         """Return whether the sender that a mailbox shows has the verified domain.
@@ -172,6 +173,7 @@ class SenderCheck:
             author=authors[0].address if proof == "pass" else "",
             is_undecided=proof == "temperror",
             imitates_us=is_near and proof != "pass",
+            sender_spf=spf_result.result if sender else None,
         )
 
     def _format_field(self, *results: object) -> bytes:

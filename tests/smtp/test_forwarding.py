@@ -492,6 +492,14 @@ class MembersOnlyTests(ForwardingCase):
         self.assertIn(b"Only members can write to team@penncloud", report)
         self.assertEqual(len(self.world.rows(b"message/")), 1)
 
+    async def test_no_notification_goes_to_a_sender_that_may_be_forged(self):
+        self.zone.records["slow.org"] = [("TXT", "TIMEOUT")]
+        message = signed(letter("eve@x.org"))
+        for sender, reply in (("a@y.org", "550"), ("a@no-spf.org", "550"), ("a@slow.org", "451")):
+            options = {"message": message, "sender": sender, "client": STRANGER}
+            self.assertRegex(await self.refusal("team", "alice", **options), f"^{reply}")
+        self.assertEqual(self.world.rows(b"message/"), [])
+
     async def test_users(self):
         world, team = self.world, parse_address("team@penncloud")
         service = SubmissionService(
