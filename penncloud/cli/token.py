@@ -39,8 +39,8 @@ def add_to(commands: Any) -> None:
         "--scope",
         action="append",
         required=True,
-        help=f"what it can use: account, {', '.join(FEATURE_SCOPES)}, tokens or admin;"
-        " may be repeated, or list several, as in files,mail",
+        help=f"what it can use: account, {', '.join(FEATURE_SCOPES)}, groups, forwarding, tokens"
+        " or admin; may be repeated, or list several, as in files,mail",
     )
     create.add_argument("--label", default="Created by the administrator", help="name of the token")
     create.add_argument(

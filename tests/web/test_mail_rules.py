@@ -32,6 +32,10 @@ FORM = [
 
 
 class RulesCase(ApiCase):
+    async def create_accounts(self):
+        await super().create_accounts()
+        self.ada = await self.with_token("ada", "mail", "forwarding")
+
     async def browser(self, name="ada"):
         browser = self.frontend.browser()
         await browser.log_in(name)
@@ -66,6 +70,18 @@ class ForwardingTests(RulesCase):
         self.assertEqual(await self.ada.call("GET", "/mail/forwarding"), off)
         self.assertIn("ada: forward mail: ada to b@far.org", await self.audited(10))
         self.assertIn("ada: stop forwarding: ada to b@far.org", await self.audited(10))
+
+    async def test_passwords_and_tokens_for_mail_cannot_change_it(self):
+        changes = {
+            "/mail/forwarding": {"addresses": ["kim@far.org"]},
+            "/mail/filters": {"filters": [RULE]},
+            "/mail/mailboxes/ada/filters": {"filters": [RULE]},
+        }
+        for client in (self.client(basic("ada")), await self.with_token("ada", "mail")):
+            for path, body in changes.items():
+                await client.call("GET", path)
+                refusal = await client.refusal("PUT", path, body)
+                self.assertEqual(refusal, (403, "insufficient_scope"))
 
     async def test_wrong_addresses_are_named(self):
         browser = await self.browser()

@@ -7,7 +7,7 @@ A token is revoked with its descendants: those that it has created, at any depth
 they are all deleted in one mutation. A token is stored only on condition that none of its ancestors is marked
 or deleted. So no descendant appears after the mark, and a leaked token cannot delay its own revocation.
 
-A scope is a part of the API. Besides the three below, each feature with pages has one with its own name, for
+A scope is a part of the API. Besides those below, each feature with pages has one with its own name, for
 the user's own data.
 """
 
@@ -49,6 +49,8 @@ from penncloud.store.table import (
 
 ACCOUNT_SCOPE: Final = "account"
 GROUPS_SCOPE: Final = "groups"
+# Forwarding and filters outlast the token or password that has set them, so "mail" cannot change them.
+FORWARDING_SCOPE: Final = "forwarding"
 TOKENS_SCOPE: Final = "tokens"
 ADMIN_SCOPE: Final = "admin"
 MAX_TOKENS: Final = 100
@@ -128,7 +130,7 @@ class ApiTokens:
         self._audit = audit
         # The rights of a program that sends a password, which proves no second factor.
         self.password_scopes = (ACCOUNT_SCOPE, *features, GROUPS_SCOPE)
-        self.scopes = (*self.password_scopes, TOKENS_SCOPE, ADMIN_SCOPE)
+        self.scopes = (*self.password_scopes, FORWARDING_SCOPE, TOKENS_SCOPE, ADMIN_SCOPE)
 
     async def create(
         self,

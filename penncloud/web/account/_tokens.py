@@ -16,8 +16,9 @@ from penncloud.web.core.request import WebRequest
 _REACHES: Final = {
     "account": "See your quota and used space, change your profile, and find people",
     "files": "Manage your shares and links",
-    "mail": "Read, sort and send mail, and change its forwarding and filters",
+    "mail": "Read, sort and send mail, also in shared mailboxes",
     "groups": "See your groups, and change the members of those that you manage",
+    "forwarding": "Change the forwarding and the filters of your mail",
     "tokens": "Create and revoke your tokens",
     "admin": "Everything that an administrator can do",
 }

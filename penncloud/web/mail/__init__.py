@@ -44,6 +44,7 @@ def mount(app: Application, context: WebContext) -> None:
     api.mount(app, context)
     _mailbox_api.api.mount(app, context)
     _rules_api.api.mount(app, context)
+    _rules_api.changes_api.mount(app, context)
     _conversations_api.api.mount(app, context)
     places = Places(app, context)
     get, post = places.route, partial(places.route, methods=["POST"])

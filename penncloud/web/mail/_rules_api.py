@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.services.base.migrations import UpgradePending
+from penncloud.services.identity.api_tokens import FORWARDING_SCOPE
 from penncloud.services.mail.rules import BadRule, MailFilters, TypedAddresses
 from penncloud.services.mail.settings import AutoForward
 from penncloud.web.core.api import Call, Endpoints
@@ -12,6 +13,7 @@ from penncloud.web.core.endpoints import Body, Name, Refusal
 from penncloud.web.mail._mailbox_api import MAILBOX, NOT_FOUND, READ_ONLY, open_mailbox
 
 api = Endpoints("mail")
+changes_api = Endpoints(FORWARDING_SCOPE)
 
 _REFUSALS: Final = (
     Refusal(409, "bad_rule", BadRule),
@@ -32,7 +34,7 @@ async def get_forwarding(call: Call) -> AutoForward:
     return await call.cloud.mail.rules.forwarding(call.user)
 
 
-@api.route("PUT", "/mail/forwarding", *_REFUSALS)
+@changes_api.route("PUT", "/mail/forwarding", *_REFUSALS)
 async def set_forwarding(call: Call, body: NewForwarding) -> AutoForward:
     """Forward your new mail, except for junk, or stop that."""
     rules = call.cloud.mail.rules
@@ -47,7 +49,7 @@ async def get_filters(call: Call) -> MailFilters:
     return MailFilters(await call.cloud.mail.rules.filters(call.user))
 
 
-@api.route("PUT", "/mail/filters", *_REFUSALS)
+@changes_api.route("PUT", "/mail/filters", *_REFUSALS)
 async def set_filters(call: Call, body: MailFilters) -> MailFilters:
     """Replace all your filters."""
     await call.cloud.mail.rules.set_filters(call.user, call.user, body.filters)
@@ -60,7 +62,7 @@ async def get_mailbox_filters(call: Call, owner: Name) -> MailFilters:
     return MailFilters(await call.cloud.mail.rules.filters(await _editable(call, owner)))
 
 
-@api.route("PUT", MAILBOX + "/filters", NOT_FOUND[0], READ_ONLY, *_REFUSALS)
+@changes_api.route("PUT", MAILBOX + "/filters", NOT_FOUND[0], READ_ONLY, *_REFUSALS)
 async def set_mailbox_filters(call: Call, owner: Name, body: MailFilters) -> MailFilters:
     """Replace all filters of a mailbox. Those of a group cannot forward."""
     await call.cloud.mail.rules.set_filters(call.user, await _editable(call, owner), body.filters)
