@@ -6,15 +6,13 @@ import struct
 import zlib
 from typing import Final
 
-from attrs import evolve
-
-from penncloud.cli._demo_team import add_team_folder
+from penncloud.cli._demo_team import add_teams, set_back
 from penncloud.deploy.local_cluster import LocalCluster
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.base.addresses import NamedAddress, parse_address
+from penncloud.services.base.addresses import NamedAddress
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.entries import ROOT
 from penncloud.services.identity.profiles import ProfileChange
@@ -22,7 +20,6 @@ from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.rules import FilterCondition, MailFilter
-from penncloud.services.mail.sending import Recipients
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 from penncloud.services.previews.portraits import make_photo
 from penncloud.services.previews.renderer import Renderer
@@ -124,20 +121,13 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
             await accounts.create(name, PASSWORD)
         await _add_profiles(cloud)
         await _add_files(cloud)
-        await add_team_folder(cloud, PEOPLE[:3], reader=PEOPLE[3])
         await _add_mails(cloud)
         await _add_mail_rules(cloud)
-        await _add_shared_mailbox(cloud)
+        await add_teams(cloud, PEOPLE)
         for minutes, (author, text) in zip(range(30, 0, -5), _CHAT, strict=True):
-            chat = _ago(cloud, minutes / 60).chat
+            chat = set_back(cloud, minutes / 60).chat
             await chat.post(author, text, environment.entropy(16).hex())
     return f"Log in as {PEOPLE[0]} with the password {PASSWORD}"
-
-
-def _ago(cloud: Cloud, hours: float) -> Cloud:
-    """Return the services with a clock that is set back."""
-    environment = evolve(cloud.environment, now=lambda: cloud.environment.now() - hours * 3600)
-    return Cloud(cloud.table, environment, cloud.cluster)
 
 
 async def _add_profiles(cloud: Cloud) -> None:
@@ -164,7 +154,7 @@ async def _add_mails(cloud: Cloud) -> None:
     to = NamedAddress("", f"{PEOPLE[0]}@{domain}")
     by_subject: dict[str, str] = {}
     for hours, sender, subject, text in _MAILS:
-        earlier = _ago(cloud, hours)
+        earlier = set_back(cloud, hours)
         name, _, address = sender.rstrip(">").rpartition(" <")
         address = address if "@" in address else f"{sender}@{domain}"
         writer = await bodies.open()
@@ -192,33 +182,6 @@ async def _add_mails(cloud: Cloud) -> None:
         await writer.settle()
 
 
-async def _add_shared_mailbox(cloud: Cloud) -> None:
-    """Linus has written to the office twice, and Margaret has answered once."""
-    ada, grace, linus, margaret = PEOPLE
-    await cloud.groups.create("office", "Rooms, keys and orders", [ada, grace, margaret])
-    await cloud.groups.update("office", has_mailbox=True, readers=[grace])
-    office, asker = (f"{name}@{cloud.cluster.domain}" for name in ("office", linus))
-
-    async def send(hours: float, user: str, subject: str, text: str, answered: str = "") -> None:
-        earlier, (sender, to) = _ago(cloud, hours), (office, asker) if answered else (asker, office)
-        recipients = Recipients((NamedAddress("", to),), (), (), (parse_address(to),))
-        message = OutgoingMessage(
-            sender=NamedAddress("", ""),
-            to=(),
-            subject=subject,
-            text=text,
-            date=earlier.environment.now(),
-            message_id="",
-            in_reply_to=answered,
-        )
-        await earlier.mail.sending.send(user, subject, sender, recipients, message)
-
-    await send(5, linus, "Room for Thursday", "Is the large room free from 14:00?")
-    question = (await cloud.mail.mailbox("office").get("inbox", 1)).entry.message_id
-    await send(4, margaret, "Re: Room for Thursday", "Yes, it is yours until 16:00.", question)
-    await send(1, linus, "Key for the server room", "Could I get a second key?")
-
-
 async def _add_mail_rules(cloud: Cloud) -> None:
     ada, _, linus, margaret = PEOPLE
     conditions = [
@@ -228,4 +191,3 @@ async def _add_mail_rules(cloud: Cloud) -> None:
     bills = MailFilter(conditions, "any", move_to="Archive", star=True, forward_to=[margaret])
     await cloud.mail.rules.set_filters(ada, ada, [bills])
     await cloud.mail.rules.set_forwarding(linus, linus, [margaret], keep_copy=True)
-    await cloud.mail.aliases.put("press", [ada, "desk@news.example"])

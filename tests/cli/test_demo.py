@@ -1,0 +1,28 @@
+"""The groups of the sample cloud."""
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.cli._demo import PEOPLE
+from penncloud.cli._demo_team import add_teams
+from penncloud.services.base.addresses import parse_address
+from penncloud.services.files.entries import ROOT
+from tests.services.mail_world import MailWorld
+
+
+class SampleGroupTests(SynchronousTestCase):
+    def test_names_that_are_taken_stay_as_they_are(self):
+        self.successResultOf(self.check_taken_names())
+
+    async def check_taken_names(self):
+        cloud = MailWorld().cloud
+        for name in PEOPLE:
+            if not await cloud.accounts.exists(name):
+                await cloud.accounts.create_without_password(name)
+        await cloud.files.home("ada").create_folder(ROOT, "Photos")
+        office = await cloud.groups.create("office", members=["bob"])
+        await cloud.mail.aliases.put("press", ["bob"])
+        await add_teams(cloud, PEOPLE)
+        self.assertEqual(await cloud.groups.get("office"), office)
+        press = await cloud.mail.delivery.resolve(parse_address("press@penncloud"))
+        self.assertEqual((press.owners, press.outside), (["bob"], []))
+        self.assertTrue((await cloud.groups.get("seminar")).members_only)
