@@ -24,13 +24,14 @@ class ExampleFeatureTests(SynchronousTestCase):
                 self.assertEqual(path.read_text().count(old), 1, old)
                 path.write_text(path.read_text().replace(old, new))
             else:
+                self.assertFalse(path.exists(), f"the example would replace {name}")
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_text(code)
 
     def test_the_tests_of_the_page_pass(self):
         files = _FILE.findall((DOCS / "developing/adding-a-feature.md").read_text())
         self.assertEqual(
-            {name for name, _, _ in files if "notes" not in name}, {"penncloud/services/cloud.py"}
+            {name for name, _, _ in files if "memos" not in name}, {"penncloud/services/cloud.py"}
         )
         with TemporaryDirectory() as directory:
             checkout = Path(directory)
@@ -41,7 +42,7 @@ class ExampleFeatureTests(SynchronousTestCase):
                     (checkout / path.relative_to(ROOT)).symlink_to(path)
             self.add_files(checkout, files)
             done = subprocess.run(
-                [sys.executable, "-m", "twisted.trial", "tests.web.test_notes"],
+                [sys.executable, "-m", "twisted.trial", "tests.web.test_memos"],
                 cwd=checkout,
                 env={**os.environ, "PYTHONPATH": directory},
                 stdout=subprocess.PIPE,
