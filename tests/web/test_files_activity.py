@@ -1,6 +1,6 @@
 """Who has changed a file, and the recent activity in a folder."""
 
-from penncloud.services.files import uploads
+from penncloud.services.files import activity, uploads
 from penncloud.services.files.activity import MAX_ACTIVITIES
 from penncloud.services.files.changes import CHANGES
 from penncloud.services.files.entries import ROOT
@@ -73,6 +73,36 @@ class ActivityTests(TeamCase):
         words = await self.words("ann", f"/file/details?folder={ROOT}&name=open")
         self.assertIn("sam moved public out of open", words)
         self.assertNotIn("private", words)
+
+    async def test_recipient_does_not_learn_the_past_of_a_folder_that_was_private(self):
+        for path in ("open", "work", "work/inner"):
+            await self.dav("sam", 201, "MKCOL", path)
+        await self.api("sam").call("POST", "/shares", {"path": "/open", "recipient": "ann"})
+        for path in ("work/private", "work/inner/private"):
+            await self.dav("sam", 201, "PUT", path, b"")
+            await self.dav("sam", 204, "DELETE", path)
+        await self.dav("sam", 201, "MOVE", "work", to="open/work")
+        await self.dav("sam", 201, "MOVE", "open/work/inner", to="open/inner")
+        await self.dav("sam", 201, "PUT", "open/inner/new", b"")
+        expected = [
+            ("sam", "added", "/open/inner/new"),
+            ("sam", "moved", "/open/inner", "/open/work/inner"),
+            ("sam", "moved", "/open/work"),
+        ]
+        self.assertEqual(await self.activity("ann", "/open"), expected)
+        self.assertEqual(await self.activity("ann", "/open/inner"), [expected[0]])
+        self.assertIn(("sam", "deleted", "/open/work/private"), await self.activity("sam", "/open"))
+        # Also when the record of the move has been displaced.
+        self.patch(activity, "KEPT_RECORDS", 3)
+        for name in "abc":
+            await self.dav("sam", 201, "MKCOL", f"open/{name}")
+        self.assertNotIn("private", str(await self.activity("ann", "/open")))
+
+    async def test_whoever_moves_a_file_onto_another_has_changed_it(self):
+        await self.dav("ann", 201, "PUT", "lab/draft", b"3")
+        await self.dav("bob", 204, "MOVE", "lab/draft", to="lab/data/run.csv")
+        latest, *_ = await self.activity("rita", "/lab")
+        self.assertEqual(latest, ("bob", "changed", "/lab/data/run.csv"))
 
     async def test_records_and_list_are_bounded(self):
         self.patch(uploads, "KEPT_RECORDS", 60)

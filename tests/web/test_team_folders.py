@@ -83,6 +83,46 @@ class AccessTests(TeamCase):
         await self.cloud.groups.remove("lab", "bob")
         await self.dav("ann", 204, "PUT", "lab/data/run.csv", b"")
 
+    async def test_locks_end_with_the_right_to_edit(self):
+        lock, groups = LOCK.format("exclusive").encode(), self.cloud.groups
+        for name in "ab":
+            await self.dav("sam", 201, "PUT", name, b"")
+        edit = {"path": "/a", "recipient": "lab", "can_edit": True}
+        await self.api("sam").call("POST", "/shares", edit)
+        share = await self.api("sam").call("POST", "/shares", edit | {"path": "/b"})
+        for name, path in (
+            ("bob", "a"),
+            ("bob", "b"),
+            ("bob", "lab/data/run.csv"),
+            ("ann", "lab/x"),
+        ):
+            await self.dav(name, 201 if name == "ann" else 200, "LOCK", path, lock)
+        await groups.update("lab", readers=["bob"])
+        await self.dav("ann", 204, "PUT", "lab/data/run.csv", b"")
+        await self.dav("rita", 423, "PUT", "lab/x", b"")
+        await self.api("sam").call("DELETE", f"/shares/{share['id']}")
+        await self.dav("sam", 204, "PUT", "b", b"")
+        await self.dav("sam", 423, "PUT", "a", b"")
+        await groups.remove("lab", "bob")
+        await self.dav("sam", 204, "PUT", "a", b"")
+        await self.dav("ann", 200, "LOCK", "a", lock)
+        await self.api("sam").call("POST", "/shares", edit | {"can_edit": False})
+        await self.dav("sam", 204, "PUT", "a", b"")
+
+    async def test_member_who_returns_after_an_interrupted_removal_has_the_folder(self):
+        mutate = type(self.table).mutate
+
+        async def crash_after_unmounting(table, row, *arguments, **options):
+            if row == b"memberships" and not await self.cloud.files.tree("bob").mounts():
+                raise Unavailable("the process has died")
+            return await mutate(table, row, *arguments, **options)
+
+        crash = self.patch(type(self.table), "mutate", crash_after_unmounting)
+        await self.cloud.groups.remove("lab", "bob")
+        crash.restore()
+        await self.cloud.groups.add("lab", "bob")
+        self.assertEqual(await self.names("bob"), ["lab"])
+
     async def test_etags_follow_membership_roles_and_the_switch(self):
         groups, etags = self.cloud.groups, [await self.property("sam", "", "d:getetag")]
         for change in (
@@ -211,6 +251,12 @@ class TrashTests(TeamCase):
         await self.browsers["bob"].post("/file/delete-version", form)
         self.assertEqual((await self.cloud.files.tree("lab").space.use()).usage.total, 1)
 
+    async def test_manager_who_only_reads_leaves_deleting_to_the_editors(self):
+        await self.cloud.groups.update("lab", managers=["rita"])
+        self.assertEqual((await self.api("rita").refusal("DELETE", self.address))[0], 403)
+        self.assertIn("or delete them earlier", await self.words("bob", "/file/trash?team=lab"))
+        await self.api("bob").call("DELETE", self.address)
+
 
 class SharingTests(TeamCase):
     async def test_link_stops_when_its_maker_leaves_until_another_takes_it_over(self):
@@ -250,6 +296,14 @@ class SharingTests(TeamCase):
         self.assertEqual([each["path"] for each in activity], ["/lab/from-sam"])
         await self.api("bob").call("DELETE", f"/shares/{share['id']}")
         self.assertEqual(await self.names("sam"), [])
+
+    async def test_guest_can_remove_the_folder_and_gets_it_back_as_a_member(self):
+        await self.api("ann").call("POST", "/shares", {"path": "/lab", "recipient": "sam"})
+        await self.dav("sam", 204, "DELETE", "lab")
+        self.assertEqual((await self.names("sam"), await self.names("ann", "lab")), ([], ["data"]))
+        await self.cloud.groups.add("lab", "sam")
+        await self.cloud.files.home("sam").trash.empty()
+        self.assertEqual(await self.names("sam", "lab"), ["data"])
 
     async def test_no_share_lets_a_member_keep_the_folder(self):
         for path, recipient in (("/lab/data", "ann"), ("/lab", "bob"), ("/lab", "lab")):
@@ -334,6 +388,13 @@ class LifetimeTests(TeamCase):
         await console.post("/admin/deletions/sam", {"heir": "Lab", "confirm": "sam"})
         await self.cloud.deletions.complete("sam")
         self.assertEqual(await self.names("rita", "lab/sam"), ["cv"])
+
+    async def test_folder_of_a_leaver_differs_from_the_others_in_more_than_case(self):
+        await self.dav("ann", 201, "MKCOL", "lab/Sam")
+        await self.dav("sam", 201, "PUT", "cv", b"1")
+        await self.client.call("DELETE", "/users/sam?transfer_to=lab")
+        await self.cloud.deletions.complete("sam")
+        self.assertCountEqual(await self.names("rita", "lab"), ["data", "Sam", "sam (2)"])
 
     async def test_switching_off_suspends_all_access_and_keeps_everything(self):
         token = await self.link("ann", "/lab/data")

@@ -7,6 +7,7 @@ displaces the activity of the owner's other folders.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import pairwise
 from typing import Final
 
 import msgspec
@@ -19,7 +20,7 @@ from penncloud.services.files.entries import ROOT, Folder, Kind
 from penncloud.services.files.home import Home
 from penncloud.services.files.lookups import Locator
 from penncloud.services.files.temporary_names import is_temporary_folder, is_working_file
-from penncloud.services.files.tree import RECENT, Tree
+from penncloud.services.files.tree import MAX_READ_DEPTH, RECENT, Tree
 from penncloud.services.files.trees import Trees
 from penncloud.services.files.uploads import KEPT_RECORDS
 from penncloud.store.table import prefix_stop
@@ -53,14 +54,17 @@ async def read_activity(trees: Trees, user: str, folder_id: str) -> list[Activit
     """
     home = Home(trees, user)
     place, top = await home.places.place(folder_id), await home.folder(folder_id)
-    since = 0.0
+    changes, complete_since = await _read_changes(place.tree)
+    ids = {folder for each in changes for folder in (each.folder, each.old_folder) if folder}
+    folders = await Locator(place.tree).folders(ids)
     if place.shared and await home.teams.at(place) is None:
         # The names of what the owner has removed before sharing are private.
-        since = await trees.shares(place.tree.user).shared_since(place.shared, user)
-    changes = [each for each in await _read_changes(place.tree) if each.time >= since]
-    ids = {folder for each in changes for folder in (each.folder, each.old_folder) if folder}
+        shared_since = await trees.shares(place.tree.user).shared_since(place.shared, user)
+        since = max(shared_since, complete_since)
+        changes = [each for each in changes if each.time >= since]
+        changes = list(_while_inside(changes, folders.values(), place.shared))
     paths = {}
-    for each, folder in (await Locator(place.tree).folders(ids)).items():
+    for each, folder in folders.items():
         if folder.is_within(place.folder_id):
             paths[each] = top.names + folder.names[_depth(folder, place.folder_id) :]
     seen = [each for each in changes if each.folder in paths or each.old_folder in paths]
@@ -68,8 +72,8 @@ async def read_activity(trees: Trees, user: str, folder_id: str) -> list[Activit
     return [_describe(each, paths) for each in found]
 
 
-async def _read_changes(tree: Tree) -> list[Change]:
-    """Return the recorded changes of an owner, newest first."""
+async def _read_changes(tree: Tree) -> tuple[list[Change], float]:
+    """Return the recorded changes of an owner, newest first, and the time since which no move is missing."""
     saves, others = await gather(
         tree.table.scan(tree.row, prefix, prefix_stop(prefix), limit=KEPT_RECORDS, reverse=True)
         for prefix in (RECENT, CHANGES)
@@ -82,8 +86,34 @@ async def _read_changes(tree: Tree) -> list[Change]:
         found += (
             (cell.version, each) for each in msgspec.json.decode(cell.value, type=list[Change])
         )
+    complete_since = found[-1][1].time if others.more or len(others.cells) == KEPT_RECORDS else 0.0
     found.sort(key=lambda each: (each[1].time, each[0]), reverse=True)
-    return [change for _, change in found]
+    return [change for _, change in found], complete_since
+
+
+def _while_inside(
+    changes: Iterable[Change], folders: Iterable[Folder], shared_id: str
+) -> Iterator[Change]:
+    """Remove from changes, newest first, the folders that were outside of the shared one at their time."""
+    parents = {
+        child: parent
+        for folder in folders
+        for parent, child in pairwise([ROOT, *(each for each, _ in folder.path)])
+    }
+
+    def if_inside(folder_id: str) -> str:
+        above = folder_id
+        for _ in range(MAX_READ_DEPTH):
+            if above == shared_id or above not in parents:
+                break
+            above = parents[above]
+        return folder_id if above == shared_id else ""
+
+    for change in changes:
+        folder, old_folder = if_inside(change.folder), if_inside(change.old_folder)
+        yield msgspec.structs.replace(change, folder=folder, old_folder=old_folder)
+        if change.kind == "folder" and change.action == "moved":
+            parents[change.entry_id] = change.old_folder
 
 
 def _saved(upload: UploadedFile) -> Change:

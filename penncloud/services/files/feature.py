@@ -125,6 +125,9 @@ class FilesFeature(Feature):
 
     async def group_changed(self, group: str) -> None:
         await team_folders.follow_group(self.files, group)
+        grants = await self._common.grants.received(self.name, group, is_group=True)
+        for owner in sorted({group, *(each.owner for each in grants)}):
+            await self.files.shares(owner).remove_ended_locks()
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
         await team_folders.follow_member(self.files, group, user, is_member=is_member)

@@ -63,6 +63,7 @@ from penncloud.services.files.versions import (
     read_versions,
     take_version,
 )
+from penncloud.services.identity.groups import group_members
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.store.table import (
     IfVersion,
@@ -417,8 +418,11 @@ class FileTree(SavingTree):
     async def _delete_batch(self, items: Sequence[Item]) -> BatchResult:
         tree_version = await self.version()
         folder, found, result = await self._find_items(items)
-        result.failed.extend((i, TeamFolderStays(each)) for i, each in found if each.is_team_folder)
-        found = [(item, entry) for item, entry in found if not entry.is_team_folder]
+        for item, entry in [each for each in found if each[1].is_team_folder]:
+            # For others than the members, it is a share like any other.
+            if self.user in await group_members(self.table, entry.owner):
+                result.failed.append((item, TeamFolderStays(entry)))
+                found.remove((item, entry))
         if not found:
             return result
         if len(items) == 1 and await self._absorb_backups(folder, found[0][1], tree_version):

@@ -227,7 +227,7 @@ class _Copy:
             parent = await ensure_team_folder(self._target)
         name = owner = self._source.user
         numbers = itertools.count(2)
-        while await self._target.find(parent.id, name) is not None:
+        while await self._target.find_in_any_case(parent.id, name) is not None:
             name = f"{owner} ({next(numbers)})"
         now, size = self._target.now(), (await self._source.root()).size
         folder = Entry(self._folder_id, name, "folder", now, size, folder=parent.id, created=now)

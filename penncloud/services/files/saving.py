@@ -100,7 +100,13 @@ class SavingTree(UploadTree):
             return None
         now = self.now()
         new = msgspec.structs.replace(
-            file, folder=target.id, name=name, backup=None, renamed=None, uploaded=now
+            file,
+            folder=target.id,
+            name=name,
+            backup=None,
+            renamed=None,
+            uploaded=now,
+            author=self.actor,
         )
         sizes = [(source, -file.size), (target, file.size)]
         if existing is None:

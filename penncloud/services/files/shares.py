@@ -22,7 +22,8 @@ import msgspec
 from attrs import frozen
 
 from penncloud.services.base import base64url
-from penncloud.services.base.concurrency import TaskPool, both, retry_on_conflict
+from penncloud.services.base.concurrency import TaskPool, both, gather, retry_on_conflict
+from penncloud.services.base.locks import Locks, NoSuchLock
 from penncloud.services.common import Common
 from penncloud.services.files.entries import (
     ROOT,
@@ -31,6 +32,7 @@ from penncloud.services.files.entries import (
     NameTaken,
     NoSuchEntry,
     is_team_folder_id,
+    team_folder_id,
 )
 from penncloud.services.files.folder_sizes import add_to_sizes
 from penncloud.services.files.links import (
@@ -46,6 +48,7 @@ from penncloud.services.files.links import (
     link_column,
     link_row,
 )
+from penncloud.services.files.lookups import Locator
 from penncloud.services.files.space import FILES
 from penncloud.services.files.trash import take_from_trash
 from penncloud.services.files.tree import (
@@ -151,12 +154,31 @@ class Shares:
             await self.mount_for_group(entry.id, name)
         else:
             await self._mount(entry, Tree(self._table, name))
+        if not is_new and not can_edit:
+            await self.remove_ended_locks()
         return is_new
 
     async def unshare(self, entry_id: str, name: str) -> None:
         """End a share with a user or group, and unmount it for those who have no other."""
         await self._grants.revoke(FILES, self._owner, entry_id, name)
         await _for_each(await self._users(name), self.unmount_if_ended, entry_id)
+        await self.remove_ended_locks()
+
+    async def remove_ended_locks(self) -> None:
+        """Remove the locks of users who can no longer edit what they have locked, and so cannot unlock it."""
+        locks = Locks(self._table, self._row, self._environment.now)
+        held = [each for each in await locks.all() if each.user not in ("", self._owner)]
+        if not held:
+            return
+        ids = {team_folder_id(self._owner), *(each.entry_id for each in await self.grants())}
+        found = await Locator(self._tree).entries(ids)
+        shared = {(*folder.names, entry.name): entry.id for folder, entry in found}
+        for lock in held:
+            above = (shared.get(lock.path[: depth + 1]) for depth in range(len(lock.path)))
+            rights = await gather(self.right(each, lock.user) for each in above if each)
+            if max(rights, default=Right.NONE) < Right.EDIT:
+                with suppress(NoSuchLock):
+                    await locks.remove(lock.path, lock.token)
 
     async def mount_for_group(self, entry_id: str, group: str) -> None:
         await _for_each(await group_members(self._table, group), self.mount_for_member, entry_id)

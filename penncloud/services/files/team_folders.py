@@ -19,7 +19,15 @@ from penncloud.services.files.entries import (
     if_exists,
     team_folder_id,
 )
-from penncloud.services.files.tree import TREE, Tree, WritableTree, node_column, put_new_folder
+from penncloud.services.files.shares import unmount
+from penncloud.services.files.tree import (
+    MOUNTS,
+    TREE,
+    Tree,
+    WritableTree,
+    node_column,
+    put_new_folder,
+)
 from penncloud.services.files.trees import Trees
 from penncloud.services.identity.groups import find_group
 from penncloud.store.table import IfVersion
@@ -44,10 +52,14 @@ async def follow_member(trees: Trees, group: str, user: str, *, is_member: bool)
     """Mount or unmount the folder of a group, if it has ever had one."""
     shares, folder_id = trees.shares(group), team_folder_id(group)
     if is_member:
+        own = trees.tree(user)
+        is_mounted = await own.table.get(own.row, MOUNTS + folder_id.encode())
+        if is_mounted and not await if_exists(own.find_id(folder_id)):
+            # The user has had a share of it, and has put that into the trash.
+            await unmount(own, folder_id)
         await shares.mount_for_member(folder_id, user)
     else:
         await shares.unmount_if_ended(folder_id, user)
-        await trees.locks(group).remove_user(user)
 
 
 @retry_on_conflict

@@ -44,10 +44,13 @@ class Team:
         return self.place.can_edit
 
     @property
+    def purgers(self) -> frozenset[str]:
+        """The managers who can edit. If there are any, only they may delete trash and versions."""
+        return frozenset(self.group.managers).difference(self.group.readers)
+
+    @property
     def can_purge(self) -> bool:
-        """Whether the user may delete trash and versions. If the group has managers, only they may."""
-        managers = self.group.managers
-        return self.user in managers if managers else self.can_edit
+        return self.user in self.purgers if self.purgers else self.can_edit
 
     def check_purge(self) -> None:
         if not self.can_purge:

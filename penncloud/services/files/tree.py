@@ -258,6 +258,12 @@ class Tree:
         entries = [decode_entry(folder_id, cell) for cell in page.cells]
         return await with_sizes(self.table, self.row, folder_id, entries)
 
+    async def find_in_any_case(self, folder_id: str, name: str) -> Entry | None:
+        """Return an entry that has this name in a file system that ignores case, or None."""
+        key = sort_key(name).partition(b"/")[0]
+        found = await gather(self.find_key(folder_id, each, key) for each in _LETTERS)
+        return next((entry for entries in found for entry in entries), None)
+
     async def free_name(self, folder_id: str, name: str) -> str:
         """Return the name, with a number if the folder already has an entry with it. Raises NameTaken."""
         existing = await self.find(folder_id, name)
@@ -274,9 +280,7 @@ class Tree:
         existing = None
         for number in range(1, _MAX_NUMBER + 1):
             numbered = name if number == 1 else numbered_name(name, number, kind)
-            key = sort_key(numbered).partition(b"/")[0]
-            found = await gather(self.find_key(folder_id, each, key) for each in _LETTERS)
-            existing = next((entry for entries in found for entry in entries), None)
+            existing = await self.find_in_any_case(folder_id, numbered)
             if existing is None:
                 return numbered
         assert existing is not None

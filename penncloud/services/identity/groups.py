@@ -44,7 +44,10 @@ from penncloud.store.table import (
 MEMBERSHIP_ROWS: Final = RowKind(
     "memberships",
     "An index of the groups' members, as far as all features have been told about them.",
-    {"user/USER/GROUP": "empty", "group/GROUP/USER": "empty"},
+    {
+        "user/USER/GROUP": "empty",
+        "group/GROUP/USER": "empty, or `leaving` while the features are told",
+    },
 )
 FOLLOW_MEMBERS: Final = JobKind(
     "group-members", "Shows the members of a group what is shared with it.", is_per_owner=True
@@ -53,6 +56,7 @@ INDEX_MEMBERSHIPS: Final = Migration(4, "Indexes the groups and shares of each u
 MAX_OUTSIDE_MEMBERS: Final = 500
 _ROW: Final = GROUPS
 _INDEX: Final = MEMBERSHIP_ROWS.pattern.encode()
+_LEAVING: Final = b"leaving"
 _MEMBERS_AT_ONCE: Final = 8
 # For more users, reading all groups is cheaper than the index.
 _MAX_LOOKED_UP: Final = 1000
@@ -242,19 +246,25 @@ class Groups:
 
     async def follow(self, name: str) -> None:
         """Tell the features of a changed group and who has joined or left it, and update the index."""
-        indexed = set(await self._indexed(f"group/{name}/"))
+        prefix = f"group/{name}/".encode()
+        cells = scan_all(self._table, _INDEX, prefix)
+        indexed = {cell.col.removeprefix(prefix).decode(): cell.value async for cell in cells}
+        leaving = {user for user, value in indexed.items() if value == _LEAVING}
         members = set(await group_members(self._table, name))
         pool = TaskPool(_MEMBERS_AT_ONCE)
-        for user in sorted(indexed ^ members):
+        for user in sorted((indexed.keys() ^ members) | leaving):
             await pool.start(self._follow_member, name, user, user in members)
         await pool.finish()
         for feature in self._features:
             await feature.group_changed(name)
 
     async def _follow_member(self, name: str, user: str, is_member: bool) -> None:
+        columns = f"user/{user}/{name}".encode(), f"group/{name}/{user}".encode()
+        if not is_member:
+            # If this is interrupted and the user joins again, the features have to be told.
+            await self._table.put(_INDEX, columns[1], _LEAVING)
         for feature in self._features:
             await feature.membership_changed(name, user, is_member=is_member)
-        columns = f"user/{user}/{name}".encode(), f"group/{name}/{user}".encode()
         changes = [PutCell(each, b"") if is_member else DeleteCell(each) for each in columns]
         await self._table.mutate(_INDEX, changes)
 
