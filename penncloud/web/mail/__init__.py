@@ -22,7 +22,6 @@ from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages
 from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._file_picker import FilePicker
-from penncloud.web.mail._filters import add_filters
 from penncloud.web.mail._live import MailboxTopic
 from penncloud.web.mail._mailbox import MailboxPages
 from penncloud.web.mail._messages import Messages
@@ -31,6 +30,7 @@ from penncloud.web.mail._recipients import RecipientPages
 from penncloud.web.mail._rules import RulePages
 from penncloud.web.mail._search import SearchPages
 from penncloud.web.mail._settings import SettingsPages
+from penncloud.web.mail._template_filters import add_filters
 
 __all__ = ["Correspondents", "folder_path", "mount"]
 

@@ -27,9 +27,9 @@ from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import parse_number
 from penncloud.web.core.request import WebRequest
-from penncloud.web.mail._filters import folder_name
 from penncloud.web.mail._layout import MailPages
 from penncloud.web.mail._places import Place, place_of
+from penncloud.web.mail._template_filters import folder_name
 
 # Messages on a page of a list. One form changes at most as many.
 MESSAGES_PER_PAGE: Final = 50

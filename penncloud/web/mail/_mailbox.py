@@ -26,10 +26,10 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.mail._attachments import set_download_headers
 from penncloud.web.mail._changes import MESSAGES_PER_PAGE
 from penncloud.web.mail._correspondents import Correspondents
-from penncloud.web.mail._filters import claimed_local_sender
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, with_links
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._replies import offers_reply_to_all
+from penncloud.web.mail._template_filters import claimed_local_sender
 
 # New messages in one response. More notifications at the same time would not be read.
 _MAX_ANNOUNCED = 5
