@@ -60,7 +60,7 @@ class Namespaces:
 
     @classmethod
     async def read(cls, mailboxes: SharedMailboxes, user: str, names: Sequence[str]) -> Namespaces:
-        """Read all folders, or at least those that decide about `names` if there are any."""
+        """Read the user's folders, and those of groups unless no name in `names` can be a shared one."""
         access = mailboxes.own(user)
         own = ListedMailbox(access, await access.mailbox.overview())
         needs_shared = not names or any(each.startswith(_SHARED) for each in names)

@@ -25,7 +25,10 @@ def admit(
     *,
     may_forward: bool,
 ) -> tuple[dict[Address, Destination], dict[Address, Refusal]]:
-    """Return the recipients that take a message, and those that refuse it. Raises Refusal for all."""
+    """Return the recipients that accept a message, and those that refuse it.
+
+    Raises Refusal if the whole message is refused.
+    """
     accepted: dict[Address, Destination] = {}
     refused: dict[Address, Refusal] = {}
     for address, destination in recipients.items():

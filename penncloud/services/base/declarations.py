@@ -126,7 +126,7 @@ class Feature:
     references: ClassVar[type[ReferenceFinder] | None] = None  # if its cells refer to blobs
     # The rows whose cells `grant/ITEM/GRANTEE` are its grants, if they are not where `Grants` puts them.
     grant_rows: ClassVar[RowKind | None] = None
-    # The field of `Group` without which nobody has a right to what a group owns in this feature.
+    # A boolean field of `Group`. While it is false, `Grants` denies all access to the group's data here.
     group_switch: ClassVar[str] = ""
     has_pages: ClassVar[bool] = False  # its package in `web` has a function `mount(app, context)`
 

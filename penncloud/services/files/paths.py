@@ -73,7 +73,7 @@ class Needs:
 
 
 DOWNLOAD: Final = Needs(is_file=True, content=True)
-# One that will certainly send the content, because it has no condition.
+# A download without conditions always sends the content, so its first chunk is read ahead.
 PLAIN_DOWNLOAD: Final = Needs(is_file=True, content=True, chunk=True)
 UPLOAD: Final = Needs(is_file=True, is_change=True)
 CHANGE: Final = Needs(is_change=True)

@@ -273,7 +273,7 @@ class Sharing:
         self, user: str, origin: Origin, entry: Entry, name: str
     ) -> tuple[str, ...] | None:
         """Return the members of a group, or None for a user. Raises CannotShare."""
-        # Such a share would outlast the membership.
+        # A member could keep access through such a share after leaving the group.
         members = origin.team.group.members if origin.team else ()
         if members and (name in (user, origin.owner) or (entry.is_team_folder and name in members)):
             raise CannotShare(f"{name} already has this through the team folder")

@@ -76,7 +76,7 @@ class Rules:
         return has_address and not (needs_groups and self._groups_value(claims) is None)
 
     def admit(self, claims: Claims) -> Identity | None:
-        """Return the person if the rules let them enter. Without rules, a link has to decide."""
+        """Return the identity, or None if the rules refuse it. Without rules, the caller requires a link."""
         groups = self._groups(claims)
         if self._allowed and not self._matching_rules(claims, groups or set()) & {*self._allowed}:
             return None

@@ -55,7 +55,7 @@ class Person(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def label(self) -> str:
-        """What pages and apps call the person."""
+        """The full name, or else the username."""
         return self.full_name or self.name
 
     @property
@@ -148,7 +148,7 @@ def search_words(*texts: str) -> list[str]:
     found: list[str] = []
     for text in texts:
         words = words_of(text)
-        # With all words as one, a name is found among many that have one of them.
+        # The joined words narrow the search when many people share each single word.
         found += [*words, "".join(words)[:_MAX_WORD_CHARS]]
         if not text.isascii():
             found += words_of(text.lower().translate(_SPELLED_OUT))

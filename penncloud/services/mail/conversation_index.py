@@ -90,7 +90,7 @@ class Part(msgspec.Struct, array_like=True):
 
 
 class _Indexed(msgspec.Struct, frozen=True, array_like=True):
-    """What a message has added to its `Part`. The log names only the UID of one that is gone."""
+    """A message's share of its `Part`. It is stored because the log has only the UID of a removed one."""
 
     thread: str
     member: Member
@@ -176,7 +176,7 @@ class ConversationIndex:
         }
 
     async def discard(self) -> None:
-        """Let the next steps compute everything again."""
+        """Reset the index, so that the next steps rebuild it."""
         await self._table.put(self._row, _STATE, msgspec.json.encode(Progress()))
 
     async def update(

@@ -134,7 +134,7 @@ class Conversations:
         return not await self._index.update(folders, wanted, _STEPS_PER_RUN)
 
     async def discard(self) -> None:
-        """Have the index computed again, if there is one."""
+        """Request a rebuild of the index, if there is one."""
         if await self._index.exists():
             await self._index.discard()
             await self._request_job()

@@ -33,13 +33,14 @@ _NO_SETTINGS: Final = MailSettings()
 
 @frozen
 class Delivered:
-    """Result of a delivery. `uid` is None if the mailbox already had the message, or with `postponed`."""
+    """Result of a delivery. `uid` is None if the message was not added.
+
+    Either the mailbox already had it, or it has to be forwarded first: then `postponed` has its actions.
+    """
 
     uid: int | None
     settings: MailSettings
-    postponed: Actions | None = (
-        None  # The message was not added, because it has to be forwarded first.
-    )
+    postponed: Actions | None = None
 
 
 @frozen(eq=False)

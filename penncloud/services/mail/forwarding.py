@@ -101,7 +101,7 @@ class Forwarding:
 
 @define
 class _Journey:
-    """The way of one message. A `path` has the local addresses that have forwarded it so far."""
+    """The delivery of one message. A `path` has the local addresses that have forwarded it so far."""
 
     _environment: Environment
     _delivery: LocalDelivery
@@ -241,7 +241,7 @@ class _Journey:
                 await self._delivery.bodies.release(item.message_id, item.reference)
 
     async def _return_address(self, sender: str) -> str:
-        """Return the sender for the envelope, for which our SPF record has to be the one that counts."""
+        """Return the envelope sender. It is in our domain, so that receivers check our SPF record."""
         if not sender:
             return ""
         try:

@@ -76,7 +76,7 @@ class Lease(msgspec.Struct, frozen=True):
 
 
 class Forward(msgspec.Struct, frozen=True):
-    """How a forwarded message is sent, see `forwarding`."""
+    """Options for sending a forwarded message, see `forwarding`."""
 
     via: tuple[str, ...]  # the local addresses that have forwarded it, for the fields Delivered-To
     sender: str  # for the envelope, see `srs`

@@ -91,7 +91,7 @@ class MessageText(MessageInfo):
 
 
 class MessageMarks(Body, frozen=True):
-    """What is left out stays as it is."""
+    """Missing fields stay as they are."""
 
     read: bool | msgspec.UnsetType = msgspec.UNSET
     starred: bool | msgspec.UnsetType = msgspec.UNSET
