@@ -214,7 +214,7 @@ class LinkTests(OidcCase):
         await self.link("ada", "lovelace")
         await self.link("grace", "lovelace")
         self.assertEqual(self.last.status, 409)
-        await self.link("ada", "byron")
+        await self.admin.call("PUT", "/users/ada/oidc-link", {"subject": "id-byron"})
         await self.link("grace", "lovelace")
         self.assertEqual(await self.user_of(await self.enter("lovelace")), "grace")
 
@@ -222,12 +222,27 @@ class LinkTests(OidcCase):
         await self.cloud.oidc_links.link("admin", "ada", "https://old.example", "id-ada", 30)
         self.assertIsNone(await self.user_of(await self.enter("ada")))
 
-    async def test_user_removes_the_link_with_the_password(self):
+    async def test_user_cannot_escape_the_end_of_access(self):
         browser = await self.link("ada", "lovelace")
-        self.assertEqual((await browser.post("/account/oidc/delete", {"password": ""})).status, 403)
         await browser.post("/account/oidc/delete", {"password": PASSWORD})
-        self.assertEqual(await self.user_of(browser), "ada")
-        self.assertIsNone(await self.user_of(await self.enter("lovelace")))
+        await self.link("ada", "private")
+        self.assertEqual(self.last.status, 409)
+        self.now += 31 * DAY_S
+        self.assertIsNone(await self.user_of(await self.enter("private")))
+        self.assertEqual((await self.ada.send("GET", "/account")).status, 401)
+
+    async def test_user_links_again_after_the_issuer_has_changed(self):
+        await self.cloud.oidc_links.link("admin", "ada", "https://old.example", "1", 30)
+        self.assertIn(
+            "Link your account", (await (await self.logged_in("ada")).get("/account")).text
+        )
+        await self.link("ada", "lovelace")
+        self.assertEqual(await self.user_of(await self.enter("lovelace")), "ada")
+
+    async def logged_in(self, name):
+        browser = self.frontend.browser()
+        await browser.log_in(name)
+        return browser
 
     async def test_administrators_manage_links(self):
         for name in ("grace", "ada"):

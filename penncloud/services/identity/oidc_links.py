@@ -152,7 +152,13 @@ class OidcLinks:
         return account
 
     async def link_own(self, name: str, issuer: str, person: Identity, days: float) -> Account:
-        """Link a user who is logged in and has just passed the provider. Raises the errors of `link`."""
+        """Link a user who is logged in and has just passed the provider. Raises the errors of `link`.
+
+        Users can neither replace nor remove a link, because they would keep their access after leaving.
+        """
+        old = (await get_account(self._table, name)).link
+        if old is not None and old.issuer == issuer and old.subject != person.subject:
+            raise LinkRefused("Your account is already linked. An administrator can change that.")
         account = await self._link(name, name, self._new_link(issuer, person, days))
         await self._fill_groups(name, person.groups)
         return account
@@ -171,7 +177,7 @@ class OidcLinks:
         return await self.get(name)
 
     async def unlink(self, actor: str, name: str) -> None:
-        """Remove a link, and end all sessions.
+        """Remove a link as an administrator, and end all sessions.
 
         Raises NoSuchAccount, NoSuchLink, AccountLeaving, LinkRefused.
         """

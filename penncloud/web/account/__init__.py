@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from penncloud.services.base.migrations import UpgradePending
-from penncloud.services.identity.oidc_links import LinkRefused, NoSuchLink
+from penncloud.services.identity.oidc_links import LinkRefused
 from penncloud.services.identity.oidc_provider import CALLBACK_PATH
 from penncloud.web.account import _groups
 from penncloud.web.account._oidc import ProviderPages
@@ -37,14 +37,13 @@ def mount(app: Application, context: WebContext) -> None:
     post("/account/app-passwords/delete")(pages.delete_app_password)
 
     provider = ProviderPages(context)
-    refusals: ErrorStatuses = {LinkRefused: 409, NoSuchLink: 409, UpgradePending: 409}
+    refusals: ErrorStatuses = {LinkRefused: 409, UpgradePending: 409}
     get("/login/oidc", access="public")(provider.log_in)
     get(CALLBACK_PATH, access="public", errors=refusals)(provider.callback)
     post("/login/oidc/account", access="public", errors=refusals)(provider.create_account)
     get("/account/oidc")(provider.link_form)
     post("/account/oidc")(provider.link)
     get("/account/oidc/confirm")(provider.confirm)
-    post("/account/oidc/delete", errors=refusals)(provider.unlink)
 
     recovery = RecoveryPages(context)
     get("/forgot", access="public")(recovery.forgot_form)

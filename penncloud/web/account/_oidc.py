@@ -89,20 +89,13 @@ class ProviderPages(LoginSteps):
 
     async def link(self, request: WebRequest) -> bytes:
         """Begin to link an account. A link gives access to it, so it needs the password."""
-        if not await self._has_entered_password(request):
+        password = request.form().text("password", "")
+        if await self._verify_password(request, request.login.name, password) is None:
             return self.link_form(request, "The current password is incorrect.")
         url = await self._begin(request, "link", "/account?done=linked")
         # Our policy forbids redirects to other sites after a form, and a provider can redirect further.
         request.setHeader("refresh", f"0; url={url}")
         return self._link_page(request, url=url)
-
-    async def unlink(self, request: WebRequest) -> bytes:
-        name = request.login.name
-        if not await self._has_entered_password(request):
-            raise WebError(403, "The current password is incorrect.")
-        await self._links.unlink(name, name)
-        await self._begin_session(request, await self._own_account(request))
-        return see_other(request, "/account?done=unlinked")
 
     async def callback(self, request: WebRequest) -> bytes:
         """Continue when the browser returns from the provider."""
@@ -240,10 +233,6 @@ class ProviderPages(LoginSteps):
     ) -> bytes:
         values = {"provider": self._provider_name, "days": self._days, "url": url}
         return self._context.page(request, "account/oidc_link.html", problem, status, **values)
-
-    async def _has_entered_password(self, request: WebRequest) -> bool:
-        password = request.form().text("password", "")
-        return await self._verify_password(request, request.login.name, password) is not None
 
     async def _sign(self, purpose: str, value: _Visit | _Offer) -> str:
         text = base64url.encode(msgspec.json.encode(value))

@@ -10,6 +10,7 @@ from penncloud.services.base.throttle import TooManyAttempts
 from penncloud.services.identity.accounts import Account, AccountChanged, BadName, NameTaken
 from penncloud.services.identity.app_passwords import TooManyPasswords
 from penncloud.services.identity.invitations import InvalidInvitation
+from penncloud.services.identity.oidc_provider import plain_issuer
 from penncloud.services.identity.passwords import MIN_CHARACTERS, BadPassword
 from penncloud.web.account._login import LoginSteps
 from penncloud.web.core.application import json_response, see_other, send_zip_file
@@ -22,7 +23,6 @@ _DONE: Final = {
     "password-changed": "Password changed. All other devices have been logged out.",
     "app-password-deleted": "App password deleted.",
     "linked": "Your account is linked.",
-    "unlinked": "Link removed.",
     "logged-out": "Logged out.",
     "recovery": "Recovery address saved.",
 }
@@ -148,6 +148,7 @@ class AccountPages(LoginSteps):
             "account/account.html",
             account=account,
             provider=self._provider_name,
+            issuer=plain_issuer(self._context.config.oidc_issuer),
             problem=problem,
             done=_DONE.get(request.query.text("done", ""), ""),
             new_app_password=new_app_password,
