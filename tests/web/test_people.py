@@ -91,6 +91,8 @@ class ProfileTests(ApiCase):
         await post_profile(admin, f"/admin{path}", **change)
         self.now += 1
         await self.admin.call("PATCH", path, {"time_zone": "tokyo"})
+        self.now += 1
+        await post_profile(await self.browser("ada"), "/account/profile", full_name="Ada L")
         self.assertEqual(await self.audited(1), ["admin: change profile: grace"])
         user = await self.admin.call("GET", "/users/grace")
         self.assertEqual((user["full_name"], user["time_zone"]), ("Grace H", "Asia/Tokyo"))
@@ -286,6 +288,22 @@ class FieldTests(MailCase):
         await self.frontend.context.cloud.people.update("alice", full_name="Jurgen Muller")
         for url in ("/people/users", "/mail/recipients"):
             self.assertIn("write alice or bob", await self.chips(url, "Jürgen Müller"))
+
+    async def test_full_names_can_be_listed_with_addresses(self):
+        text = "Jürgen Müller; jury\nalice@penncloud"
+        self.assertEqual(await self.chips("/people/owners", text), ["bob", "jury", "alice"])
+        for text in ("Jürgen Müller <kim@x.org>", "Jürgen Müller\n <kim@x.org>"):
+            self.assertNotIn("bob", str(await self.chips("/mail/recipients", text)))
+
+    async def test_full_name_does_not_catch_pasted_usernames(self):
+        for full_name, pasted in (
+            ("Bob", "“bob”"),
+            ("Bob", "bob\xa0"),
+            ("Bob Jury", "bob\xa0jury"),
+        ):
+            await self.frontend.context.cloud.people.update("alice", full_name=full_name)
+            self.assertEqual((await self.chips("/people/owners", pasted))[0], "bob", pasted)
+        self.assertIn("write alice or bob, jury", await self.chips("/people/owners", "Bob Jury"))
 
     async def test_unclear_text_gets_a_question(self):
         self.assertIn("or two?", await self.chips("/mail/recipients", "Bob, Kim <kim@x.org>"))

@@ -195,9 +195,10 @@ class UserAdministration:
             await self._people.update(name, full_name=full_name)
 
     async def change_profile(self, actor: str, name: str, change: ProfileChange) -> Person:
-        """See `People.change`. The actor can be the user."""
+        """See `People.change`. Users' own changes are not recorded, because the log is kept for ever."""
         person = await self._people.change(name, change)
-        await self._audit.record(actor, "change profile", name)
+        if actor != name:
+            await self._audit.record(actor, "change profile", name)
         return person
 
     async def set_password(self, actor: str, name: str, password: str) -> None:

@@ -11,13 +11,16 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.profiles import Person
-from penncloud.services.identity.user_names import AmbiguousNames
+from penncloud.services.identity.user_names import AmbiguousNames, user_names
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 
 MAX_ENTRIES: Final = 200  # that are checked at a time
 _SEPARATORS: Final = re.compile(r"[,;\t\r\n]")
+_LINE_END: Final = re.compile(r"([;\r\n]++)(?!\s{0,100}<)")
+_IN_ADDRESS: Final = re.compile(r'[@"“”„]')
 
 
 @frozen
@@ -46,13 +49,22 @@ def chips(
 
 
 async def with_usernames(context: WebContext, text: str) -> str:
-    """Return a list without mail addresses with the username for each full name that a user has.
-
-    Raises AmbiguousNames.
-    """
-    pieces = [piece for piece in _SEPARATORS.split(text) if piece.strip()]
-    if "@" in text or len(pieces) > MAX_ENTRIES:
+    """Return a list with the username for each full name that a user has. Raises AmbiguousNames."""
+    if len([piece for piece in _SEPARATORS.split(text) if piece.strip()]) > MAX_ENTRIES:
         return text
+    if "@" not in text:
+        return await _usernames(context, text)
+    # A name beside an address, in quotes or before a line with "<" belongs to that address.
+    lines = _LINE_END.split(text)
+    for index in range(0, len(lines), 2):
+        if not _IN_ADDRESS.search(lines[index]):
+            lines[index] = await _usernames(context, lines[index])
+    return "".join(lines)
+
+
+async def _usernames(context: WebContext, text: str) -> str:
+    """Like `with_usernames`, for a text without mail addresses."""
+    pieces = [piece for piece in _SEPARATORS.split(text) if piece.strip()]
     for index, piece in enumerate(pieces):
         # Words in lower case are usernames, whatever somebody has chosen as a full name.
         if not piece.isascii() or (len(piece.split()) > 1 and not piece.islower()):
@@ -63,5 +75,21 @@ async def with_usernames(context: WebContext, text: str) -> str:
                     f"several people are called “{piece.strip()[:100]}”; write {users}"
                 )
             if named:
-                pieces[index] = named[0].name
+                pieces[index] = await _meaning(context, piece, named[0].name)
     return ", ".join(each.strip() for each in pieces)
+
+
+async def _meaning(context: WebContext, piece: str, named: str) -> str:
+    """Return the user `named`, who has a text as full name, unless it also consists of usernames.
+
+    Anybody could choose the usernames of others as a full name. Raises AmbiguousNames.
+    """
+    cloud, names = context.cloud, user_names(piece, context.cluster.domains)
+    for name in names:
+        if not (await cloud.accounts.exists(name) or await find_group(cloud.table, name)):
+            return named
+    if len(names) > 1 and not piece.islower():
+        raise AmbiguousNames(
+            f"is “{piece.strip()[:100]}” one person or several? Please write {named} or {', '.join(names)}"
+        )
+    return ", ".join(names)
