@@ -162,7 +162,8 @@ def run(arguments: argparse.Namespace) -> int:
     if password is not None:
         name = current_value(layout, settings, "http", "admin_name") or ADMIN
         is_local = arguments.host is None or is_loopback(arguments.host)
-        check_password(name, password, may_be_common=is_local)
+        # Scripts give the same password at each start. If it is used, the frontend checks it again.
+        check_password(name, password, may_be_common=is_local or not _is_new(layout))
         settings.append(Setting("http", "admin_password", password))
     if arguments.detach:
         pid, output = _fork_into_background()
@@ -193,8 +194,7 @@ def admin_password(arguments: argparse.Namespace, layout: Layout) -> str | None:
     if arguments.admin_password_stdin:
         return read_password(ADMIN)
     is_public = arguments.host is not None and not is_loopback(arguments.host)
-    is_new = not layout.configuration("http-1").exists()
-    if not (is_public and is_new):
+    if not (is_public and _is_new(layout)):
         return None
     if not sys.stdin.isatty():
         raise ConfigurationError(
@@ -202,6 +202,10 @@ def admin_password(arguments: argparse.Namespace, layout: Layout) -> str | None:
             " connect; use --admin-password-stdin"
         )
     return read_password(ADMIN)
+
+
+def _is_new(layout: Layout) -> bool:
+    return not layout.configuration("http-1").exists()
 
 
 # -- in the foreground -------------------------------------------------------------------------------

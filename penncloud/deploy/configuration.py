@@ -289,7 +289,8 @@ def copy_configuration(layout: Layout) -> dict[Path, Document]:
 def restore_configuration(layout: Layout, files: Mapping[Path, Document]) -> None:
     """Write these files again, and delete all others. Raises ConfigurationError."""
     for path, document in files.items():
-        replace_file(path, to_toml(document).encode(), 0o600)
+        if not path.exists() or read_sections(path) != document:
+            replace_file(path, to_toml(document).encode(), 0o600)
     for path in set(layout.etc.glob("*-*.toml")) - files.keys():
         path.unlink()
 

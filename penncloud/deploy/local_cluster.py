@@ -42,7 +42,14 @@ from penncloud.deploy.configuration import (
 )
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.processes import end_orphans
-from penncloud.deploy.topology import Options, Server, is_port_free, plan_topology
+from penncloud.deploy.topology import (
+    NEW_CLUSTER,
+    Options,
+    Server,
+    Topology,
+    is_port_free,
+    plan_topology,
+)
 from penncloud.platform.config import (
     Agent,
     Cluster,
@@ -66,6 +73,8 @@ from penncloud.store.table import Table, Unavailable
 # A server that exits this often before it listens once will not start.
 MAX_FAILED_STARTS: Final = 3
 _FIRST_ADMIN_KEYS: Final = ("admin_name", "admin_password")
+# The options that are checked only by starting. Each depends on the others.
+_ADDRESS_OPTIONS: Final = ("host", "advertise", "tls")
 _POLL_S: Final = 0.2
 _CONNECT_TIMEOUT_S: Final = 2.0
 _RESPONSE_TIMEOUT_S: Final = 5.0
@@ -127,6 +136,7 @@ class LocalCluster:
         self._is_new = False
         self._settings: Sequence[Setting] = ()
         self._previous_files: dict[Path, Document] = {}
+        self._previous_topology = NEW_CLUSTER
         self._renewal = LoopingCall(self._renew_certificates)
         self._renewal.clock = environment.reactor
 
@@ -156,7 +166,18 @@ class LocalCluster:
         options = evolve(options, external_store=bool(store.url))
         topology = plan_topology(options, present, is_port_free)
         self._settings, self._previous_files = settings, copy_configuration(layout)
-        write_configuration(layout, topology, settings)
+        self._previous_topology = present or NEW_CLUSTER
+        try:
+            write_configuration(layout, topology, settings)
+            await self._start_agent(topology, starting)
+        except ConfigurationError:
+            restore_configuration(layout, self._previous_files)  # No server has run with them.
+            raise
+        self._renewal.start(CHECK_INTERVAL_S, now=False).addErrback(self._renewal_failed)
+
+    async def _start_agent(self, topology: Topology, starting: Deferred[None]) -> None:
+        """Start the servers when the launcher is no longer `starting`. Raises ConfigurationError."""
+        layout, environment = self._layout, self._environment
         issue_certificates(layout, topology, environment.now)
         path = str(layout.configuration("agent-1"))
         document = read_file(path)
@@ -171,7 +192,6 @@ class LocalCluster:
         )
         await starting
         await self._agent.start()
-        self._renewal.start(CHECK_INTERVAL_S, now=False).addErrback(self._renewal_failed)
 
     async def stop(self) -> None:
         """Stop the servers in order."""
@@ -227,17 +247,20 @@ class LocalCluster:
     def _discard_settings(self) -> None:
         """Undo the settings of this start, because a value that a server refuses would fail each later one.
 
-        The servers, the store and the first administrator stay, since they may have data by now.
+        The servers and their ports, the store and the first administrator stay: they may have data by now.
         """
         kept = [
             each
             for each in self._settings
             if each.section == "store" or (self._is_new and each.key in _FIRST_ADMIN_KEYS)
         ]
-        names = [f"{each.section}.{each.key}" for each in self._settings if each not in kept]
+        topology = self.agent.topology
+        before = {key: getattr(self._previous_topology, key) for key in _ADDRESS_OPTIONS}
+        names = [f"--{key}" for key, value in before.items() if getattr(topology, key) != value]
+        names += [f"{each.section}.{each.key}" for each in self._settings if each not in kept]
         if names:
             restore_configuration(self._layout, self._previous_files)
-            write_configuration(self._layout, self.agent.topology, kept)
+            write_configuration(self._layout, evolve(topology, **before), kept)
             self._report(f"The start has failed, so these are not saved: {', '.join(names)}")
 
     async def _is_admin_set_up(self) -> bool:

@@ -8,6 +8,7 @@ them. They stay the same after a restart.
 from __future__ import annotations
 
 import errno
+import re
 import socket
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
@@ -40,6 +41,7 @@ _MAIL_OFFSETS: Final = {"imap": 63, "submission": 507}
 _METRICS_OFFSET: Final = 1000
 _MAX_PORTS_TRIED: Final = 500
 _MAX_SERVERS: Final = 100
+_HOST: Final = re.compile(r"[A-Za-z0-9._-]*|[0-9A-Fa-f:.\[\]]+")
 _REMOVAL_HINTS: Final = {
     "storage": "use `penncloud node remove`",
     "coordinator": "use `penncloud coordinator remove` (its process keeps running)",
@@ -110,7 +112,7 @@ class Options:
 IsFree = Callable[[str, int], bool]
 
 _NO_OPTIONS: Final = Options()
-_NEW_CLUSTER: Final = Topology("penncloud", "127.0.0.1", "", 0, ())
+NEW_CLUSTER: Final = Topology("penncloud", "127.0.0.1", "", 0, ())
 
 
 def plan_topology(options: Options, present: Topology | None, is_free: IsFree) -> Topology:
@@ -118,11 +120,15 @@ def plan_topology(options: Options, present: Topology | None, is_free: IsFree) -
 
     Raises ConfigurationError if an option is not possible or a port is in use.
     """
-    before = present or _NEW_CLUSTER
+    before = present or NEW_CLUSTER
     single = before.single if options.single is None else options.single
     counts = _counts(options, before, single)
     host = options.host or before.host
     advertise = before.advertise if options.advertise is None else options.advertise
+    if not _HOST.fullmatch(options.advertise or ""):
+        raise ConfigurationError(
+            f"--advertise {advertise}: write only a name or an address in ASCII, such as cloud.example.org"
+        )
     if host in ("0.0.0.0", "::") and not advertise:
         raise ConfigurationError(
             f"--host {host} needs --advertise with the name or address that other machines use"

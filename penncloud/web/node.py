@@ -188,7 +188,10 @@ async def ensure_admin(
         if await accounts.needs_first_administrator(role.admin_name):
             await _create_admin(accounts, cluster, role)
         elif role.admin_password and await accounts.has_default_password(role.admin_name):
-            await accounts.set_password(role.admin_name, role.admin_password)
+            is_local = is_loopback_only(cluster, role)
+            await accounts.set_password(
+                role.admin_name, role.admin_password, may_be_common=is_local
+            )
 
     try:
         await _when_available(environment, ensure)

@@ -9,7 +9,9 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.cli import up
 from penncloud.cli._main import parser
 from penncloud.deploy.layout import Layout
+from penncloud.deploy.topology import plan_topology
 from penncloud.platform.errors import ConfigurationError
+from penncloud.services.identity.passwords import BadPassword
 
 
 class UpTests(SynchronousTestCase):
@@ -25,6 +27,26 @@ class UpTests(SynchronousTestCase):
             with contextlib.redirect_stderr(errors), self.assertRaises(SystemExit):
                 parser().parse_args(["up", f"--domain={domain}"])
             self.assertIn("is not a domain", errors.getvalue())
+
+    def test_advertised_name_is_no_url(self) -> None:
+        for name in ("https://club.example", "club.example:8080", "wolke.münchen.test"):
+            options = up.cluster_options(parser().parse_args(["up", f"--advertise={name}"]))
+            with self.assertRaisesRegex(ConfigurationError, "write only a name"):
+                plan_topology(options, None, lambda host, port: True)
+
+    def test_existing_public_cloud_starts_with_its_common_password(self) -> None:
+        layout = Layout.at(self.mktemp())
+        layout.create()
+        self.patch(up, "run_command", lambda _: 0)
+        options = [f"--data={layout.root}", "--host=0.0.0.0", "--admin-password-stdin"]
+
+        def start() -> int:
+            self.patch(sys, "stdin", io.StringIO("admin123\n"))
+            return up.run(parser().parse_args(["up", *options]))
+
+        self.assertRaises(BadPassword, start)
+        layout.configuration("http-1").write_text("[http]\n")
+        self.assertEqual(start(), 0)
 
     def password(self, *options: str, stdin: str = "") -> str | None:
         self.patch(sys, "stdin", io.StringIO(stdin))

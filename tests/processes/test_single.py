@@ -130,8 +130,10 @@ class SingleTests(SynchronousTestCase):
         files = {path: path.read_text() for path in cluster.layout.etc.iterdir()}
         up = ["up", "--detach", f"--data={cluster.layout.root}"]
         settings = ["--set=smtp.max_recipients=300", "--set=lb.trusted_proxies=nonsense"]
-        result = cluster.command([*up, *settings], expect=1)
-        self.assertIn(b"not saved: smtp.max_recipients, lb.trusted_proxies", result.stdout)
+        result = cluster.command([*up, *settings, "--advertise=localhost"], expect=1)
+        self.assertIn(b"saved: --advertise, smtp.max_recipients, lb.trusted_proxies", result.stdout)
+        self.assertEqual({path: path.read_text() for path in cluster.layout.etc.iterdir()}, files)
+        cluster.command([*up, "--advertise=a_b.test", "--domain=a.test"], expect=None)
         self.assertEqual({path: path.read_text() for path in cluster.layout.etc.iterdir()}, files)
 
     def test_weak_admin_password(self) -> None:

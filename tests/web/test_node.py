@@ -78,6 +78,13 @@ class FirstAdminTests(TestCase):
         await self.ensure(LOCAL, Http(id="http-1", admin_password="admin123"))
         self.assertIsNotNone(await self.accounts.verify("admin", "admin123"))
 
+    async def test_common_password_replaces_the_default_on_a_local_cloud(self) -> None:
+        await self.ensure(LOCAL, Http(id="http-1"))
+        with self.assertRaisesRegex(ConfigurationError, "most common"):
+            await self.ensure(LOCAL, Http(id="http-1", host="0.0.0.0", admin_password="admin123"))
+        await self.ensure(LOCAL, Http(id="http-1", admin_password="admin123"))
+        self.assertIsNotNone(await self.accounts.verify("admin", "admin123"))
+
     async def test_existing_admin_is_left_alone(self) -> None:
         await self.ensure(LOCAL, Http(id="http-1", admin_password="correct horse"))
         await self.ensure(LOCAL, Http(id="http-1", host="0.0.0.0"))

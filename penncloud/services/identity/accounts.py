@@ -349,9 +349,9 @@ class Accounts:
         """
         return await self._set_password(account.name, new, account.version, client)
 
-    async def set_password(self, name: str, new: str) -> Account:
+    async def set_password(self, name: str, new: str, *, may_be_common: bool = False) -> Account:
         """Set a new password as an administrator, and end all sessions. Raises BadPassword, NoSuchAccount."""
-        return await self._set_password(name, new)
+        return await self._set_password(name, new, may_be_common=may_be_common)
 
     async def create_reset_token(self, name: str) -> str:
         """Return a secret token with which the user can choose a new password within `RESET_LINK_S`.
@@ -399,8 +399,9 @@ class Accounts:
         client: str = "",
         *,
         reset_token: str = "",
+        may_be_common: bool = False,
     ) -> Account:
-        check_password(name, new)
+        check_password(name, new, may_be_common=may_be_common)
         password_hash = await self.passwords.hash(new, client=client, account=name)
         return await self._change(
             name,
