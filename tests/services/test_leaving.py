@@ -75,7 +75,7 @@ class LeavingCase(SynchronousTestCase):
         return [
             (row, col)
             for row, col in world.mentions("leavy")
-            if row not in ("audit", "mail/other")
+            if row not in ("audit", "audit-failures", "mail/other")
             and not row.startswith(("message/", "mail-index/other"))
             and not (row == "chat/main" and col.startswith("m/"))
         ]

@@ -32,7 +32,6 @@ class LoginLogTests(TestCase):
         for _ in range(30):
             self.now += 3600
             await self.authenticator.log_in_program("ada", app_password, "192.0.2.2")
-        await self.authenticator.log_in_program("ada", "wrong horse", "192.0.2.3")
         await self.authenticator.log_in_program("ada", PASSWORD, "192.0.2.2")
         self.assertEqual(
             await self.entries(),
@@ -41,6 +40,48 @@ class LoginLogTests(TestCase):
                 *["ada: log in with a program's app password: 192.0.2.2"] * 2,
                 "ada: log in with a program's password: 192.0.2.2",
             ],
+        )
+
+    async def test_failures_are_recorded_without_what_was_typed(self):
+        await self.cloud.accounts.create("ada", PASSWORD)
+        for attempt in (
+            *[lambda: self.authenticator.log_in("ada", "wrong horse", "192.0.2.1")] * 3,
+            lambda: self.authenticator.log_in_program("ada", "wrong horse", "192.0.2.2"),
+            lambda: self.authenticator.verify_code("ada", "123456", "192.0.2.1"),
+            lambda: self.authenticator.log_in("my.secret", "ada", "192.0.2.3"),
+        ):
+            self.now += 1
+            await attempt()
+        self.assertEqual(
+            await self.entries(),
+            [
+                "ada: log in with a password: 192.0.2.1",
+                "ada: log in with a password: 192.0.2.2",
+                "ada: log in with a verification code: 192.0.2.1",
+                "(unknown): log in with a password: 192.0.2.3",
+            ],
+        )
+        page = await self.cloud.audit.page(kind="all")
+        self.assertEqual({each.outcome for each in page.entries}, {"failed"})
+
+    async def test_failures_are_bounded_and_replace_no_logins(self):
+        await self.cloud.accounts.create("ada", PASSWORD)
+        logins = self.authenticator.logins
+        await logins.signed_up("ada", "::1")
+        for number in range(300):
+            self.now += 1
+            logins.failed(
+                f"u{number}" if number < 200 else "ada", f"10.0.{number % 200}.1", "password"
+            )
+        self.now += 1
+        await logins.browser_logged_in("ada", "::1", "")
+        entries = await self.entries(limit=50)
+        self.assertEqual(len(entries), 2 + 50 + 50)
+        self.patch(login_log, "MAX_FAILURES", 100)
+        self.now += 86_400
+        logins.failed("ada", "::1", "password")
+        self.assertEqual(
+            await self.entries(), [*entries[::101], "ada: log in with a password: ::1"]
         )
 
     async def test_one_user_cannot_fill_the_log(self):

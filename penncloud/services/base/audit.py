@@ -7,7 +7,7 @@ An unavailable store must not prevent an action: it may be the start of the stor
 row. Entries that cannot be written are kept in memory and written with the next entry. The process log has
 all of them.
 
-Sign-ups and logins have the same form in a second row, see `identity.login_log`.
+Sign-ups and logins have the same form in further rows, see `identity.login_log`.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from penncloud.store.table import Table, Unavailable, prefix_stop
 
 ROW: Final = b"audit"
 LOGINS_ROW: Final = b"audit-logins"
+FAILURES_ROW: Final = b"audit-failures"
 ENTRY_PREFIX: Final = b"e/"
 # Entries kept in memory. A further one replaces the oldest.
 _MAX_PENDING: Final = 256
@@ -38,9 +39,9 @@ _EXPORTED_AT_ONCE: Final = 200
 AuditKind = Literal["all", "actions", "logins"]
 AUDIT_KINDS: Final[tuple[AuditKind, ...]] = get_args(AuditKind)
 _ROWS: Final[Mapping[AuditKind, tuple[bytes, ...]]] = {
-    "all": (ROW, LOGINS_ROW),
+    "all": (ROW, LOGINS_ROW, FAILURES_ROW),
     "actions": (ROW,),
-    "logins": (LOGINS_ROW,),
+    "logins": (LOGINS_ROW, FAILURES_ROW),
 }
 
 

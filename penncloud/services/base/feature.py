@@ -39,6 +39,11 @@ class BaseFeature(Feature):
             {"e/TIME/ID": "JSON: an entry of the audit log", "count": "counter: the entries"},
         ),
         RowKind(
+            "audit-failures",
+            "The latest failed logins.",
+            {"e/TIME/ID": "JSON: an entry of the audit log", "count": "counter: the entries"},
+        ),
+        RowKind(
             "devices",
             "The key that signs tokens, such as those of known devices.",
             {"key": "random bytes"},

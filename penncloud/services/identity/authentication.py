@@ -122,7 +122,10 @@ class Authenticator:
                 return None
             return account
 
-        return await self._limit_failures(counters, verify)
+        account = await self._limit_failures(counters, verify)
+        if account is None:
+            self.logins.failed(name, address, "password")
+        return account
 
     async def verify_code(self, name: str, code: str, address: str, device: str = "") -> bool:
         """Return whether this is a valid verification or recovery code. It is not accepted again.
@@ -136,7 +139,12 @@ class Authenticator:
             counters = [(_CODES, f"{device.partition('.')[0]} {name}")]
         else:
             counters = [(_CODES, name)]
-        return await self._limit_failures(counters, lambda: self.two_factor.use_code(name, code))
+        is_right = await self._limit_failures(
+            counters, lambda: self.two_factor.use_code(name, code)
+        )
+        if not is_right:
+            self.logins.failed(name, address, "verification code")
+        return is_right
 
     async def count_recovery(self, name: str, address: str) -> None:
         """Count a request for a new password. Raises TooManyAttempts."""

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
-from penncloud.services.identity.accounts import is_valid_name
+from penncloud.services.identity.accounts import check_not_foreign, is_valid_name
 from penncloud.services.identity.administration import UserAdministration
 from penncloud.services.identity.groups import Group, Groups, NoSuchGroup
 
@@ -40,8 +40,12 @@ class OwnGroups:
 
     async def remove_member(self, name: str, user: str) -> Group:
         """Raises NotAllowed, BadName."""
-        if user in (await self._managed(name)).managers:
+        group = await self._managed(name)
+        check_not_foreign(user)
+        if user in group.managers:
             raise NotAllowed("Only an administrator can remove a manager.")
+        if user not in group.members:
+            return group  # It can be any text, which must not get into the audit log.
         return await self._admin.remove_members(self._user, name, [user])
 
     async def _managed(self, name: str) -> Group:

@@ -20,9 +20,11 @@ from penncloud.services.common import Common
 from penncloud.services.identity.administration import reset_link
 from penncloud.services.identity.invitations import VALID_S
 from penncloud.services.joining.invited_addresses import InvitedAddresses
-from penncloud.services.joining.people_lists import read_people
+from penncloud.services.joining.people_lists import BadList, read_people
 from penncloud.services.joining.plans import ImportedPerson, Planner
 
+# They take about 40 seconds, and the load balancer waits 120. Links in a lost response cannot be shown again.
+MAX_CHANGES_IN_REQUEST: Final = 2000
 _PEOPLE_AT_ONCE: Final = 8
 _MAIL: Final = """Hello {label},
 
@@ -61,11 +63,12 @@ class ImportReport(msgspec.Struct):
 
 @frozen
 class ImportOptions:
-    """groups: for everybody, as typed. invites_again: see `Planner`."""
+    """groups: for everybody, as typed. invites_again: see `Planner`. is_request: it comes by HTTP."""
 
     groups: Sequence[str] = ()
     sends_mail: bool = True
     invites_again: bool = False
+    is_request: bool = False
 
 
 @frozen
@@ -85,6 +88,12 @@ class Imports:
             await planner.plan(one, groups)
             async for one in paced(common.environment, listed.people)
         ]
+        changes = sum(each.action in ("create", "update") for each in people)
+        if options.is_request and changes > MAX_CHANGES_IN_REQUEST:
+            raise BadList(
+                f"this list adds or changes {changes:,} people, and there is time for"
+                f" {MAX_CHANGES_IN_REQUEST:,}; divide it, or use the command “penncloud user import”"
+            )
         for each in people:
             each.mailed = options.sends_mail and each.invited and bool(each.email)
         return ImportReport(people, planner.new_groups, listed.unused_columns)

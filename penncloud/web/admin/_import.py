@@ -33,7 +33,7 @@ class _Entered:
     @property
     def options(self) -> ImportOptions:
         groups = [each for each in re.split(r"[,;]", self.groups[:1000]) if each.strip()]
-        return ImportOptions(groups, self.sends_mail, self.invites_again)
+        return ImportOptions(groups, self.sends_mail, self.invites_again, is_request=True)
 
     @property
     def digest(self) -> str:

@@ -72,7 +72,7 @@ async def import_users(call: Call, body: UserImport) -> ImportReport:
         raise BadList("give either a text or a file")
     imports = call.cloud.feature(JoiningFeature).imports
     text = body.text or await call.cloud.environment.run_in_thread(decode_table, body.file)
-    options = ImportOptions(body.groups, body.send_mail, body.invite_again)
+    options = ImportOptions(body.groups, body.send_mail, body.invite_again, is_request=True)
     if body.dry_run:
         return await imports.preview(text, options)
     return await imports.run(call.user, text, options, call.context.config.lb_url)

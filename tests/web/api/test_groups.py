@@ -65,6 +65,11 @@ class ManagerTests(GroupCase):
         self.assertIn("ada: add linus to group: lab", await self.audited(2))
         self.assertEqual(await self.ada.refusal("DELETE", f"{self.path}/ada"), (403, "not_allowed"))
 
+    async def test_manager_cannot_write_any_text_into_the_audit_log(self):
+        before = await self.audited(5)
+        await self.ada.call("DELETE", f"{self.path}/linus")
+        self.assertEqual(await self.audited(5), before)
+
     async def test_others_cannot(self):
         old_token = await self.with_token("ada", "account")
         for method in ("PUT", "DELETE"):

@@ -8,6 +8,7 @@ from urllib.parse import parse_qsl, urlsplit
 from penncloud.platform.config import Cluster, Http
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.cloud_settings import KEPT_S
+from penncloud.services.joining import imports
 from penncloud.store.table import Unavailable
 from tests.web.api.case import DAY_S, ApiCase
 
@@ -162,6 +163,19 @@ class ImportTests(JoiningCase):
                 return
         self.fail("the import has more writes than were tried")
 
+    async def test_request_changes_only_as_many_people_as_it_has_time_for(self):
+        self.patch(imports, "MAX_CHANGES_IN_REQUEST", 2)
+        text = "kim@a.example\nlee@a.example\nmax@a.example"
+        for dry_run in (True, False):
+            body = {"text": text, "dry_run": dry_run}
+            refusal = await self.admin.refusal("POST", "/user-imports", body)
+            self.assertEqual(refusal, (409, "bad_list"))
+        self.assertFalse(await self.cloud.accounts.exists("kim"))
+        await self.run_import("kim@a.example")
+        self.assertEqual(
+            [x for x, _ in await self.actions(text)], ["unchanged", "create", "create"]
+        )
+
     async def test_address_is_forgotten_with_the_account(self):
         await self.run_import("username,email\nlee,kim@uni.example")
         await self.cloud.deletions.start("lee", actor="admin")
@@ -201,6 +215,11 @@ class PageTests(JoiningCase):
         page = (await self.post(admin, list=text.replace(b"\n", b"\r\n"), previewed=digest)).text
         self.assertIn("/reset?name=kim&amp;token=", page)
         self.assertIn("save it as CSV", (await self.post(admin, file=b"PK\x03\x04")).text)
+
+    async def test_preview_sends_a_long_list_to_the_command(self):
+        self.patch(imports, "MAX_CHANGES_IN_REQUEST", 2)
+        page = await self.post(await self.console(), list=LIST.encode())
+        self.assertIn("penncloud user import", page.text)
 
     async def test_exported_lists_have_no_formulas_and_import_unchanged(self):
         await self.run_import(LIST + 'eve,"=HYPERLINK(1);+2",-eve@uni.example,')
