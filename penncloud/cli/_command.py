@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import re
+import sys
 from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
 from typing import Any, Final
 
 import msgspec
@@ -12,6 +15,7 @@ from twisted.internet.defer import Deferred
 from twisted.internet.task import deferLater, react
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import real_environment, use_monotonic_clock
 from penncloud.platform.tls import Credentials
 
@@ -20,6 +24,7 @@ DONE: Final = 0
 FAILED: Final = 1
 USAGE: Final = 2
 UNAVAILABLE: Final = 3
+_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 
 def add_command(
@@ -62,14 +67,30 @@ def format_json(**document: object) -> str:
 
 
 def format_table(header: Sequence[str], rows: Sequence[Sequence[object]]) -> str:
-    """Align columns of text."""
-    cells = [[str(cell) for cell in row] for row in (header, *rows)]
+    """Align columns of text. Control characters become spaces, because users choose some of the texts."""
+    cells = [[_CONTROL.sub(" ", str(cell)) for cell in row] for row in (header, *rows)]
     widths = [max(len(row[index]) for row in cells) for index in range(len(header))]
     lines = (
         "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
         for row in cells
     )
     return "\n".join(lines)
+
+
+def read_input(path: str, max_bytes: int | None = None) -> bytes:
+    """Return a file, or stdin for "-". Raises ConfigurationError.
+
+    The result has at most one byte more than `max_bytes`, which tells that the file is too large.
+    """
+    try:
+        with (
+            contextlib.nullcontext(sys.stdin.buffer)
+            if path == "-"
+            else Path(path).open("rb") as file
+        ):
+            return file.read(-1 if max_bytes is None else max_bytes + 1)
+    except OSError as error:
+        raise ConfigurationError(f"cannot read {path}: {error.strerror}") from error
 
 
 def run_command(

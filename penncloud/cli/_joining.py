@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import sys
-from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -18,6 +17,7 @@ from penncloud.cli._command import (
     add_json_option,
     format_json,
     format_table,
+    read_input,
 )
 from penncloud.deploy.configuration import public_url, read_topology
 from penncloud.deploy.layout import Layout
@@ -107,11 +107,7 @@ def _import(arguments: argparse.Namespace) -> int:
 
 def _read(path: str) -> bytes:
     """Raises BadList, ConfigurationError."""
-    try:
-        with sys.stdin.buffer if path == "-" else Path(path).open("rb") as file:
-            data = file.read(MAX_LIST_BYTES + 1)
-    except OSError as error:
-        raise ConfigurationError(f"cannot read {path}: {error.strerror}") from error
+    data = read_input(path, MAX_LIST_BYTES)
     if len(data) > MAX_LIST_BYTES:
         raise BadList("the list is too long; divide it")
     return data

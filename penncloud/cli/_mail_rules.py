@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import argparse
 import json
-import sys
-from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from penncloud.cli._cloud import actor, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
-from penncloud.cli._command import DONE, add_command, add_json_option, format_json
+from penncloud.cli._command import DONE, add_command, add_json_option, format_json, read_input
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import get_account
@@ -97,11 +95,9 @@ def _run_filters(arguments: argparse.Namespace) -> int:
 
 
 def _read_filters(name: str) -> MailFilters:
+    data = read_input(name)
     try:
-        data = sys.stdin.buffer.read() if name == "-" else Path(name).read_bytes()
         # Unlike msgspec, this recognizes the byte order marks and the UTF-16 of Windows.
         return msgspec.convert(json.loads(data), MailFilters)
-    except OSError as error:
-        raise ConfigurationError(f"cannot read {name}: {error.strerror}") from error
     except (ValueError, RecursionError) as error:
         raise ConfigurationError(f"{name} does not contain valid filters: {error}") from error

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import argparse
-from pathlib import Path
 from typing import Any
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from penncloud.cli._cloud import actor, with_cloud
-from penncloud.cli._command import DONE, add_command, add_json_option, format_json
-from penncloud.platform.errors import ConfigurationError
+from penncloud.cli._command import DONE, add_command, add_json_option, format_json, read_input
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.accounts import get_account
 from penncloud.services.identity.profiles import ProfileChange
@@ -30,14 +28,14 @@ def add_profile_command(actions: Any) -> argparse.ArgumentParser:
     parser.add_argument("--full-name", metavar="TEXT", default=UNSET, help='such as "Ada Lovelace"')
     parser.add_argument("--time-zone", metavar="ZONE", default=UNSET, help="such as Europe/London")
     photo = parser.add_mutually_exclusive_group()
-    photo.add_argument("--photo", metavar="FILE", type=Path, help="a picture, whose middle is used")
+    photo.add_argument("--photo", metavar="FILE", help="a picture, whose middle is used")
     photo.add_argument("--no-photo", action="store_true", help="remove the photo")
     add_json_option(parser)
     return parser
 
 
 def _profile(arguments: argparse.Namespace) -> int:
-    picture = None if arguments.photo is None else _read(arguments.photo)
+    picture = None if arguments.photo is None else read_input(arguments.photo, MAX_PICTURE_BYTES)
 
     async def run(cloud: Cloud) -> int:
         name = (await get_account(cloud.table, arguments.name)).name
@@ -60,12 +58,3 @@ def _profile(arguments: argparse.Namespace) -> int:
         return DONE
 
     return with_cloud(arguments, run)
-
-
-def _read(path: Path) -> bytes:
-    """Return a file, or enough of it to tell that it is too large. Raises ConfigurationError."""
-    try:
-        with path.open("rb") as file:
-            return file.read(MAX_PICTURE_BYTES + 1)
-    except OSError as error:
-        raise ConfigurationError(f"cannot read {path}: {error.strerror}") from error

@@ -59,6 +59,10 @@ class TeamFileTests(test_accounts.CommandCase):
         self.run_command("group", "remove", "lab", "carol")
         self.assertRaises(NoSuchEntry, self.run_command, "folder", "trash", "carol", "lab")
 
+    def test_names_in_tables_cannot_control_the_terminal(self):
+        self.run_command("group", "set", "lab", "--description", "a\x1b[2J\x9b\nb")
+        self.assertIn("a [2J  b\n", self.run_command("group", "list"))
+
     def test_share_with_a_group(self):
         for path in ("/lab", "/lab/plan.txt"):
             self.run_command("share", "add", "carol", path, "Guests", "--edit")
