@@ -135,10 +135,13 @@ async def search_messages(
     paging: Paging,
     q: Annotated[str, Meta(max_length=query.MAX_CHARS)] = "",
 ) -> Page[MessageInfo]:
-    """Search a mailbox as its pages do, the newest message first. Dates are in UTC."""
+    """Search a mailbox as its pages do, the newest message first. Dates are in your time zone."""
     mail, mailbox = call.cloud.mail, (await open_mailbox(call, owner)).mailbox
     addresses = (await mail.delivery.sender_addresses(mailbox.name))[: query.MAX_ADDRESSES]
-    circumstances = query.Circumstances(int(call.cloud.environment.now()), "UTC", tuple(addresses))
+    zone = (await call.cloud.people.get(call.user)).zone
+    circumstances = query.Circumstances(
+        int(call.cloud.environment.now()), str(zone), tuple(addresses)
+    )
     found = await mail.search(mailbox).search(
         query.parse_query(q, circumstances), before=parse_position(paging.after), limit=paging.limit
     )

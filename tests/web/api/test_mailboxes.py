@@ -1,5 +1,8 @@
 """Reading and organizing mail. Ada works in the mailbox of info, and Grace reads it."""
 
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
+
 from tests.web.api.case import ApiCase, basic
 
 INFO = "/mail/mailboxes/info"
@@ -47,6 +50,16 @@ class MailboxTests(ApiCase):
             second = await self.grace.call("GET", f"{path}&cursor={first['next_cursor']}")
             subjects = [each["subject"] for each in first["messages"] + second["messages"]]
             self.assertEqual(subjects, ["Closing hours", "Opening hours"])
+
+    async def test_days_in_a_search_are_those_of_the_users_zone(self):
+        date = datetime.fromisoformat((await self.ada.call("GET", f"{INBOX}/1"))["date"])
+        zone = "Pacific/Kiritimati" if date.hour >= 12 else "Etc/GMT+12"
+        await self.cloud.people.update("ada", time_zone=zone)
+        day = date.astimezone(ZoneInfo(zone)).date()
+        query = f"after:{day}+before:{day + timedelta(days=1)}"
+        for client, count in ((self.ada, 1), (self.grace, 0)):
+            found = await client.call("GET", f"{INFO}/search?q={query}")
+            self.assertEqual(len(found["messages"]), count)
 
     async def test_marks_move_with_the_message_to_another_mailbox(self):
         await self.ada.call("PATCH", f"{INBOX}/1", {"read": True, "starred": True})
