@@ -10,8 +10,8 @@ from penncloud.services.identity.api_tokens import ADMIN_SCOPE
 from penncloud.services.identity.user_names import bare_address
 from penncloud.services.mail.administration import MailAlias
 from penncloud.services.mail.aliases import BadAlias
-from penncloud.web.api._groups import MAX_NAMES, UPGRADE_PENDING, unique_names
-from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.api._groups import MAX_NAMES, unique_names
+from penncloud.web.core.api import UPGRADE_PENDING, Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 
 api = Endpoints(ADMIN_SCOPE)

@@ -8,7 +8,6 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from penncloud.services.base.addresses import BadAddress
-from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.identity.administration import UserGroup, public_group
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE, GROUPS_SCOPE
 from penncloud.services.identity.groups import BadGroup, Group, NoSuchGroup
@@ -23,14 +22,13 @@ from penncloud.web.api._users import (
     NewName,
     get_deletion,
 )
-from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.api import UPGRADE_PENDING, Call, Endpoints
 from penncloud.web.core.endpoints import Body, Download, Name, Page, Paging, Refusal
 
 own_api = Endpoints(GROUPS_SCOPE)
 api = Endpoints(ADMIN_SCOPE)
 
 MAX_NAMES: Final = 10_000
-UPGRADE_PENDING: Final = Refusal(409, "upgrade_pending", UpgradePending)
 _NO_SUCH_GROUP: Final = Refusal(404, "no_such_group", NoSuchGroup)
 _NOT_ALLOWED: Final = Refusal(403, "not_allowed", NotAllowed)
 # The fields of `GroupChange` that have another name in `GroupChanges`.

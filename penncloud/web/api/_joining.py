@@ -16,9 +16,8 @@ from penncloud.services.identity.cloud_settings import Settings, SignUp
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.joining.imports import ImportOptions, ImportReport
 from penncloud.services.joining.people_lists import MAX_LIST_BYTES, BadList
-from penncloud.web.api._groups import UPGRADE_PENDING
 from penncloud.web.api._users import BAD_NAME, NAME_TAKEN
-from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.api import UPGRADE_PENDING, Call, Endpoints
 from penncloud.web.core.endpoints import Base64, Body, Name, Page, Paging, Refusal
 
 api = Endpoints(ADMIN_SCOPE)

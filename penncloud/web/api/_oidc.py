@@ -6,13 +6,12 @@ from typing import Annotated, Final
 
 from msgspec import Meta
 
-from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.identity.accounts import AccountLeaving
 from penncloud.services.identity.api_tokens import ACCOUNT_SCOPE, ADMIN_SCOPE
 from penncloud.services.identity.oidc_links import LinkRefused, NoSuchLink, OidcLink
 from penncloud.services.identity.oidc_provider import plain_issuer
 from penncloud.web.api._users import NO_SUCH_USER
-from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.api import UPGRADE_PENDING, Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 
 own_api = Endpoints(ACCOUNT_SCOPE)
@@ -50,9 +49,7 @@ async def get_oidc_link(call: Call, name: Name) -> OidcLink:
     return await call.cloud.oidc_links.get(call.name(name))
 
 
-@api.route(
-    "PUT", "/users/{name}/oidc-link", *_REFUSALS, Refusal(409, "upgrade_pending", UpgradePending)
-)
+@api.route("PUT", "/users/{name}/oidc-link", *_REFUSALS, UPGRADE_PENDING)
 async def set_oidc_link(call: Call, name: Name, body: NewOidcLink) -> OidcLink:
     """Link a user to an account at the provider of logins, and end the user's sessions."""
     config = call.context.config

@@ -23,6 +23,7 @@ from attrs import frozen
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.patterns import in_words
+from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE, Rights
 from penncloud.services.identity.sessions import Session
@@ -50,6 +51,7 @@ CODES: Final = {
     503: "unavailable",
     507: "storage_full",
 }
+UPGRADE_PENDING: Final = Refusal(409, "upgrade_pending", UpgradePending)
 _CHALLENGE: Final = {
     "www-authenticate": 'Basic realm="PennCloud", charset="UTF-8", Bearer realm="PennCloud"'
 }

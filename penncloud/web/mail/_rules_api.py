@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.identity.api_tokens import FORWARDING_SCOPE
 from penncloud.services.mail.rules import BadRule, MailFilters, TypedAddresses
 from penncloud.services.mail.settings import AutoForward
-from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.api import UPGRADE_PENDING, Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Refusal
 from penncloud.web.mail._mailbox_api import MAILBOX, NOT_FOUND, READ_ONLY, open_mailbox
 
@@ -17,7 +16,7 @@ changes_api = Endpoints(FORWARDING_SCOPE)
 
 _REFUSALS: Final = (
     Refusal(409, "bad_rule", BadRule),
-    Refusal(409, "upgrade_pending", UpgradePending),
+    UPGRADE_PENDING,
 )
 
 
