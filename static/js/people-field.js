@@ -1,6 +1,7 @@
 // The field for people, groups and addresses: <people-field> of the macro `people_field` in components.html.
 // The server reads what is typed or pasted, and returns chips. Until then the text stays in the input, and the form submits the
 // chips and that text under the name of the input. So it is complete at any moment, also if the server does not answer.
+// Only full names have to become chips first, because forms take usernames and addresses.
 
 import { request } from "./http.js";
 
@@ -35,6 +36,9 @@ function completePart(text) {
   return text.slice(0, end);
 }
 
+/** Return whether a text may have full names: it has no address, and several words or more than ASCII in an entry. */
+const mayHaveFullNames = (text) => !text.includes("@") && /[^\s,;]\s+[^\s,;]|\P{ASCII}/u.test(text);
+
 class PeopleField extends HTMLElement {
   #input;
   #chips;
@@ -48,6 +52,8 @@ class PeopleField extends HTMLElement {
   #checking = Promise.resolve();
   // What the form has submitted, until the user changes it. A repeated request is recognized by its fields.
   #submitted = null;
+  #isHolding = false; // whether the form waits for chips
+  #passed = null; // a text that has not become chips while the form waited
 
   connectedCallback() {
     if (this.#input) {
@@ -72,6 +78,7 @@ class PeopleField extends HTMLElement {
         formData.set(input.name, this.#submitted);
       }
     });
+    input.form?.addEventListener("submit", (event) => this.#hold(event), true);
     input.addEventListener("input", () => this.#typed());
     input.addEventListener("keydown", (event) => this.#pressed(event));
     input.addEventListener("blur", () => {
@@ -104,6 +111,29 @@ class PeopleField extends HTMLElement {
     return this.#checking;
   }
 
+  /** Submit the form only after full names have become chips, and not if it is unclear who is meant. */
+  async #hold(event) {
+    const input = this.#input;
+    const isExempt = !this.isConnected || input.readOnly || event.submitter?.formNoValidate;
+    if (isExempt || input.value === this.#passed || !mayHaveFullNames(input.value)) {
+      return;
+    }
+    event.preventDefault();
+    event.stopImmediatePropagation();
+    if (this.#isHolding) {
+      return;
+    }
+    this.#isHolding = true;
+    await this.check();
+    this.#isHolding = false;
+    if (this.#unclear) {
+      input.focus();
+    } else {
+      this.#passed = input.value;
+      input.form.requestSubmit(event.submitter);
+    }
+  }
+
   async #check(text) {
     const input = this.#input;
     if (!text.trim() || input.readOnly) {
@@ -127,6 +157,9 @@ class PeopleField extends HTMLElement {
     this.#unclear = content.querySelector("p")?.textContent ?? "";
     if (chips.length) {
       input.value = rest.trimStart();
+      if (mayHaveFullNames(text)) {
+        this.#submitted = null; // A draft may have been saved with the text.
+      }
     }
     this.#add(chips);
     if (chips.length && rest.trim()) {
@@ -157,6 +190,7 @@ class PeopleField extends HTMLElement {
 
   #typed() {
     this.#submitted = null;
+    this.#passed = null;
     this.#unclear = "";
     this.#update();
     this.#suggestOrCheck();

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from io import BytesIO
 
 from PIL import Image
@@ -47,6 +48,20 @@ class PeopleJourney(Journey):
             f"quirin@penncloud, {NAME} <yu7@penncloud>",
         )
         expect(page.get_by_text("Draft saved")).to_be_visible()
+
+        # A full name that is typed to its end is still text when the form is submitted.
+        page.goto(self.origin(writer) + "/mail/compose")
+        page.get_by_label("Subject").fill("By her full name")
+        to.fill(NAME)
+        expect(page.get_by_text("Draft saved")).to_be_visible()
+        page.get_by_role("button", name="Send").click()
+        expect(page).not_to_have_url(re.compile("compose"))
+        self.cluster.penncloud("group", "create", "yu-circle")
+        console = self.administrator().page
+        console.goto(self.origin(writer) + "/admin/groups/yu-circle")
+        console.get_by_label("Add members").fill(NAME)
+        console.get_by_role("button", name="Add", exact=True).click()
+        expect(console.get_by_role("button", name="Remove yu7 from the group")).to_be_visible()
 
         page.goto(self.origin(writer) + "/chat")
         ysolde.page.goto(self.origin(ysolde) + "/chat")
