@@ -50,16 +50,13 @@ class TypedArgumentsTests(CommandCase):
 
     def test_an_address_in_another_domain_is_not_a_user(self):
         self.command("group", "create", "board")
-        for command in (
-            "user disable",
-            "group add board grace",
-            "group remove board",
-            "alias set x",
-        ):
+        for command in "user disable", "group add board grace", "group remove board":
             problem = self.problem(*command.split(), "ada@c.test", f"--config={self.config}")
             self.assertIn("ada@c.test", problem)
         self.assertNotIn("disabled", self.command("user", "list"))
         self.assertNotIn("grace", self.command("group", "list"))
+        self.command("alias", "set", "x", "ada@c.test")
+        self.assertRegex(self.command("alias", "list"), r"x +ada@c.test\n")
 
     def test_an_address_needs_the_domains(self):
         problem = self.problem("user", "admin", "ada@a.test", "--coordinators=127.0.0.1:1")

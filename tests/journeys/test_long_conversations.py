@@ -34,26 +34,26 @@ class LongConversationJourney(MailCase):
 
     def test_list_has_one_row_for_each_conversation(self) -> None:
         """Selection and focus stay when a reply arrives. Keys and undo apply to all its messages."""
-        tilda = self.new_user("tilda")
-        page, press = tilda.page, tilda.page.keyboard.press
+        thekla = self.new_user("thekla")
+        page, press = thekla.page, thekla.page.keyboard.press
         rows = page.locator(".message-row")
 
         def send(sender: str, number: int, topic: str = "Trip") -> None:
             head = f"From: {sender} Berg <{sender}@example.org>\r\nSubject: {topic}\r\n"
             ids = f"Message-ID: <{topic}{number}@x>\r\nReferences: <{topic}0@x>\r\n"
             with smtplib.SMTP("127.0.0.1", self.cluster.smtp_port) as smtp:
-                smtp.sendmail("a@example.org", "tilda@penncloud", f"{head}{ids}\r\nNote {number}")
+                smtp.sendmail("a@example.org", "thekla@penncloud", f"{head}{ids}\r\nNote {number}")
 
         send("Nils", 0)
         send("Olga", 1)
         send("Nils", 0, "Other")
-        page.goto(self.origin(tilda) + "/mail")
+        page.goto(self.origin(thekla) + "/mail")
         for key in "jjx":
             press(key)
         send("Per", 2)
         expect(rows.first).to_contain_text("Nils, Olga, Per 3 messages")
         expect(rows.first.get_by_role("checkbox")).to_be_checked()
-        self.check_page(tilda)
+        self.check_page(thekla)
         press("e")
         expect(page.get_by_text("1 conversation moved to Archive")).to_be_visible()
         expect(rows).to_have_count(1)

@@ -12,6 +12,7 @@ class ForwardingJourney(MailCase):
         page.goto(self.origin(fern) + "/mail/settings")
         card = page.get_by_role("region", name="Forwarding")
         card.get_by_label("Forward to").fill("finn.receives")
+        card.get_by_role("option", name="finn.receives").click()
         card.get_by_label("Keep a copy").uncheck()
         card.get_by_role("button", name="Turn on").click()
         expect(card.get_by_role("button", name="Turn off")).to_be_visible()

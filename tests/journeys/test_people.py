@@ -15,7 +15,7 @@ NAME = "Ysolde Übelacker"
 
 class PeopleJourney(Journey):
     def test_colleague_is_chosen_by_a_word_of_her_name(self):
-        ysolde, writer = self.new_user("yu7"), self.new_user("quirin")
+        ysolde, writer = self.new_user("yu7"), self.new_user("quillon")
         page, photo = ysolde.page, BytesIO()
         Image.new("RGB", (300, 400), "teal").save(photo, "PNG")
         page.goto(self.origin(ysolde) + "/account")
@@ -32,20 +32,20 @@ class PeopleJourney(Journey):
         page = writer.page
         page.goto(self.origin(writer) + "/mail/compose")
         to, chips = page.get_by_label("To", exact=True), page.locator(".chip bdi")
-        to.press_sequentially("quirin, no-such-person, ubel")
+        to.press_sequentially("quillon, no-such-person, ubel")
         expect(page.get_by_role("option", name=NAME)).to_have_attribute("aria-selected", "true")
         self.check_page(writer)
         page.keyboard.press("Enter")
-        expect(chips).to_have_text(["quirin", "no-such-person", NAME])
+        expect(chips).to_have_text(["quillon", "no-such-person", NAME])
         expect(to).to_have_attribute("aria-invalid", "true")
         page.get_by_role("button", name="Remove no-such-person").click()
         page.keyboard.press("Backspace")
         expect(to).to_have_value(f"{NAME} <yu7@penncloud>")
         page.get_by_label("Subject").fill("For Ysolde")
-        expect(chips).to_have_text(["quirin", NAME])
+        expect(chips).to_have_text(["quillon", NAME])
         self.assertEqual(
             to.evaluate("(input) => new FormData(input.form).get('to')"),
-            f"quirin@penncloud, {NAME} <yu7@penncloud>",
+            f"quillon@penncloud, {NAME} <yu7@penncloud>",
         )
         expect(page.get_by_text("Draft saved")).to_be_visible()
 

@@ -7,15 +7,15 @@ from tests.journeys.journey import Journey
 
 class TeamFolderJourney(Journey):
     def test_work_together_and_leave(self):
-        """Tove and Ulf work in the folder of their group, until Ulf leaves it."""
-        tove, ulf = self.new_user("tove"), self.new_user("ulf")
+        """Tyra and Ulf work in the folder of their group, until Ulf leaves it."""
+        tyra, ulf = self.new_user("tyra"), self.new_user("ulf")
         self.cluster.penncloud("group", "create", "glacier")
-        self.cluster.penncloud("group", "add", "glacier", "tove", "ulf")
+        self.cluster.penncloud("group", "add", "glacier", "tyra", "ulf")
         self.cluster.penncloud("group", "set", "glacier", "--folder")
-        page, origin = tove.page, self.origin(tove)
+        page, origin = tyra.page, self.origin(tyra)
         page.goto(origin + "/files/")
         expect(page.locator('tr[data-name="glacier"]')).to_contain_text("Team folder")
-        self.check_page(tove)
+        self.check_page(tyra)
         page.get_by_role("link", name="glacier Team folder").click()
 
         ulf.page.goto(self.origin(ulf) + "/files/glacier")
@@ -36,12 +36,12 @@ class TeamFolderJourney(Journey):
         expect(page.get_by_role("dialog", name="Activity in glacier")).to_contain_text(
             "ulf deleted old"
         )
-        self.check_page(tove)
+        self.check_page(tyra)
         page.goto(origin + "/file/trash")
         page.get_by_role("link", name="glacier").click()
         page.get_by_label("Select old").check()
         expect(page.get_by_text("deleted by ulf")).to_be_visible()
-        self.check_page(tove)
+        self.check_page(tyra)
         page.get_by_role("button", name="Restore").click()
         expect(page.get_by_text("1 item restored")).to_be_visible()
 
@@ -50,11 +50,11 @@ class TeamFolderJourney(Journey):
             expect(ulf.page.locator("[data-problem]")).to_contain_text("no longer shared")
         page.get_by_role("link", name="Shared by me").click()
         expect(page.get_by_text("The link has stopped")).to_be_visible()
-        self.check_page(tove)
+        self.check_page(tyra)
         page.get_by_role("link", name="Change the link to ice").click()
         page.get_by_text("Edit", exact=True).click()
         page.get_by_role("button", name="Take over").click()
-        expect(page.get_by_text("made by tove")).to_be_visible()
+        expect(page.get_by_text("made by tyra")).to_be_visible()
 
         admin = self.administrator()
         admin.page.goto(self.origin(admin) + "/admin/links?q=glacier")
