@@ -77,7 +77,7 @@ class TypedProfileTests(TestCase):
             (" ", ""),
         ):
             self.assertEqual(check_time_zone(typed), zone)
-        for typed in ("Atlantis", "GMT+1", "../../etc/passwd", "Europe", "localtime"):
+        for typed in ("Atlantis", "GMT+1", "../../etc/passwd", "Europe", "localtime", "EST", "mst"):
             self.assertRaises(BadProfile, check_time_zone, typed)
 
     def test_days_end_in_a_zone(self):

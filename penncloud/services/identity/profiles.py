@@ -31,6 +31,8 @@ _MAX_WORD_CHARS: Final = 100
 
 _WORD: Final = regex.compile(r"[\p{L}\p{M}]+|\p{N}+")
 _ZONE: Final = re.compile(r"[A-Za-z0-9_+-]{1,32}(/[A-Za-z0-9_+-]{1,32}){0,2}")
+# EST and MST have no daylight saving time, unlike most places whose people would type them.
+_NO_ZONES: Final = frozenset({"localtime", "Factory", "EST", "MST"})
 _UNSPACED: Final = regex.compile(UNSPACED, regex.VERSION1)
 # Marks of direction and spaces without width, as in pasted text. Some scripts need the joiners.
 _INVISIBLE: Final = regex.compile(r"[\p{Cf}--[\u200c\u200d]]", regex.VERSION1)
@@ -120,7 +122,7 @@ def find_zone(name: str) -> tzinfo | None:
 @cache
 def time_zones() -> Mapping[str, str]:
     """Return the names of all time zones, by their lower case."""
-    return {each.lower(): each for each in sorted(available_timezones() - {"localtime", "Factory"})}
+    return {each.lower(): each for each in sorted(available_timezones() - _NO_ZONES)}
 
 
 def check_time_zone(text: str) -> str:
@@ -134,7 +136,10 @@ def check_time_zone(text: str) -> str:
         each for key, each in zones.items() if key.endswith(f"/{typed}") and key[:4] != "etc/"
     ]
     if len({each.partition("/")[0] for each in cities}) != 1:
-        raise BadProfile(f"“{text.strip()[:100]}” is not a time zone; write it like Europe/Berlin")
+        raise BadProfile(
+            f"“{text.strip()[:100]}” is not a time zone. Zones are named after one city each: "
+            "choose the one with your time, such as Europe/Berlin or America/New_York"
+        )
     return max(cities, key=len)
 
 
