@@ -116,6 +116,12 @@ class ProfileTests(ApiCase):
         self.patch(_users, "MAX_FOUND", 1)
         self.assertIn("More users may match", (await admin.get("/admin/users?q=mull")).text)
 
+    async def test_page_of_a_user_tells_where_the_invitation_went(self):
+        await self.cloud.accounts.create_invited("kim", "kim@uni.example")
+        page = (await (await self.browser("admin")).get("/admin/users/kim")).text
+        for text in ("<dd>kim</dd>", ">Invited<", "kim@uni.example"):
+            self.assertIn(text, page)
+
     async def test_api_changes_and_finds_a_profile(self):
         change = {"full_name": JUERGEN, "photo": base64.b64encode(picture()).decode()}
         changed = await self.ada.call("PATCH", "/account/profile", change)
