@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from penncloud.services.mail.folders import INBOX
+from penncloud.services.mail.mailbox_reader import Overview
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
@@ -15,19 +16,28 @@ from penncloud.web.mail import Correspondents
 _SHOWN: Final = 5
 
 
+def _unread(overview: Overview) -> int:
+    return next(each.unread for each in overview.folders if each.folder.id == INBOX)
+
+
 def mount(app: Application, context: WebContext) -> None:
     @app.route("/")
     async def home(request: WebRequest) -> bytes:
         name = request.login.name
         mailbox = context.cloud.mail.delivery.mailbox(name)
-        inbox = await mailbox.folder(INBOX)
-        mails = await mailbox.unread(min(inbox.unread, _SHOWN)) if inbox.unread else []
+        overview = await mailbox.overview()
+        unread = _unread(overview)
+        shared = await context.cloud.mail.shared.of(name, overview)
+        mails = await mailbox.unread(min(unread, _SHOWN)) if unread else []
         return context.page(
             request,
             "home.html",
             mails=mails,
             correspondents=await Correspondents.of(context.cloud, mails),
-            unread=inbox.unread,
+            unread=unread,
+            unread_of_groups={
+                each.access.owner: count for each in shared if (count := _unread(each.overview))
+            },
             files=[
                 describe(entry, folder.names)
                 for folder, entry in await context.cloud.files.home(name).recent_uploads(_SHOWN)

@@ -39,6 +39,15 @@ class SharedMailboxPageTests(MailCase):
             self.assertEqual(personal, {"/mail"}, page)
         self.assertEqual((await self.bob.get(f"{INFO}/inbox/1/attachments/1")).body, b"the plan")
 
+    async def test_home_page_tells_members_about_unread_mail(self):
+        link = f'href="{INFO}"'
+        page = (await self.bob.get("/")).text
+        self.assertRegex(page, f"(?s){link}.*1 unread")
+        self.assertNotIn("No unread mail", page)
+        self.assertNotIn(link, (await self.alice.get("/")).text)
+        await self.cloud.groups.remove("info", "bob")
+        self.assertNotIn(link, (await self.bob.get("/")).text)
+
     async def test_reply_is_from_the_group_and_shows_who_has_answered(self):
         await self.bob.post(f"{INFO}/settings/name", {"name": "The Lab"})
         await self.submit("save", text="Draft")
