@@ -14,6 +14,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.lockfile import DirectoryLock
 from tests.certificates import TestAuthority
+from tests.long import IS_LONG
 from tests.processes.cluster import RunningCluster, free_ports
 from tests.processes.role_process import (
     ROLES,
@@ -25,6 +26,10 @@ from tests.waiting import PATIENCE_S
 
 CLUSTER = {"coordinators": ["127.0.0.1:1"]}
 WITH_DATA = ("coordinator", "storage")
+
+
+# All roles read their options and certificates with the same code.
+SOME_ROLES = ROLES if IS_LONG else ("storage", "http")
 
 
 class ConfigurationErrorTests(SynchronousTestCase):
@@ -41,7 +46,7 @@ class ConfigurationErrorTests(SynchronousTestCase):
         return keys
 
     def start_all(
-        self, roles: tuple[str, ...] = ROLES, cluster: dict[str, Any] = CLUSTER, **more: Any
+        self, roles: tuple[str, ...] = SOME_ROLES, cluster: dict[str, Any] = CLUSTER, **more: Any
     ) -> dict[str, str]:
         """Start servers with invalid settings. Return the error message of each."""
         processes = {}
@@ -59,7 +64,7 @@ class ConfigurationErrorTests(SynchronousTestCase):
 
     def test_unknown_key(self) -> None:
         """The message names the file, the section and the key."""
-        for role, line in self.start_all(colour="blue").items():
+        for role, line in self.start_all(ROLES, colour="blue").items():
             self.assertIn(f"{role}.toml: [{role}]", line)
             self.assertIn("colour", line)
 
@@ -72,14 +77,16 @@ class ConfigurationErrorTests(SynchronousTestCase):
             self.assertIn("coordinators", line)
 
     def test_unknown_option(self) -> None:
-        processes = {role: start_role(role, ["--colour", "x"], self.directory) for role in ROLES}
+        processes = {
+            role: start_role(role, ["--colour", "x"], self.directory) for role in SOME_ROLES
+        }
         for role, process in processes.items():
             self.assertIn("colour", self.error_message(role, process))
 
     def test_port_taken(self) -> None:
         with socket.create_server(("127.0.0.1", 0)) as taken:
             port = taken.getsockname()[1]
-            for line in self.start_all(port=port).values():
+            for line in self.start_all(ROLES, port=port).values():
                 self.assertIn(f"cannot listen on 127.0.0.1:{port}: Address already in use", line)
 
     def test_invalid_address(self) -> None:
