@@ -1,6 +1,6 @@
 """Audit log: the actions of administrators on servers, accounts, mail addresses and queued mail.
 
-Row `audit` has one cell per action. Its column is `e/`, the time in milliseconds since 1970 and the random id
+Row `audit` has one cell per action. Its column is `e/`, the time in milliseconds since 1970 and the id
 of the entry, so a reverse scan reads the newest entries first, and writing an entry again replaces it.
 
 An unavailable store must not prevent an action: it may be the start of the storage server that holds this
@@ -13,8 +13,9 @@ Sign-ups and logins have the same form in further rows, see `identity.login_log`
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Iterator, Mapping
 from datetime import UTC, datetime
+from itertools import count
 from typing import Final, Literal, get_args
 
 import msgspec
@@ -79,11 +80,13 @@ class AuditLog:
     table: Table
     environment: Environment
     _pending: OrderedDict[bytes, AuditEntry] = field(factory=OrderedDict)
+    _numbers: Iterator[int] = field(factory=count)
     _log = Logger()
 
     async def start(self, actor: str, action: str, target: str) -> AuditEntry:
         """Record that an action starts. Pass the returned entry to `finish`."""
-        entry_id = self.environment.entropy(4).hex()
+        # The number keeps the order of this process's entries within a millisecond.
+        entry_id = f"{next(self._numbers):08x}{self.environment.entropy(4).hex()}"
         entry = AuditEntry(self.environment.now(), actor, action, target, id=entry_id)
         await self._write(entry)
         return entry
