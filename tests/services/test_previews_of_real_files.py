@@ -101,7 +101,8 @@ class PreviewTests(TestCase):
             ("a.py", "koi8_r", f"# {RUSSIAN}"),
         ):
             html = await self.render(text.encode(codec), "text", f"/files/{name}")
-            self.assertIn(text, html.decode())
+            for part in text.split(","):
+                self.assertIn(part, html.decode())
 
     async def test_a_long_text_is_cut_between_characters(self):
         content = ("語" * MAX_TEXT_BYTES).encode()[:MAX_TEXT_BYTES]

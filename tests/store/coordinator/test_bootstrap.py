@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
@@ -80,6 +80,7 @@ class StepTests(SynchronousTestCase):
         self.assertEqual(step, Initialize(frozenset(ALL)))
 
     @given(st.lists(st.tuples(st.sampled_from(ALL), st.integers(0, 7), st.booleans()), max_size=60))
+    @example([(f"c{n}", 7, step == 4) for step, n in enumerate((1, 2, 3, 1, 1, 1, 2, 1))])
     def test_coordinator_that_lost_its_data_never_votes(
         self, moves: list[tuple[str, int, bool]]
     ) -> None:
@@ -100,6 +101,9 @@ class StepTests(SynchronousTestCase):
             if phases[node_id] == Phase.ACTIVE:
                 continue
             if isinstance(step, Initialize):
+                # No other one is active, so none relies on a vote or entry that this one has lost.
+                self.assertNotIn(Phase.ACTIVE, phases.values())
+                lost.discard(node_id)
                 phases[node_id] = Phase.BOOTSTRAPPING
             elif isinstance(step, Activate):
                 phases[node_id] = Phase.ACTIVE

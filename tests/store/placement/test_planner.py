@@ -5,7 +5,7 @@ from collections import Counter
 from typing import Any
 
 from attrs import define, evolve, field
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
@@ -323,6 +323,7 @@ class HistoryTests(SynchronousTestCase):
         self.assertTrue(is_balanced(servers, tablets, simulation.limits))
 
     @given(st.integers(0, 2**32), st.integers(3, 6), st.integers(1, 16))
+    @example(196, 3, 16)  # The next server would fail before the copies are repaired.
     @settings(max_examples=60, deadline=None)
     def test_servers_fail_return_and_are_drained(self, seed: int, count: int, number: int) -> None:
         """One server at a time fails, and no tablet is ever without a usable copy."""
@@ -330,7 +331,8 @@ class HistoryTests(SynchronousTestCase):
         for event in range(8):
             able = simulation.able()
             kind = simulation.chance.choice(("kill", "add", "drain"))
-            if kind == "kill" and len(able) == len(simulation.servers):
+            has_spare = all(len(one.members) > 1 for one in simulation.tablets.values())
+            if kind == "kill" and len(able) == len(simulation.servers) and has_spare:
                 victim = simulation.chance.choice(able)
                 simulation.servers[victim] = evolve(simulation.servers[victim], is_live=False)
                 for _ in range(simulation.chance.randrange(10)):
