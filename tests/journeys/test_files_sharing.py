@@ -23,7 +23,7 @@ class SharingJourney(Journey):
         dialog = page.get_by_role("dialog", name="Share “Regatta”")
         dialog.get_by_label("Add people").fill("nobody")
         dialog.get_by_role("button", name="Share", exact=True).click()
-        expect(dialog.get_by_role("alert")).to_contain_text("There is no user")
+        expect(dialog.locator("#problem")).to_contain_text("There is no user")
         dialog.get_by_role("button", name="Remove nobody").click()
         dialog.get_by_label("Add people").fill("max")
         dialog.get_by_label("Access", exact=True).select_option("edit")
