@@ -10,6 +10,7 @@ from collections.abc import Callable
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from penncloud.deploy.configuration import to_toml
+from tests.long import long_test
 from tests.processes.cluster import RunningCluster, free_ports
 from tests.processes.systemd_machine import SystemdMachine, missing_requirement
 from tests.waiting import PATIENCE_S, wait_until
@@ -91,6 +92,7 @@ class SystemdTests(SynchronousTestCase):
         )
         self.assertEqual(machine.show("penncloud-storage", "Result"), "success")
 
+    @long_test
     def test_single(self) -> None:
         """`install --single` runs a cloud in one process that `penncloud up --single` has created."""
         machine, data = self.machine, "/srv/cloud"
