@@ -1,4 +1,4 @@
-"""Who has recently changed what in a folder and below it.
+"""The activity of a folder: the recent changes in it and its subfolders, with their authors.
 
 This filters the latest records of the owner, so it costs the same for any number of files. A busy folder
 displaces the activity of the owner's other folders.
@@ -128,7 +128,7 @@ def _depth(folder: Folder, ancestor_id: str) -> int:
 def _without_temporary(
     changes: Iterable[Change], paths: Mapping[str, Sequence[str]]
 ) -> Iterator[Change]:
-    """Leave out the files that programs use while they save. One that gets a real name counts as added."""
+    """Leave out temporary files. A temporary file that is renamed to a normal name counts as added."""
     for change in changes:
         folders = paths.get(change.folder, ())
         if change.kind == "folder":

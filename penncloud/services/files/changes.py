@@ -18,7 +18,7 @@ Action = Literal["added", "changed", "renamed", "moved", "deleted", "restored"]
 
 
 class Change(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What happened to an entry, and where it was afterwards. After a move, also where it was before."""
+    """A change of an entry, with its new location. A move also has the old location."""
 
     action: Action
     actor: str

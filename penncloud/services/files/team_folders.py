@@ -43,7 +43,7 @@ async def follow_group(trees: Trees, name: str) -> None:
     # NoSuchEntry: the group is being deleted.
     with suppress(NoSuchEntry):
         folder = await ensure_team_folder(tree)
-        # This reads the members again. Whoever joins later finds the folder in `follow_member`.
+        # This reads the members again. Later members get the folder from `follow_member`.
         await trees.shares(name).mount_for_group(folder.id, name)
         await tree.table.put(tree.row, _MOUNTED, b"")
 

@@ -48,7 +48,7 @@ def is_temporary(folders: Sequence[str], name: str, original: str) -> bool:
 
 
 def is_working_file(folders: Sequence[str], name: str) -> bool:
-    """Return whether a file in these folders is certainly one that a program keeps for itself."""
+    """Return whether a file in these folders is certainly a temporary file of a program."""
     return any(map(is_temporary_folder, folders)) or _OF_PROGRAMS.search(name) is not None
 
 

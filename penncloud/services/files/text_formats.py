@@ -102,7 +102,7 @@ class StoredText:
         chosen = [*ends[:head], *middle, *ends[len(ends) - tail :]]
         for index in range(1, len(new)):
             if chosen[index - 1] == "\r" and not new[index] and chosen[index] == "\n":
-                chosen[index] = "\r\n"  # CR and LF in a row would be read as one line end.
+                chosen[index] = "\r\n"  # CR followed by LF would be read as one line end.
         return "".join(map(str.__add__, new, chosen)) + last
 
 

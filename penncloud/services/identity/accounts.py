@@ -102,7 +102,7 @@ class _Leaving(msgspec.Struct, frozen=True):
 
 
 class ProviderLink(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Who the user is at an OpenID Connect provider, see `oidc_links`. Times are Unix seconds, or 0."""
+    """The user's identity at an OpenID Connect provider, see `oidc_links`. Times are Unix seconds, or 0."""
 
     issuer: str
     subject: str

@@ -303,7 +303,7 @@ class Groups:
 
 
 def _with_members(group: Group, members: set[str]) -> Group:
-    """Return the group with these members. Whoever leaves it loses their role."""
+    """Return the group with these members. Removed members are no longer readers or managers."""
     return msgspec.structs.replace(
         group,
         members=tuple(sorted(members)),

@@ -92,7 +92,7 @@ class Rules:
     def _matching_rules(self, claims: Claims, groups: set[str]) -> set[str]:
         rules = {"*", *(f"{_GROUP}{slash}{each}" for each in groups for slash in ("", "/"))}
         address = _text(claims, "email")
-        # Microsoft lets tenants enter any address, and has its own claim for those of a verified domain.
+        # Microsoft's tenants can set any address. A separate claim tells whether its domain is verified.
         is_verified = claims.get("email_verified", claims.get("xms_edov")) in (True, "true")
         domain = ""
         if is_verified and _ADDRESS.fullmatch(address):

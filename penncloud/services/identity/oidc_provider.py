@@ -180,7 +180,7 @@ class Provider:
                 f"the provider calls itself {metadata.issuer[:200]}: use that issuer"
             )
         self._check_url(metadata.authorization_endpoint)
-        # Keys expire too, so that one that the provider has withdrawn is not trusted for long.
+        # The cached keys expire too, so that a withdrawn key is not trusted for long.
         self._metadata, self._metadata_expires_s, self._keys = metadata, now_s + _CACHE_S, []
         return metadata
 

@@ -1,4 +1,4 @@
-"""What others see of a user: the full name, the photo and the time zone. `people` stores and finds them."""
+"""The profile of a user: the full name, the photo and the time zone. `people` stores and finds them."""
 
 from __future__ import annotations
 

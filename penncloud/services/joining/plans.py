@@ -29,7 +29,7 @@ _MAX_STEM_CHARS: Final = 29
 
 
 class ImportedPerson(msgspec.Struct):
-    """What an import does for one person in the list.
+    """The planned changes for one person in the list.
 
     `full_name` and `groups` are those that the account gets in addition. If `invited` is true, the person
     gets a `link` for choosing a password, by mail if `mailed` is true. `problem` explains an `error`.
