@@ -25,6 +25,7 @@ from penncloud.services.identity.names import next_owners
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.leaving.feature import LeavingFeature
 from penncloud.services.mail.feature import MailFeature
+from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 
@@ -33,6 +34,7 @@ FEATURES: Final = (
     FilesFeature,
     MailFeature,
     ChatFeature,
+    NotificationsFeature,
     ClusterFeature,
     JoiningFeature,
     LeavingFeature,

@@ -16,6 +16,7 @@ from penncloud.services.base.job_administration import JobAdministration
 from penncloud.services.base.job_runner import JobRunner
 from penncloud.services.base.jobs import Jobs
 from penncloud.services.base.migrations import Migrations
+from penncloud.services.base.notifications import Notifications
 from penncloud.services.base.read_ahead import view_of
 from penncloud.services.base.throttle import Throttle
 from penncloud.services.identity.accounts import Accounts
@@ -68,6 +69,7 @@ class Common:
         self.migrations = Migrations(table, directory)
         self.audit = AuditLog(table, environment)
         self.throttle = Throttle(table, environment.now)
+        self.notifications = Notifications(table, environment, self.jobs)
         self.accounts = Accounts(table, environment, hasher)
         self.people = People(table, self.accounts, self.jobs, self.migrations)
         self.authenticator = Authenticator(table, environment, self.accounts)

@@ -21,7 +21,8 @@ class Notices:
     _domain: str
     _log = Logger()
 
-    async def send(self, address: str, subject: str, text: str) -> None:
+    async def send(self, address: str, subject: str, text: str, token: str = "") -> None:
+        """With a `token`, a repeated call has no effect."""
         message = OutgoingMessage(
             sender=NamedAddress("PennCloud", f"postmaster@{self._domain}"),
             to=(NamedAddress("", address),),
@@ -30,7 +31,7 @@ class Notices:
             date=self._environment.now(),
             message_id=f"<{self._environment.entropy(16).hex()}@{self._domain}>",
         )
-        await self._outbox.send_notice(parse_address(address), compose(message, "notice"))
+        await self._outbox.send_notice(parse_address(address), compose(message, "notice"), token)
 
     def send_to_user(self, name: str, subject: str, text: str) -> None:
         """Send a notice to a user of the cloud in the background. Errors are logged."""

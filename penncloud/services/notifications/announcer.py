@@ -1,0 +1,163 @@
+"""Sends notifications to users who have not seen them: as push messages, and later in one mail.
+
+Both are jobs, which look at what is new when they run. So nothing is sent about what the user has read
+meanwhile, or may no longer see. After a crash, a push message can be sent twice; a device shows it once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final
+from urllib.parse import urljoin
+
+import msgspec
+from attrs import frozen
+
+from penncloud.services.base.notifications import NOTIFICATIONS, PUSH, News, Notification
+from penncloud.services.base.times import local_text
+from penncloud.services.common import Common
+from penncloud.services.identity.accounts import Account
+from penncloud.services.notifications.choices import quiet_end
+from penncloud.store.table import delete_all
+
+# More push messages at the same time would not be read.
+MAX_PUSHED: Final = 5
+# A notification is missed if it is still new after this time.
+MISSED_AFTER_S: Final = 3600.0
+# The shortest time between two mails about what was missed.
+MAIL_PAUSE_S: Final = 86_400.0
+MAX_MAILED: Final = 20
+# For clocks that differ, and for a notification whose write takes long.
+_MARGIN_S: Final = 60.0
+_PUSHED: Final = b"pushed"
+_MAILED: Final = b"mailed"
+
+
+class Announced(msgspec.Struct, frozen=True):
+    """Notifications that are done: those from before `time`, and those with these `keys`."""
+
+    time: float = 0.0
+    keys: frozenset[str] = frozenset()
+
+    def has(self, notification: Notification) -> bool:
+        return notification.time < self.time - _MARGIN_S or notification.key in self.keys
+
+
+@frozen
+class Announcer:
+    """`send_mail` takes an address, a subject, a text, and a token with which a repetition has no effect."""
+
+    _common: Common
+    _send_mail: Callable[[str, str, str, str], Awaitable[None]]
+
+    async def push(self, user: str) -> float | None:
+        """Run the job `PUSH`."""
+        notifications, now = self._common.notifications, self._common.environment.now()
+        if notifications.push is None or not await self._is_enabled(user):
+            return None
+        news, pushed = await notifications.news(user), await self._announced(user, _PUSHED)
+        fresh = [
+            each
+            for each in news.notifications
+            if news.settings.level(each.kind) == "alert"
+            and not pushed.has(each)
+            and each.time >= news.push_since
+        ]
+        if not news.has_push or not fresh:
+            return None
+        if end := await self.quiet_end(user, news):
+            return end
+        await notifications.push(user, fresh[:MAX_PUSHED][::-1], news)
+        await self._note(user, _PUSHED, now, news.notifications)
+        return None
+
+    async def skip_push(self, user: str) -> None:
+        """Send no push message about what is new now, because the user is looking at a page that shows it."""
+        now, news = self._common.environment.now(), await self._common.notifications.news(user)
+        if news.has_push:
+            await self._note(user, _PUSHED, now, news.notifications)
+
+    async def quiet_end(self, user: str, news: News) -> float | None:
+        """Return the end of the user's quiet hours, or None if it is not quiet now."""
+        if not news.settings.quiet_from:
+            return None
+        zone = (await self._common.people.get(user)).zone
+        return quiet_end(news.settings, zone, self._common.environment.now())
+
+    async def follow_up(self, user: str) -> float | None:
+        """Run the job `FOLLOW_UP`."""
+        notifications, row = self._common.notifications, NOTIFICATIONS.row(user)
+        if not (await self._common.table.scan(row, limit=1, max_value=0)).cells:
+            return None
+        account = await self._common.accounts.get(user)
+        if account is None:
+            await delete_all(self._common.table, row, b"", b"")
+        if account is None or account.disabled:
+            return None
+        news = await notifications.news(user)
+        if news.outdated:
+            await notifications.clear(user, "", set(news.outdated).__contains__)
+        if news.has_push:
+            # The process that has changed something may have died before it did this.
+            for source in notifications.sources:
+                await source.follow_push(user)
+            await self._common.jobs.schedule(PUSH, user)
+        return None if news.settings.missed_mail == "off" else await self._mail(account, news)
+
+    async def _mail(self, account: Account, news: News) -> float | None:
+        """Send the mail about what was missed, or return the time at which it is due."""
+        user, now = account.name, self._common.environment.now()
+        kinds = {each.name for each in self._common.notifications.kinds if each.is_mailed}
+        mailed = await self._announced(user, _MAILED)
+        missed = [
+            each
+            for each in reversed(news.notifications)
+            if each.kind in kinds and news.settings.level(each.kind) == "alert"
+        ]
+        fresh = [each for each in missed if not mailed.has(each)]
+        if not fresh:
+            return None
+        due = max(fresh[0].time + MISSED_AFTER_S, mailed.time + MAIL_PAUSE_S)
+        if later := (due if due > now else await self.quiet_end(user, news)):
+            return later
+        address = f"{user}@{self._common.cluster.domain}"
+        if news.settings.missed_mail == "recovery":
+            address = account.recovery_address or address
+        subject = fresh[0].title + (f", and {len(fresh) - 1} more" if len(fresh) > 1 else "")
+        token = f"missed/{user}/{fresh[0].key}"
+        await self._send_mail(
+            address, f"You missed: {subject}", await self._text(user, fresh), token
+        )
+        await self._note(user, _MAILED, now, missed)
+        return None
+
+    async def _text(self, user: str, missed: Sequence[Notification]) -> str:
+        zone, site = (await self._common.people.get(user)).zone, self._common.http.lb_url
+        parts = [
+            "\n".join(
+                filter(
+                    None,
+                    (f"{x.title} ({local_text(x.time, zone)})", x.text, urljoin(site, x.url)),
+                )
+            )
+            for x in missed[:MAX_MAILED]
+        ]
+        if len(missed) > MAX_MAILED:
+            parts.append(f"{len(missed) - MAX_MAILED} more: {urljoin(site, '/notifications')}")
+        parts.append(f"To turn these mails off: {urljoin(site, '/notifications/settings')}")
+        return "\n\n".join(parts) + "\n"
+
+    async def _is_enabled(self, user: str) -> bool:
+        account = await self._common.accounts.get(user)
+        return account is not None and not account.disabled
+
+    async def _announced(self, user: str, column: bytes) -> Announced:
+        cell = await self._common.table.get(NOTIFICATIONS.row(user), column)
+        return Announced() if cell is None else msgspec.json.decode(cell.value, type=Announced)
+
+    async def _note(
+        self, user: str, column: bytes, now: float, done: Sequence[Notification]
+    ) -> None:
+        keys = frozenset(each.key for each in done if each.time >= now - _MARGIN_S)
+        value = msgspec.json.encode(Announced(now, keys))
+        await self._common.table.put(NOTIFICATIONS.row(user), column, value)

@@ -1,0 +1,113 @@
+"""Changes the settings for notifications, and tells when the quiet hours of a user end."""
+
+from __future__ import annotations
+
+import re
+from datetime import datetime, time, timedelta, tzinfo
+from typing import Final
+
+import msgspec
+from attrs import frozen
+from msgspec import UNSET, UnsetType
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.notifications import (
+    FOLLOW_UP,
+    NOTIFICATIONS,
+    SETTINGS,
+    Level,
+    MissedMail,
+    Settings,
+    decode_settings,
+)
+from penncloud.services.common import Common
+from penncloud.store.table import IfVersion, PutCell
+
+_TIME: Final = re.compile(r"(\d{1,2})(?:[:.](\d\d)(?::00)?)?\s*(?:([ap])\.?m\.?)?", re.IGNORECASE)
+
+
+class BadSettings(PennCloudError):
+    """A choice about notifications cannot be used. The message tells why."""
+
+
+class SettingsChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What to change in the settings. Kinds that `levels` does not name keep their level."""
+
+    levels: dict[str, Level] | UnsetType = UNSET
+    quiet_from: str | UnsetType = UNSET
+    quiet_until: str | UnsetType = UNSET
+    missed_mail: MissedMail | UnsetType = UNSET
+
+
+@frozen
+class Choices:
+    """The settings of all users. The methods raise Unavailable."""
+
+    _common: Common
+
+    async def get(self, user: str) -> Settings:
+        """Return the settings, with the level of every kind."""
+        cell = await self._common.table.get(NOTIFICATIONS.row(user), SETTINGS)
+        return self._complete(decode_settings(cell))
+
+    @retry_on_conflict
+    async def change(self, user: str, change: SettingsChange) -> Settings:
+        """Change the settings, and return them like `get`. Raises BadSettings."""
+        row = NOTIFICATIONS.row(user)
+        cell = await self._common.table.get(row, SETTINGS)
+        old = decode_settings(cell)
+        levels = {} if change.levels is UNSET else change.levels
+        kinds = [each.name for each in self._common.notifications.kinds]
+        if unknown := sorted(levels.keys() - set(kinds)):
+            raise BadSettings(f"there is no kind “{unknown[0]}”; choose from {', '.join(kinds)}")
+        new = Settings(
+            {kind: level for kind, level in (old.levels | levels).items() if level != "alert"},
+            old.quiet_from if change.quiet_from is UNSET else _clock_time(change.quiet_from),
+            old.quiet_until if change.quiet_until is UNSET else _clock_time(change.quiet_until),
+            old.missed_mail if change.missed_mail is UNSET else change.missed_mail,
+        )
+        if bool(new.quiet_from) != bool(new.quiet_until):
+            raise BadSettings("quiet hours need both a start and an end")
+        if new.quiet_from and new.quiet_from == new.quiet_until:
+            raise BadSettings("quiet hours cannot start and end at the same time")
+        if new.missed_mail == "recovery" != old.missed_mail:
+            account = await self._common.accounts.get(user)
+            if account is None or not account.recovery_address:
+                raise BadSettings("the account has no recovery address")
+        unchanged = IfVersion(SETTINGS, cell.version if cell else 0)
+        put = PutCell(SETTINGS, msgspec.json.encode(new))
+        await self._common.jobs.mutate(row, [unchanged, put], FOLLOW_UP, user)
+        return self._complete(new)
+
+    def _complete(self, settings: Settings) -> Settings:
+        levels = {each.name: settings.level(each.name) for each in self._common.notifications.kinds}
+        return msgspec.structs.replace(settings, levels=levels)
+
+
+def quiet_end(settings: Settings, zone: tzinfo, now: float) -> float | None:
+    """Return the Unix time at which the quiet hours end, or None if it is not quiet now."""
+    if not settings.quiet_from:
+        return None
+    start, end = time.fromisoformat(settings.quiet_from), time.fromisoformat(settings.quiet_until)
+    local = datetime.fromtimestamp(now, zone)
+    clock = local.time()
+    if not (start <= clock < end if start < end else not end <= clock < start):
+        return None
+    day = local.date() + timedelta(days=clock >= end)
+    # When the clocks are set back, a time occurs twice.
+    ends = [datetime.combine(day, end.replace(fold=fold), zone).timestamp() for fold in (0, 1)]
+    return next((each for each in ends if each > now), None)
+
+
+def _clock_time(typed: str) -> str:
+    """Return a time such as "7", "7.30" or "10 pm" as HH:MM. An empty one stays empty."""
+    if not typed.strip():
+        return ""
+    if match := _TIME.fullmatch(typed.strip()):
+        hour, minute, half = int(match[1]), int(match[2] or 0), (match[3] or "").lower()
+        if half and 1 <= hour <= 12 and minute < 60:
+            return f"{hour % 12 + 12 * (half == 'p'):02}:{minute:02}"
+        if not half and minute < 60 and (hour, minute) <= (24, 0):
+            return f"{hour % 24:02}:{minute:02}"
+    raise BadSettings(f"“{typed[:20]}” is not a time such as 22:00")

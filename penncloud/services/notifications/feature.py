@@ -1,0 +1,38 @@
+"""The declaration of notifications."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping
+
+from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
+from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.base.notifications import FOLLOW_UP, NOTIFICATIONS, PUSH
+from penncloud.services.common import Common
+from penncloud.services.mail.feature import MailFeature
+from penncloud.services.notifications.announcer import Announcer
+from penncloud.services.notifications.choices import Choices
+
+
+class NotificationsFeature(Feature):
+    """What is new for each user, and the choices about it."""
+
+    name = "notifications"
+    rows = (NOTIFICATIONS,)
+
+    def __init__(self, common: Common) -> None:
+        super().__init__(common.table)
+        self._common = common
+        self.choices = Choices(common)
+        self.announcer = Announcer(common, common.feature(MailFeature).notices.send)
+
+    def jobs(self) -> Mapping[JobKind, Handler]:
+        return {PUSH: self.announcer.push, FOLLOW_UP: self.announcer.follow_up}
+
+    async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
+        if (await self._table.scan(NOTIFICATIONS.row(owner), limit=1, max_value=0)).cells:
+            news = await self._common.notifications.news(owner)
+            yield json_file("settings.json", await self.choices.get(owner))
+            yield json_file("notifications.json", news.notifications)
+
+    def inheritance(self) -> Inheritance:
+        return Inheritance()
