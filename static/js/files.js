@@ -7,7 +7,7 @@ import { askName, pickFolder } from "./files/dialogs.js";
 import { acceptDrops } from "./files/drop.js";
 import { entryOf, Listing, neighbour } from "./files/listing.js";
 import { share } from "./files/share.js";
-import { hideNotice, showNotice } from "./files/notice.js";
+import { hideNotice, showNotice } from "./notice.js";
 import { Uploads } from "./files/uploads.js";
 
 // Entries in one request: few enough to show progress. The server accepts up to 500.

@@ -1,5 +1,6 @@
 // Times in the user's time zone and the browser's language.
 
+const DAY_MS = 24 * 3600 * 1000;
 const YEAR_S = 365 * 24 * 3600;
 
 const browserZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
@@ -24,6 +25,8 @@ const dateOnly = format({ dateStyle: "medium" });
 const yearOnly = format({ year: "numeric" });
 const full = format({ dateStyle: "medium", timeStyle: timeZone ? "long" : "medium" });
 const withYear = format({ dateStyle: "medium", timeStyle: "short" });
+const longDay = format({ weekday: "long", day: "numeric", month: "long" });
+const longDate = format({ dateStyle: "full" });
 
 // By `data-style`
 const styles = {
@@ -43,6 +46,19 @@ function timeText(date, isShort) {
     return (isThisYear ? dayOnly : dateOnly).format(date);
   }
   return isThisYear ? day.format(date) : withYear.format(date);
+}
+
+/** Return the date as a heading, such as "Today" or "Monday, 3 May". */
+export function dayText(date) {
+  const now = new Date();
+  const text = dateOnly.format(date);
+  if (text === dateOnly.format(now)) {
+    return "Today";
+  }
+  if (text === dateOnly.format(now - DAY_MS)) {
+    return "Yesterday";
+  }
+  return (yearOnly.format(date) === yearOnly.format(now) ? longDay : longDate).format(date);
 }
 
 /** Show a Date in a <time> element. `data-short`: without the time, unless it is today. `data-style`: see `styles`. */

@@ -16,17 +16,17 @@ export function hideNotice() {
   place.replaceChildren();
 }
 
-/** Show `text`. "Undo" and Ctrl+Z call `action`. */
+/** Show `text`. With an `action`, "Undo" and Ctrl+Z call it. */
 export function showNotice(text, action) {
-  undo = () => {
+  undo = action && (() => {
     hideNotice();
     action();
-  };
+  });
   const message = document.createElement("span");
   message.textContent = text;
   const close = createButton("×", hideNotice);
   close.setAttribute("aria-label", "Close");
-  place.replaceChildren(message, createButton("Undo", undo), close);
+  place.replaceChildren(message, ...(undo ? [createButton("Undo", undo)] : []), close);
 }
 
 addEventListener("keydown", (event) => {
