@@ -18,6 +18,7 @@ from penncloud.services.base.jobs import Jobs
 from penncloud.services.base.migrations import Migrations
 from penncloud.services.base.notifications import Notifications
 from penncloud.services.base.read_ahead import view_of
+from penncloud.services.base.search import Search
 from penncloud.services.base.throttle import Throttle
 from penncloud.services.identity.accounts import Accounts
 from penncloud.services.identity.administration import UserAdministration
@@ -93,6 +94,7 @@ class Common:
         configured = self.http.sign_up, cluster.quota_bytes
         self.settings = CloudSettings(table, environment, self.migrations, self.audit, configured)
         self.quotas = Quotas(table, self.features, self.settings)
+        self.search = Search(environment, self.features)
         self.job_admin = JobAdministration(self.jobs, self.migrations, self.audit)
         self.user_admin = UserAdministration(
             self.accounts,

@@ -9,10 +9,12 @@ from typing import Any
 from attrs import define
 from twisted.internet.defer import Deferred
 
+from penncloud.services.base.text_index import merging, segments
+from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.mail.mailbox_cells import SEEN
 from penncloud.services.mail.mailbox_cleanup import clean_up
-from penncloud.services.mail.search import index, places, searcher, segments
-from penncloud.services.mail.search.query import BadQuery, parse_query
+from penncloud.services.mail.search import index, places, searcher
+from penncloud.services.mail.search.query import parse_query
 from penncloud.store.table import Conflict, Page, Unavailable
 from tests.services.mail_world import MailWorld
 from tests.services.search_case import SearchCase, message
@@ -262,7 +264,7 @@ class MailSearchTests(SearchCase):
         self.patch(segments, "_CELLS_PER_WRITE", 1)
         self.patch(segments, "DOCUMENTS_PER_CELL", 4)
         self.patch(searcher, "DOCUMENTS_PER_CELL", 4)
-        self.patch(index, "_BLOCKS_PER_MERGE", 2)
+        self.patch(merging, "_BLOCKS_PER_MERGE", 2)
 
     async def test_segments_are_merged(self) -> None:
         self.use_small_cells()

@@ -8,14 +8,14 @@ from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.base.folding import fold
-from penncloud.services.mail.search import searcher, terms
-from penncloud.services.mail.search.query import parse_query
-from penncloud.services.mail.search.words import (
+from penncloud.services.base.text_index.words import (
     MAX_PART_CHARS,
     indexed_words,
     parse_phrase,
     searched_words,
 )
+from penncloud.services.mail.search import searcher, terms
+from penncloud.services.mail.search.query import parse_query
 from tests.services.search_case import SearchCase, message
 
 # A search, texts that it finds, and texts that it does not find.

@@ -32,6 +32,8 @@ from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.read_ahead import view_of
 from penncloud.services.base.references import ReferenceFinder
+from penncloud.services.base.search_results import Found, ResultKind
+from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.store.table import Table, delete_all, scan_all
 
 # The counter of the bytes in a row that count towards its owner's quota.
@@ -128,6 +130,7 @@ class Feature:
     grant_rows: ClassVar[RowKind | None] = None
     # A boolean field of `Group`. While it is false, `Grants` denies all access to the group's data here.
     group_switch: ClassVar[str] = ""
+    result_kinds: ClassVar[Sequence[ResultKind]] = ()  # what `search` finds
     has_pages: ClassVar[bool] = False  # its package in `web` has a function `mount(app, context)`
 
     def __init__(self, table: Table) -> None:
@@ -157,6 +160,15 @@ class Feature:
     async def has_data(self, owner: str) -> bool:
         """Return True if deleting an owner would lose something even if its `usage` is 0."""
         return False
+
+    async def search(
+        self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
+    ) -> Found:
+        """Return what a user may see of one of the `result_kinds`. It can be cancelled, and raise BadQuery.
+
+        `after` is empty, or what the user has sent as the `Found.next` of the previous page.
+        """
+        return Found()
 
     async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
         """Update what a user sees who has joined or left a group. Access itself needs nothing of this."""

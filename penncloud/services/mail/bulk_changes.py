@@ -20,13 +20,14 @@ import msgspec
 from msgspec.structs import replace
 
 from penncloud.platform.long_work import Pace
+from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery
+from penncloud.services.base.text_index.segments import Document
 from penncloud.services.mail.exchange import Exchange, MailFolder
 from penncloud.services.mail.folders import DRAFTS, SENT, TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import BULK, FLAGGED, MAX_UID, SEEN
-from penncloud.services.mail.search.query import MAX_CHARS, BadQuery, Circumstances, parse_query
+from penncloud.services.mail.search.query import Circumstances, parse_query
 from penncloud.services.mail.search.searcher import MailSearch
-from penncloud.services.mail.search.segments import Document
 from penncloud.services.mail.threads import thread_uids, threads_of
 from penncloud.store.table import PutCell
 

@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.mail.bulk_changes import (
     MARKS,
     MARKS_OF_ONE,
@@ -21,7 +22,6 @@ from penncloud.services.mail.bulk_changes import (
 from penncloud.services.mail.exchange import MailFolder
 from penncloud.services.mail.folders import TRASH, NoSuchFolder
 from penncloud.services.mail.mailbox_cells import FLAGGED, MAX_UID
-from penncloud.services.mail.search.query import BadQuery
 from penncloud.services.mail.threads import with_threads
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError

@@ -8,6 +8,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
+from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.services.mail.exchange import MailFolder
 from penncloud.services.mail.folders import NoSuchFolder
@@ -126,14 +127,14 @@ async def list_messages(call: Call, owner: Name, folder: Name, paging: Paging) -
     "GET",
     MAILBOX + "/search",
     NOT_FOUND[0],
-    Refusal(409, "bad_query", query.BadQuery),
+    Refusal(409, "bad_query", BadQuery),
     items="messages",
 )
 async def search_messages(
     call: Call,
     owner: Name,
     paging: Paging,
-    q: Annotated[str, Meta(max_length=query.MAX_CHARS)] = "",
+    q: Annotated[str, Meta(max_length=MAX_CHARS)] = "",
 ) -> Page[MessageInfo]:
     """Search a mailbox as its pages do, the newest message first. Dates are in your time zone."""
     mail, mailbox = call.cloud.mail, (await open_mailbox(call, owner)).mailbox

@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from penncloud.services.base.text_index.query import BadQuery
+from penncloud.services.base.text_index.segments import Document
 from penncloud.services.mail.bulk_changes import PageSearch, select_found
-from penncloud.services.mail.search.query import MAX_ADDRESSES, BadQuery, Circumstances, parse_query
+from penncloud.services.mail.search.query import MAX_ADDRESSES, Circumstances, parse_query
 from penncloud.services.mail.search.searcher import SearchResult
-from penncloud.services.mail.search.segments import Document
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone

@@ -14,6 +14,7 @@ from penncloud.imap.command import parse_command
 from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
 from penncloud.services.base import addresses, csv_tables
+from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery
 from penncloud.services.files.text_formats import NotEditable, StoredText
 from penncloud.services.joining import people_lists
 from penncloud.services.mail import (
@@ -227,7 +228,7 @@ def people_list(given):
 
 
 def search_query(given):
-    with suppress(query.BadQuery):
+    with suppress(BadQuery):
         query.parse_query(_text(given), query.Circumstances(1_800_000_000, "Europe/Berlin"))
 
 
@@ -324,7 +325,7 @@ TARGETS = {
         Target(return_address, samples.RETURN_ADDRESSES, 4 * _KIB),
         Target(typed_recipients, samples.TYPED, typed_addresses.MAX_TYPED_BYTES),
         Target(people_list, samples.PEOPLE_LISTS, 64 * _KIB),
-        Target(search_query, samples.QUERIES, query.MAX_CHARS),
+        Target(search_query, samples.QUERIES, MAX_CHARS),
         Target(dav_xml, samples.DAV_XML, 128 * _KIB),
         Target(dav_header, samples.DAV_HEADERS, 32 * _KIB),
         Target(form, samples.FORMS, 256 * _KIB),

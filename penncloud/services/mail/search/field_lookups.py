@@ -15,13 +15,14 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.text_index.segments import Segment, decode_block, decode_numbers
+from penncloud.services.base.text_index.terms import only
+from penncloud.services.base.text_index.words import MAX_WORD_CHARS, indexed_words
 from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.search.index import MailIndex
 from penncloud.services.mail.search.places import find_uids
-from penncloud.services.mail.search.segments import Segment, decode_block, decode_numbers
-from penncloud.services.mail.search.terms import HAS_MORE, only
-from penncloud.services.mail.search.words import MAX_WORD_CHARS, indexed_words
+from penncloud.services.mail.search.terms import HAS_MORE
 from penncloud.store.table import Conflict
 
 _INNER_WORD: Final = re.compile(r"(?<=[ -/:-@\[-`{-~])[a-z0-9]+(?=[ -/:-@\[-`{-~])")

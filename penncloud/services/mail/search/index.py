@@ -5,18 +5,13 @@ Servers of 0.3 use it during an upgrade, so it stays until the migration.
 
 The index refers to messages by their id in `bodies`, so moving a message does not change it. Deleted messages
 stay in it until their segment is merged; searches leave out messages that are not in the mailbox.
-
-Several servers can change the index at the same time. They publish segments together with a new `state`, on
-condition that the state has not changed. Otherwise their work is lost, but the index is correct. Cells of
-segments that are never published are deleted by a later update.
 """
 
 from __future__ import annotations
 
-import heapq
-from array import array
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
+from functools import partial
 from itertools import chain, groupby
 from typing import Final, TypeVar
 
@@ -25,6 +20,25 @@ import msgspec
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.text_index.merging import (
+    STATE,
+    Merged,
+    SegmentMerger,
+    segments_to_merge,
+)
+from penncloud.services.base.text_index.segments import (
+    Document,
+    Postings,
+    Segment,
+    SegmentReader,
+    SegmentWriter,
+    add_terms,
+    decode_block,
+    encode_documents,
+    encode_terms,
+    new_segment_id,
+)
+from penncloud.services.base.text_index.terms import TermRange
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.listings import delete_listings, store_listings
 from penncloud.services.mail.mailbox_cells import (
@@ -40,24 +54,9 @@ from penncloud.services.mail.mailbox_reader import (
     MailboxReader,
 )
 from penncloud.services.mail.search.places import SINGLE_LOOKUPS, find_places
-from penncloud.services.mail.search.segments import (
-    ONLY_PATH,
-    SEGMENTS,
-    Document,
-    Postings,
-    Segment,
-    SegmentReader,
-    SegmentWriter,
-    decode_block,
-    encode_documents,
-    encode_terms,
-    merge_terms,
-    segment_prefix,
-)
-from penncloud.services.mail.search.terms import HAS_MORE, TermRange, id_term, path_terms, terms_of
+from penncloud.services.mail.search.terms import HAS_MORE, ONLY_PATH, id_term, path_terms, terms_of
 from penncloud.store.table import (
     Conflict,
-    DeleteCell,
     IfVersion,
     PutCell,
     delete_all,
@@ -77,14 +76,10 @@ _CATCH_UP_S: Final = 3.0
 _CONCURRENT_READS: Final = 16
 _CONCURRENT_BYTES: Final = 16 * 1024 * 1024
 
-# More segments are merged. A term of a larger segment would need too much space in its cell.
+# More segments are merged.
 _MAX_SEGMENTS: Final = 8
-_MAX_DOCUMENTS: Final = 100_000
-_BLOCKS_PER_MERGE: Final = 16
 # Segments are rewritten if the index has more than this number of messages for each one in the mailbox.
 _MAX_GARBAGE: Final = 1.25
-# Unpublished segments are deleted after this time.
-_ABANDONED_S: Final = 3600.0
 
 # Characters of a term `id` that tell its time to some days, and ranges of such terms that are looked up.
 _DAYS_CHARS: Final = len("id:") + 4
@@ -92,7 +87,6 @@ _MAX_ID_RANGES: Final = 8
 
 # An index with another number counts as empty, so it is built again.
 _FORMAT: Final = 1
-_STATE: Final = b"2-state"
 _OLD_STATE: Final = b"state"
 _OLD_FLAGS: Final = b"flags"
 _OLD_SEGMENTS: Final = b"segment/"
@@ -128,10 +122,11 @@ class MailIndex:
         self._bodies = bodies
         self.row = index_row(mailbox.name)
         self.segments = SegmentReader(self._table, self._environment, self.row)
+        self._merger = SegmentMerger(self._table, self._environment, self.row)
 
     async def read_state(self) -> tuple[int, IndexState]:
         """Return the version of the state, and the state."""
-        cell = await self._table.get(self.row, _STATE)
+        cell = await self._table.get(self.row, STATE)
         if cell is None:
             return 0, IndexState()
         state = msgspec.json.decode(cell.value, type=IndexState)
@@ -253,10 +248,12 @@ class MailIndex:
         async for batch in paced(self._environment, batches):
             messages = await gather(self.read(id_) for _, id_ in batch)
             terms = map(_terms, batch, map(new.__getitem__, batch), messages)
-            await run_in_thread(_add_terms, postings, len(documents), terms)
+            await run_in_thread(add_terms, postings, len(documents), terms)
             documents += batch
             if len(postings) > _MAX_NEW_TERMS or batch[-1] is ordered[-1]:
-                segment = Segment(self._new_id(), len(documents), HAS_MORE in postings)
+                segment = Segment(
+                    new_segment_id(self._environment), len(documents), HAS_MORE in postings
+                )
                 await writer.add(encode_documents(segment.id, documents))
                 await writer.add(await run_in_thread(encode_terms, segment.id, postings))
                 segments.append(segment)
@@ -272,10 +269,6 @@ class MailIndex:
                 raise
             return b""
 
-    def _new_id(self) -> str:
-        entropy = self._environment.entropy(5).hex()
-        return f"{int(self._environment.now()):08x}{entropy}"
-
     # -- maintenance -----------------------------------------------------------------------------
 
     async def update(self) -> bool:
@@ -290,14 +283,15 @@ class MailIndex:
             if not has_more:
                 break
         await self._remove_deleted_messages()
-        await self._delete_abandoned()
+        version, state = await self.read_state()
+        await self._merger.delete_abandoned(version, state.segments)
         return has_more
 
     async def rebuild(self) -> int:
         """Create the index again. Return the number of messages in it."""
         _, old = await self.read_state()
-        await self._table.put(self.row, _STATE, msgspec.json.encode(IndexState()))
-        await self._delete_segments(old.segments)
+        await self._table.put(self.row, STATE, msgspec.json.encode(IndexState()))
+        await self._merger.delete(old.segments)
         while await self.add_new(_NEW_PER_SEGMENT):
             await self._merge_small()
         await delete_listings(self._mailbox)
@@ -309,7 +303,7 @@ class MailIndex:
         """Merge segments of similar size until there are few."""
         while True:
             _, state = await self.read_state()
-            chosen = _segments_to_merge(state.segments)
+            chosen = segments_to_merge(state.segments, _MAX_SEGMENTS)
             if not chosen or not await self._merge(chosen):
                 return
 
@@ -322,31 +316,7 @@ class MailIndex:
 
     async def _merge(self, sources: Sequence[Segment]) -> bool:
         """Replace segments by one without deleted messages. Return false if another server did this."""
-        try:
-            old = await gather(map(self.segments.all_documents, sources))
-        except Conflict:
-            return False
-        run_in_thread = self._environment.run_in_thread
-        existing = await self._existing(id_ for documents in old for _, id_ in documents)
-        documents, new_numbers = await run_in_thread(_renumber, old, existing)
-        merged = Segment(self._new_id(), len(documents), any(each.has_more for each in sources))
-        writer = SegmentWriter(self._table, self.row)
-        await writer.add(await run_in_thread(encode_documents, merged.id, documents))
-        largest = max(sources, key=lambda each: each.documents)
-        start: str | None = ""
-        while documents and start is not None:
-            stop = await self.segments.next_block(largest, start, _BLOCKS_PER_MERGE)
-            terms = TermRange(start, "\U0010ffff" if stop is None else stop)
-            blocks = await gather(self.segments.read_terms(each, terms) for each in sources)
-            await writer.add(
-                await run_in_thread(merge_terms, merged.id, terms, blocks, new_numbers)
-            )
-            start = stop
-        if not await self._replace(sources, [merged] if documents else [], writer):
-            await self._delete_segments([merged])
-            return False
-        await self._delete_segments(sources)
-        return True
+        return await self._merger.merge(sources, self._existing, partial(self._replace, sources))
 
     async def _existing(self, ids: Iterable[str]) -> set[str]:
         """Return those of the messages that are in the mailbox."""
@@ -359,46 +329,17 @@ class MailIndex:
         return existing
 
     @retry_on_conflict
-    async def _replace(
-        self, old: Sequence[Segment], new: Sequence[Segment], writer: SegmentWriter
-    ) -> bool:
+    async def _replace(self, old: Sequence[Segment], merged: Merged) -> bool:
         """Publish a merged segment. Return false if another server has merged the old ones."""
         version, state = await self.read_state()
         others = [each for each in state.segments if each not in old]
         if len(others) + len(old) != len(state.segments):
             return False
-        await writer.publish(*_put_state(version, IndexState([*others, *new], state.folders)))
+        new = [merged.segment] if merged.documents else []
+        await merged.writer.publish(
+            *_put_state(version, IndexState([*others, *new], state.folders))
+        )
         return True
-
-    async def _delete_segments(self, segments: Iterable[Segment]) -> None:
-        for each in segments:
-            prefix = segment_prefix(each.id)
-            await delete_all(self._table, self.row, prefix, prefix_stop(prefix))
-
-    async def _delete_abandoned(self) -> None:
-        """Delete the cells of segments that were not published, or not completely deleted after a merge."""
-        version, state = await self.read_state()
-        published = {each.id for each in state.segments}
-        start = SEGMENTS
-        while True:
-            page = await self._table.scan(
-                self.row, start, prefix_stop(SEGMENTS), limit=1, max_value=1
-            )
-            if not page.cells:
-                return
-            column = page.cells[0].col
-            id_ = column.removeprefix(SEGMENTS).partition(b"/")[0].decode()
-            start = prefix_stop(segment_prefix(id_))
-            age_s = self._environment.now() - int(id_[:8], 16)
-            if id_ not in published and age_s > _ABANDONED_S:
-                # Its writer can no longer publish it without this cell.
-                try:
-                    await self._table.mutate(
-                        self.row, [IfVersion(_STATE, version), DeleteCell(column)]
-                    )
-                except Conflict:
-                    return  # It may just have been published. The next cleanup decides.
-                await self._delete_segments([Segment(id_, 0)])
 
     async def delete_old_version(self) -> None:
         """Delete the index of version 1, when no server of 0.3 is left."""
@@ -447,24 +388,6 @@ def _terms(document: Document, copies: Sequence[Entry], message: bytes) -> set[s
     return first
 
 
-def _add_terms(postings: Postings, start: int, messages: Iterable[set[str]]) -> None:
-    """Add the terms of messages, whose numbers begin with `start`."""
-    for number, terms in enumerate(messages, start):
-        encoded = array("I", [number]).tobytes()
-        for term in terms:
-            postings[term] += encoded
-
-
-def _renumber(
-    old: Sequence[Sequence[Document]], existing: Set[str]
-) -> tuple[list[Document], list[list[int]]]:
-    """Return the existing messages of several segments, and the argument `new_numbers` of `merge_terms`."""
-    distinct = (each for each, _ in groupby(heapq.merge(*old, reverse=True)))
-    documents = [each for each in distinct if each[1] in existing]
-    numbers = {document: number for number, document in enumerate(documents)}
-    return documents, [[numbers.get(each, -1) for each in one] for one in old]
-
-
 def _progress(state: IndexState, status: FolderStatus) -> Progress:
     """Return which messages of a folder are indexed."""
     folder = status.folder
@@ -478,23 +401,4 @@ def _progress(state: IndexState, status: FolderStatus) -> Progress:
 
 def _put_state(version: int, state: IndexState) -> tuple[IfVersion, PutCell]:
     value = msgspec.json.encode(msgspec.structs.replace(state, format=_FORMAT))
-    return IfVersion(_STATE, version), PutCell(_STATE, value)
-
-
-def _segments_to_merge(segments: Sequence[Segment]) -> list[Segment]:
-    """Return the smallest segments, and larger ones that are not much larger, if there are too many.
-
-    So each message is written again only about as often as the number of messages doubles.
-    """
-    if len(segments) <= _MAX_SEGMENTS:
-        return []
-    chosen: list[Segment] = []
-    total = 0
-    for each in sorted(segments, key=lambda segment: segment.documents):
-        if total + each.documents > _MAX_DOCUMENTS or (
-            len(chosen) > 1 and each.documents > 2 * total
-        ):
-            break
-        chosen.append(each)
-        total += each.documents
-    return chosen if len(chosen) > 1 else []
+    return IfVersion(STATE, version), PutCell(STATE, value)

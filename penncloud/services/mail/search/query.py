@@ -15,8 +15,9 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 import msgspec
 from attrs import define, field, frozen
 
-from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.folding import fold
+from penncloud.services.base.text_index.query import MAX_CHARS, MAX_WORDS, QUOTES, BadQuery
+from penncloud.services.base.text_index.words import is_punctuation, parse_phrase
 from penncloud.services.mail.search.conditions import (
     EVERYWHERE,
     AllOf,
@@ -32,11 +33,8 @@ from penncloud.services.mail.search.conditions import (
 )
 from penncloud.services.mail.search.dates import BadDate, parse_period, time_ago
 from penncloud.services.mail.search.texts import BODY, FILENAME
-from penncloud.services.mail.search.words import is_punctuation, parse_phrase
 
-MAX_CHARS: Final = 500
 MAX_ADDRESSES: Final = 20
-_MAX_CONDITIONS: Final = 60
 _MAX_DEPTH: Final = 20
 
 _FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
@@ -71,15 +69,6 @@ _IS: Final[Mapping[str, Condition]] = {
     "sent": InFolder("sent"),
 }
 
-# Opening quotation mark -> closing quotation marks.
-_DOUBLE: Final = '"\u201c\u201d\u201e\u201f\uff02'
-_QUOTES: Final[Mapping[str, str]] = {
-    **dict.fromkeys(_DOUBLE, _DOUBLE),
-    **dict.fromkeys("«»", "«»"),
-    **dict.fromkeys("\u2018\u201a", "\u2018\u2019"),
-    "「": "」",
-    "『": "』",
-}
 _BRACKETS: Final[Mapping[str, str]] = {"(": ")", "\uff08": "\uff09", "{": "}"}
 _SPACES: Final = re.compile(r"\s*")
 _MINUS: Final = re.compile(r"[-\u2013\u2212\uff0d](?![-\s]|\Z)")
@@ -91,10 +80,6 @@ _OPERATOR: Final = re.compile(r"([^\W\d][\w-]*)[:\uff1a]")
 _UNKNOWN: Final = re.compile(r"(?!mailto:|tel:|urn:)([a-z][a-z_-]+):[^/\\:\s]", re.IGNORECASE)
 _SIZE: Final = re.compile(r"(\d{1,15})(?:[.,](\d\d?))? ?(?:([kmg])i?)?(?:b|bytes?)?")
 _SIZE_UNIT: Final = re.compile(r"\s+([kmg]i?b|bytes)(?!\w)", re.IGNORECASE)
-
-
-class BadQuery(PennCloudError):
-    """The search contains an invalid value. The text is shown to the user."""
 
 
 class Circumstances(msgspec.Struct, frozen=True):
@@ -162,7 +147,7 @@ class _Parser:
                 is_alternative = bool(groups)
             elif not self._skip(_AND) and (condition := self._condition(scope)) is not None:
                 typed = self._text[start : self._at]
-                if typed[0] not in _QUOTES and is_punctuation(typed):
+                if typed[0] not in QUOTES and is_punctuation(typed):
                     punctuation.append(condition)
                 groups.append([*(groups.pop() if is_alternative else ()), condition])
                 is_alternative = False
@@ -212,11 +197,11 @@ class _Parser:
 
     def _value(self, scope: _Scope) -> Condition | None:
         self._count += 1
-        if self._count > _MAX_CONDITIONS:
+        if self._count > MAX_WORDS:
             raise BadQuery(
-                f"A search can have at most {_MAX_CONDITIONS} words. Put a longer text in quotes."
+                f"A search can have at most {MAX_WORDS} words. Put a longer text in quotes."
             )
-        is_quoted = self._text[self._at] in _QUOTES
+        is_quoted = self._text[self._at] in QUOTES
         value, is_open = self._quoted() if is_quoted else self._word(scope)
         if not value.strip():
             return None
@@ -247,7 +232,7 @@ class _Parser:
 
     def _quoted(self) -> tuple[str, bool]:
         """Read a text in quotes. Return it, and whether the search ends within it."""
-        start, closing = self._at + 1, _QUOTES[self._text[self._at]]
+        start, closing = self._at + 1, QUOTES[self._text[self._at]]
         ends = (at for at in range(start, len(self._text)) if self._text[at] in closing)
         end = next(ends, len(self._text))
         self._at = end + 1

@@ -19,6 +19,14 @@ from attrs import define, field, frozen
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.folding import fold
+from penncloud.services.base.text_index.query import BadQuery
+from penncloud.services.base.text_index.segments import (
+    DOCUMENTS_PER_CELL,
+    Document,
+    Segment,
+    decode_terms,
+)
+from penncloud.services.base.text_index.terms import TermRange, only
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import DRAFTS, JUNK, SEPARATOR, TRASH
 from penncloud.services.mail.mailbox_cells import Entry
@@ -42,15 +50,8 @@ from penncloud.services.mail.search.conditions import (
 from penncloud.services.mail.search.flags import FolderFlags, read_flags
 from penncloud.services.mail.search.index import MailIndex, document_of, in_batches
 from penncloud.services.mail.search.places import find_places
-from penncloud.services.mail.search.query import BadQuery, Query
-from penncloud.services.mail.search.segments import (
-    DOCUMENTS_PER_CELL,
-    ONLY_PATH,
-    Document,
-    Segment,
-    decode_terms,
-)
-from penncloud.services.mail.search.terms import HAS_MORE, TermRange, only
+from penncloud.services.mail.search.query import Query
+from penncloud.services.mail.search.terms import HAS_MORE, ONLY_PATH
 from penncloud.services.mail.search.texts import read_texts
 from penncloud.services.mail.uid_arrays import contains
 from penncloud.store.table import Conflict

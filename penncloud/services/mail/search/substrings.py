@@ -15,11 +15,12 @@ from attrs import frozen
 
 from penncloud.platform.environment import Environment
 from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.text_index.segments import Segment, decode_block, decode_numbers
+from penncloud.services.base.text_index.terms import beginning_with, only
+from penncloud.services.base.text_index.words import MAX_PART_CHARS, searched_words
 from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.search.index import MailIndex
-from penncloud.services.mail.search.segments import Segment, decode_block, decode_numbers
-from penncloud.services.mail.search.terms import HAS_MORE, beginning_with, only
-from penncloud.services.mail.search.words import MAX_PART_CHARS, searched_words
+from penncloud.services.mail.search.terms import HAS_MORE
 from penncloud.store.table import Conflict
 
 # Words of one text that are looked up. Reading the messages tells the rest.

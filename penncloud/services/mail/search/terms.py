@@ -1,6 +1,6 @@
 """Terms of the search index. No I/O.
 
-A term is a field and a word (see `words`), such as `subject:invoice`. The fields are:
+A term is a field and a word (see `text_index.words`), such as `subject:invoice`. The fields are:
 
     body                    all texts of the message and its attachments
     from, to, cc, bcc, subject, filename
@@ -20,8 +20,7 @@ import hashlib
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from attrs import frozen
-
+from penncloud.services.base.text_index.words import indexed_words
 from penncloud.services.mail.headers import MAX_FIELDS
 from penncloud.services.mail.mailbox_cells import Entry, added_fields
 from penncloud.services.mail.search.texts import (
@@ -34,7 +33,6 @@ from penncloud.services.mail.search.texts import (
     header_lines,
     read_texts,
 )
-from penncloud.services.mail.search.words import indexed_words
 
 # Names for `MessageTexts.values`, and their fields in the index.
 HEAD_FIELDS: Final[Mapping[str, str]] = {
@@ -43,27 +41,13 @@ HEAD_FIELDS: Final[Mapping[str, str]] = {
 }
 HAS_ATTACHMENT: Final = "has:attachment"
 HAS_MORE: Final = "has:more"
+# The date of a document that only adds the Return-Path of another copy of a message.
+ONLY_PATH: Final = -(2**62)
 
 # Terms of one message. Each search for words reads the messages that have more.
 _MAX_TERMS: Final = 100_000
 _DAY_S: Final = 86_400
 _MAX_DAY: Final = 9_999_999
-
-
-@frozen
-class TermRange:
-    """All terms with start <= term < stop. A message matches if it has one of them."""
-
-    start: str
-    stop: str
-
-
-def only(term: str) -> TermRange:
-    return TermRange(term, term + "\0")
-
-
-def beginning_with(prefix: str) -> TermRange:
-    return TermRange(prefix, prefix + "\U0010ffff")
 
 
 def day_term(unix_s: float) -> str:

@@ -7,7 +7,7 @@ A text consists of spaces and three kinds of tokens:
     sign      any other character, such as an emoji or a comma
 
 The index has all tokens, each pair of neighbouring syllables, and mail addresses. It has no positions, so a
-message has to be read to tell whether it contains a longer `Phrase`.
+document has to be read to tell whether it contains a longer `Phrase`.
 """
 
 from __future__ import annotations
@@ -110,6 +110,12 @@ class Phrase:
     def is_in(self, text: str) -> bool:
         """Return whether a folded text contains the phrase."""
         return self._first in text and self._compiled.search(text) is not None
+
+    def spans(self, text: str) -> list[tuple[int, int]]:
+        """Return where a folded text contains the phrase."""
+        return (
+            [each.span() for each in self._compiled.finditer(text)] if self._first in text else []
+        )
 
 
 def parse_phrase(text: str, *, is_prefix: bool = False) -> Phrase | None:

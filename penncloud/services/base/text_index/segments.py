@@ -1,6 +1,6 @@
-"""Segments of a search index: sorted terms, each with the messages that contain it.
+"""Segments of a search index: sorted terms, each with the documents that contain it.
 
-A segment covers some messages and is never changed. Its messages are numbered from 0, newest first.
+A segment covers some documents and is never changed. Its documents are numbered from 0, newest first.
 Numbers are stored as differences, which mostly take one byte. All values are compressed MessagePack.
 
 Terms are stored in blocks. Each block has a second cell with only its terms, for searches within words.
@@ -23,7 +23,7 @@ import zstandard
 from penncloud.platform.environment import Environment
 from penncloud.platform.long_work import Pace, chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather
-from penncloud.services.mail.search.terms import TermRange
+from penncloud.services.base.text_index.terms import TermRange
 from penncloud.store.table import (
     Cell,
     Conflict,
@@ -50,18 +50,16 @@ _decode_differences: Final = msgspec.msgpack.Decoder(list[int]).decode
 _TERMS: Final = b"terms/"
 _WORDS: Final = b"words/"
 
-# Date in Unix seconds, and id of the message.
+# Date in Unix seconds, and id of the document.
 Document = tuple[int, str]
 # The numbers of each term as the bytes of an `array("I")`. So many lists would hold up the garbage collector.
 Postings = dict[str, bytearray]
-# The date of a document that only adds the Return-Path of another copy of a message.
-ONLY_PATH: Final = -(2**62)
 
 
 class Segment(msgspec.Struct, frozen=True):
-    """Id of a segment, which begins with its time, and number of its messages.
+    """Id of a segment, which begins with its time, and number of its documents.
 
-    `has_more`: it may have the term `HAS_MORE`. Few do, and searches save a read in the others.
+    `has_more`: it may lack words of some documents. Few do, and searches save a read in the others.
     """
 
     id: str
@@ -69,12 +67,24 @@ class Segment(msgspec.Struct, frozen=True):
     has_more: bool = False
 
 
+def new_segment_id(environment: Environment) -> str:
+    return f"{int(environment.now()):08x}{environment.entropy(5).hex()}"
+
+
+def add_terms(postings: Postings, start: int, documents: Iterable[Set[str]]) -> None:
+    """Add the terms of documents, whose numbers begin with `start`."""
+    for number, terms in enumerate(documents, start):
+        encoded = array("I", [number]).tobytes()
+        for term in terms:
+            postings[term] += encoded
+
+
 def segment_prefix(segment_id: str) -> bytes:
     return SEGMENTS + segment_id.encode() + b"/"
 
 
 def encode_documents(segment_id: str, documents: Sequence[Document]) -> list[PutCell]:
-    """Return the cells for a segment's messages, newest first."""
+    """Return the cells for a segment's documents, newest first."""
     return [
         PutCell(
             _documents_column(segment_id, start),
@@ -134,7 +144,7 @@ def merge_terms(
 ) -> list[PutCell]:
     """Return the cells for a range of terms of several segments.
 
-    `new_numbers` has the new number of each message of each segment, or -1 if the message is left out.
+    `new_numbers` has the new number of each document of each segment, or -1 if the document is left out.
     """
     merged: Postings = defaultdict(bytearray)
     for each, renumbered in zip(blocks, new_numbers, strict=True):
@@ -145,7 +155,7 @@ def merge_terms(
 
 
 class SegmentReader:
-    """Reads the segments of one index. A deleted segment has no terms, and reading its messages fails."""
+    """Reads the segments of one index. A deleted segment has no terms, and reading its documents fails."""
 
     def __init__(self, table: Table, environment: Environment, row: bytes) -> None:
         self._table = table
@@ -153,7 +163,7 @@ class SegmentReader:
         self._row = row
 
     async def documents(self, segment: Segment, start: int) -> list[Document]:
-        """Return the messages in the cell that begins with number `start`. Raises Conflict if it is gone."""
+        """Return the documents in the cell that begins with number `start`. Raises Conflict if it is gone."""
         cell = await self._table.get(self._row, _documents_column(segment.id, start))
         if cell is None:
             raise Conflict(0, None)
@@ -169,7 +179,7 @@ class SegmentReader:
         return documents
 
     async def ids(self, segment: Segment, numbers: Set[int]) -> dict[int, str]:
-        """Return the ids of some messages by number. Raises Conflict if the segment is deleted."""
+        """Return the ids of some documents by number. Raises Conflict if the segment is deleted."""
         ids: dict[int, str] = {}
         ordered = await paced_sorted(self._environment, numbers)
         for cell, wanted in groupby(ordered, lambda number: number // DOCUMENTS_PER_CELL):
@@ -233,7 +243,7 @@ class SegmentWriter:
         self._conditions: list[SubOperation] = []
 
     async def add(self, cells: Iterable[PutCell]) -> None:
-        """Add cells. Of each segment, the cells of its messages come first."""
+        """Add cells. Of each segment, the cells of its documents come first."""
         for cell in cells:
             size = sum(len(each.value) for each in self._held)
             if len(self._held) == _CELLS_PER_WRITE or size + len(cell.value) > _BYTES_PER_WRITE:

@@ -1,0 +1,53 @@
+"""What `Feature.search` is asked, and what it answers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from attrs import frozen
+
+
+@frozen
+class ResultKind:
+    """Results that are shown together.
+
+    name: for the API and addresses, such as `file`. label: the heading, such as `Files`.
+    icon: the name of an icon of the pages.
+    page: the path of the feature's own page of results, which takes `q`. Without it, `/search` shows more.
+    scope: what a token needs to get these results, if that is not the name of the feature.
+    """
+
+    name: str
+    label: str
+    icon: str
+    page: str = ""
+    scope: str = ""
+
+
+@frozen
+class Result:
+    """Something that was found. All texts are plain; pages mark the words of the search in them.
+
+    place: where it is, such as a folder or a channel. time: in Unix seconds.
+    """
+
+    kind: str
+    title: str
+    url: str
+    snippet: str = ""
+    place: str = ""
+    time: float | None = None
+
+
+@frozen
+class Found:
+    """The best or newest results of one kind.
+
+    has_more: there may be others. next: the `after` that continues the list, for a kind without a `page`.
+    note: tells the user why something may be missing, for example while an index is built.
+    """
+
+    results: Sequence[Result] = ()
+    has_more: bool = False
+    next: str = ""
+    note: str = ""

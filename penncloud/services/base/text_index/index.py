@@ -1,0 +1,216 @@
+"""An index of documents in a row of its own: adds them, and finds them by their terms, newest first.
+
+A document is a time and an id. The index only tells which documents *may* match, so check each hit against
+the present document. A removed document stays until its segment is merged. One that is added again has both
+its old and its new terms; to be rid of the old ones, put a version into the id.
+
+A job adds what has changed, and stores with it how far it has come:
+
+    state = await index.read_state()
+    changes, progress = await changes_after(state.progress)
+    await index.add(state, {(each.time, each.id): terms_in(each.text) for each in changes}, progress)
+    await index.tidy(existing)
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence, Set
+from functools import partial
+from itertools import chain
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.long_work import Pace
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.folding import fold
+from penncloud.services.base.text_index.merging import (
+    STATE,
+    Existing,
+    Merged,
+    SegmentMerger,
+    segments_to_merge,
+)
+from penncloud.services.base.text_index.segments import (
+    DOCUMENTS_PER_CELL,
+    Document,
+    Postings,
+    Segment,
+    SegmentReader,
+    SegmentWriter,
+    add_terms,
+    decode_terms,
+    encode_documents,
+    encode_terms,
+    new_segment_id,
+)
+from penncloud.services.base.text_index.terms import TermRange
+from penncloud.services.base.text_index.words import indexed_words
+from penncloud.store.table import IfVersion, PutCell, SubOperation, Table
+
+# For the `RowKind` of an index.
+INDEX_COLUMNS: Final = {
+    "2-state": "JSON: the published segments, and how far the index has come",
+    "2-segment/ID/documents/NUMBER": "up to 1,000 documents of a segment, from NUMBER on",
+    "2-segment/ID/terms/TERM": "a block of terms from TERM on, each with its documents",
+    "2-segment/ID/words/TERM": "the terms of that block without their documents",
+}
+
+# More segments are merged.
+_MAX_SEGMENTS: Final = 3
+# All segments are rewritten when this part of their documents is removed.
+_MAX_GARBAGE: Final = 0.2
+
+
+class DatedSegment(Segment, frozen=True):
+    """A segment with the times of its newest and oldest document."""
+
+    newest: int = 0
+    oldest: int = 0
+
+
+class State(msgspec.Struct, frozen=True):
+    """`progress` belongs to the caller. `removed` counts documents since all segments were rewritten."""
+
+    segments: list[DatedSegment] = []
+    progress: str = ""
+    removed: int = 0
+    version: int = 0  # of its cell; 0 if there is no index
+
+
+def terms_in(text: str) -> set[str]:
+    """Return the terms of a text, for which `SearchQuery.ranges` looks."""
+    return set[str]().union(*indexed_words(fold(text)))
+
+
+class TextIndex:
+    """The index in one row. Other cells of the row must not begin with `2-`."""
+
+    def __init__(self, table: Table, environment: Environment, row: bytes) -> None:
+        self._table = table
+        self._environment = environment
+        self._row = row
+        self._segments = SegmentReader(table, environment, row)
+        self._merger = SegmentMerger(table, environment, row)
+
+    async def read_state(self) -> State:
+        cell = await self._table.get(self._row, STATE)
+        if cell is None:
+            return State()
+        return replace(msgspec.json.decode(cell.value, type=State), version=cell.version)
+
+    async def add(
+        self,
+        state: State,
+        documents: Mapping[Document, Set[str]],
+        progress: str = "",
+        *,
+        removed: int = 0,
+        operations: Sequence[SubOperation] = (),
+    ) -> None:
+        """Add documents with their terms, as one segment. Raises Conflict if the state has changed.
+
+        `removed`: so many other documents no longer exist. `operations` are executed in the same mutation.
+        """
+        writer, segments = SegmentWriter(self._table, self._row), [*state.segments]
+        if documents:
+            id_, ordered = new_segment_id(self._environment), sorted(documents, reverse=True)
+            terms = [documents[each] for each in ordered]
+            await writer.add(encode_documents(id_, ordered))
+            await writer.add(await self._environment.run_in_thread(_encode, id_, terms))
+            segments.append(_dated(id_, ordered))
+        new = replace(state, segments=segments, progress=progress, removed=state.removed + removed)
+        await writer.publish(*_put(new), *operations)
+
+    async def tidy(self, existing: Existing) -> None:
+        """Merge small segments, and drop the documents that `existing` does not return. Call it in a job."""
+        state = await self.read_state()
+        if state.removed > _MAX_GARBAGE * sum(each.documents for each in state.segments):
+            for each in state.segments:
+                removed = state.removed if each is state.segments[-1] else 0
+                await self._merger.merge([each], existing, partial(self._replace, [each], removed))
+            state = await self.read_state()
+        while chosen := segments_to_merge(state.segments, _MAX_SEGMENTS):
+            if not await self._merger.merge(chosen, existing, partial(self._replace, chosen, 0)):
+                return
+            state = await self.read_state()
+        await self._merger.delete_abandoned(state.version, state.segments)
+
+    @retry_on_conflict
+    async def _replace(self, old: Sequence[Segment], removed: int, merged: Merged) -> bool:
+        state = await self.read_state()
+        segments = [each for each in state.segments if each not in old]
+        if len(segments) + len(old) != len(state.segments):
+            return False
+        if merged.documents:
+            segments.append(_dated(merged.segment.id, merged.documents))
+        new = replace(state, segments=segments, removed=max(0, state.removed - removed))
+        await merged.writer.publish(*_put(new))
+        return True
+
+    async def find(
+        self, state: State, ranges: Collection[TermRange], before: Document | None = None
+    ) -> AsyncGenerator[Document, None]:
+        """Yield the documents that have a term of each range, newest first, and each once.
+
+        Older segments are read only when their turn comes. Raises Conflict if one was merged meanwhile:
+        read the state again then, as `retry_on_conflict` does.
+        """
+        waiting = [each for each in state.segments if before is None or each.oldest <= before[0]]
+        waiting.sort(key=lambda each: each.newest)
+        heads: dict[AsyncIterator[Document], Document] = {}
+        pace = Pace(self._environment)
+
+        async def advance(stream: AsyncIterator[Document]) -> None:
+            heads.pop(stream, None)
+            if (document := await anext(stream, None)) is not None:
+                heads[stream] = document
+
+        while waiting or heads:
+            await pace.step()
+            if waiting and (not heads or waiting[-1].newest >= max(heads.values())[0]):
+                await advance(self._matching(waiting.pop(), ranges))
+                continue
+            stream = max(heads, key=heads.__getitem__)
+            if before is None or heads[stream] < before:
+                before = heads[stream]
+                yield before
+            await advance(stream)
+
+    async def _matching(
+        self, segment: Segment, ranges: Collection[TermRange]
+    ) -> AsyncIterator[Document]:
+        blocks = await self._segments.read_ranges(segment, ranges)
+        numbers = await self._environment.run_in_thread(_numbers_with_all, segment, blocks)
+        # The cells of documents are deleted first. So if one is still there, no term was missing.
+        start, documents = 0, await self._segments.documents(segment, 0)
+        for number in numbers:
+            if number - number % DOCUMENTS_PER_CELL != start:
+                start = number - number % DOCUMENTS_PER_CELL
+                documents = await self._segments.documents(segment, start)
+            yield documents[number - start]
+
+
+def _dated(segment_id: str, documents: Sequence[Document]) -> DatedSegment:
+    return DatedSegment(segment_id, len(documents), newest=documents[0][0], oldest=documents[-1][0])
+
+
+def _encode(segment_id: str, terms: Sequence[Set[str]]) -> list[PutCell]:
+    postings: Postings = defaultdict(bytearray)
+    add_terms(postings, 0, terms)
+    return encode_terms(segment_id, postings)
+
+
+def _put(state: State) -> tuple[IfVersion, PutCell]:
+    return IfVersion(STATE, state.version), PutCell(STATE, msgspec.json.encode(state))
+
+
+def _numbers_with_all(segment: Segment, blocks: Mapping[TermRange, list[bytes]]) -> Sequence[int]:
+    found = [
+        set(chain.from_iterable(numbers for _, numbers in decode_terms(each, terms)))
+        for terms, each in blocks.items()
+    ]
+    return sorted(set.intersection(*found)) if found else range(segment.documents)

@@ -1,0 +1,157 @@
+"""Merges the segments of an index, and deletes those that are not used.
+
+Several servers can change an index at the same time. They publish segments together with a new `STATE`, on
+condition that the state has not changed. Otherwise their work is lost, but the index is correct. Cells of
+segments that are never published are deleted later.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Awaitable, Callable, Iterable, Sequence, Set
+from itertools import groupby
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.platform.environment import Environment
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.text_index.segments import (
+    SEGMENTS,
+    Document,
+    Segment,
+    SegmentReader,
+    SegmentWriter,
+    encode_documents,
+    merge_terms,
+    new_segment_id,
+    segment_prefix,
+)
+from penncloud.services.base.text_index.terms import TermRange
+from penncloud.store.table import Conflict, DeleteCell, IfVersion, Table, delete_all, prefix_stop
+
+# The cell that lists the published segments.
+STATE: Final = b"2-state"
+
+# A term of a larger segment would need too much space in its cell.
+_MAX_DOCUMENTS: Final = 100_000
+_BLOCKS_PER_MERGE: Final = 16
+# Unpublished segments are deleted after this time.
+_ABANDONED_S: Final = 3600.0
+
+# Returns those of the ids whose documents still exist.
+Existing = Callable[[Iterable[str]], Awaitable[Set[str]]]
+
+
+@frozen
+class Merged:
+    """A segment that is written but not published. `documents` is empty if none of them exists any more."""
+
+    segment: Segment
+    documents: Sequence[Document]
+    writer: SegmentWriter
+
+
+class SegmentMerger:
+    """Merges and deletes the segments in one row."""
+
+    def __init__(self, table: Table, environment: Environment, row: bytes) -> None:
+        self._table = table
+        self._environment = environment
+        self._row = row
+        self._segments = SegmentReader(table, environment, row)
+
+    async def merge(
+        self,
+        sources: Sequence[Segment],
+        existing: Existing,
+        publish: Callable[[Merged], Awaitable[bool]],
+    ) -> bool:
+        """Replace segments by one without deleted documents. Return false if another server did this.
+
+        `publish` writes the new state, and returns false if the state no longer has all `sources`.
+        """
+        try:
+            old = await gather(map(self._segments.all_documents, sources))
+        except Conflict:
+            return False
+        run_in_thread = self._environment.run_in_thread
+        kept = await existing(id_ for documents in old for _, id_ in documents)
+        documents, new_numbers = await run_in_thread(_renumber, old, kept)
+        has_more = any(each.has_more for each in sources)
+        merged = Segment(new_segment_id(self._environment), len(documents), has_more)
+        writer = SegmentWriter(self._table, self._row)
+        await writer.add(await run_in_thread(encode_documents, merged.id, documents))
+        largest = max(sources, key=lambda each: each.documents)
+        start: str | None = ""
+        while documents and start is not None:
+            stop = await self._segments.next_block(largest, start, _BLOCKS_PER_MERGE)
+            terms = TermRange(start, "\U0010ffff" if stop is None else stop)
+            blocks = await gather(self._segments.read_terms(each, terms) for each in sources)
+            await writer.add(
+                await run_in_thread(merge_terms, merged.id, terms, blocks, new_numbers)
+            )
+            start = stop
+        if not await publish(Merged(merged, documents, writer)):
+            await self.delete([merged])
+            return False
+        await self.delete(sources)
+        return True
+
+    async def delete(self, segments: Iterable[Segment]) -> None:
+        for each in segments:
+            prefix = segment_prefix(each.id)
+            await delete_all(self._table, self._row, prefix, prefix_stop(prefix))
+
+    async def delete_abandoned(self, state_version: int, published: Iterable[Segment]) -> None:
+        """Delete the cells of segments that were not published, or not completely deleted after a merge."""
+        ids = {each.id for each in published}
+        start = SEGMENTS
+        while True:
+            page = await self._table.scan(
+                self._row, start, prefix_stop(SEGMENTS), limit=1, max_value=1
+            )
+            if not page.cells:
+                return
+            column = page.cells[0].col
+            id_ = column.removeprefix(SEGMENTS).partition(b"/")[0].decode()
+            start = prefix_stop(segment_prefix(id_))
+            age_s = self._environment.now() - int(id_[:8], 16)
+            if id_ not in ids and age_s > _ABANDONED_S:
+                # Its writer can no longer publish it without this cell.
+                try:
+                    await self._table.mutate(
+                        self._row, [IfVersion(STATE, state_version), DeleteCell(column)]
+                    )
+                except Conflict:
+                    return  # It may just have been published. The next cleanup decides.
+                await self.delete([Segment(id_, 0)])
+
+
+def segments_to_merge(segments: Sequence[Segment], at_most: int) -> list[Segment]:
+    """Return the smallest segments, and larger ones that are not much larger, if there are too many.
+
+    So each document is written again only about as often as the number of documents doubles.
+    """
+    if len(segments) <= at_most:
+        return []
+    chosen: list[Segment] = []
+    total = 0
+    for each in sorted(segments, key=lambda segment: segment.documents):
+        if total + each.documents > _MAX_DOCUMENTS or (
+            len(chosen) > 1 and each.documents > 2 * total
+        ):
+            break
+        chosen.append(each)
+        total += each.documents
+    return chosen if len(chosen) > 1 else []
+
+
+def _renumber(
+    old: Sequence[Sequence[Document]], existing: Set[str]
+) -> tuple[list[Document], list[list[int]]]:
+    """Return the existing documents of several segments, and the argument `new_numbers` of `merge_terms`."""
+    distinct = (each for each, _ in groupby(heapq.merge(*old, reverse=True)))
+    documents = [each for each in distinct if each[1] in existing]
+    numbers = {document: number for number, document in enumerate(documents)}
+    return documents, [[numbers.get(each, -1) for each in one] for one in old]

@@ -1,0 +1,112 @@
+"""What a user enters into the search field, such as `"cold room" -test from:@grace`. No I/O.
+
+Results appear while the user types. So the last word also matches longer words unless a space follows, and a
+missing quotation mark is no error.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from attrs import field, frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.folding import fold
+from penncloud.services.base.text_index.terms import TermRange, beginning_with, only
+from penncloud.services.base.text_index.words import Phrase, is_punctuation, parse_phrase
+
+MAX_CHARS: Final = 500
+MAX_WORDS: Final = 60
+# The index is asked for the longest words. The others are checked in the hits.
+_MAX_RANGES: Final = 4
+
+_DOUBLE: Final = '"\u201c\u201d\u201e\u201f\uff02'
+# Opening quotation mark -> closing quotation marks.
+QUOTES: Final[Mapping[str, str]] = {
+    **dict.fromkeys(_DOUBLE, _DOUBLE),
+    **dict.fromkeys("«»", "«»"),
+    **dict.fromkeys("\u2018\u201a", "\u2018\u2019"),
+    "「": "」",
+    "『": "』",
+}
+_QUOTED: Final = "|".join(f"{start}[^{stop}]*[{stop}]?" for start, stop in QUOTES.items())
+# Any other word with a colon is text, such as "Re:" and "http://x".
+_FILTERS: Final = (
+    "in|from|to|cc|bcc|is|has|subject|body|filename|label|folder|list|deliveredto|rfc822msgid|before|after"
+    "|older|newer|since|until|on|date|older_than|newer_than|larger|smaller|size"
+)
+_PART: Final = re.compile(
+    rf"(?P<minus>[-\u2013\u2212\uff0d](?![-\s\d]|\Z))?"
+    rf"(?:(?P<filter>{_FILTERS})[:\uff1a](?:\s+(?=[#@]))?(?=\S|\Z))?(?P<value>{_QUOTED}|\S+|\Z)",
+    re.IGNORECASE,
+)
+
+
+class BadQuery(PennCloudError):
+    """The search contains an invalid value. The text is shown to the user."""
+
+
+@frozen
+class SearchQuery:
+    """A text has to contain all `phrases`, and none of those that are `excluded`.
+
+    text: as it was entered, for a feature with a syntax of its own.
+    words: the phrases as they were entered, without quotation marks.
+    filters: the values of `in:`, `from:` and so on, by names such as `in` and `-in`. A feature finds nothing
+        if it does not know one of them.
+    """
+
+    text: str
+    words: Sequence[str] = ()
+    phrases: Sequence[Phrase] = ()
+    excluded: Sequence[Phrase] = ()
+    filters: Mapping[str, Sequence[str]] = field(factory=dict)
+
+    @property
+    def ranges(self) -> list[TermRange]:
+        """Of each of these, a matching text has a term."""
+        found = {
+            beginning_with(word) if each.is_prefix and word == each.words[-1] else only(word)
+            for each in self.phrases
+            for word in each.words
+        }
+        return sorted(found, key=lambda each: (-len(each.start), each.start))[:_MAX_RANGES]
+
+    def is_in(self, text: str) -> bool:
+        """Return whether a text matches, apart from the filters."""
+        folded = fold(text)
+        return all(each.is_in(folded) for each in self.phrases) and not any(
+            each.is_in(folded) for each in self.excluded
+        )
+
+
+def parse_search(text: str) -> SearchQuery:
+    """Raises BadQuery if the search is too long."""
+    if len(text) > MAX_CHARS:
+        raise BadQuery(f"A search can have at most {MAX_CHARS} characters.")
+    wanted: dict[str, Phrase] = {}
+    excluded: list[Phrase] = []
+    filters: dict[str, list[str]] = {}
+    for part in _PART.finditer(text):
+        value = part["value"]
+        is_open = part.end() == len(text)
+        if value[:1] in QUOTES:
+            closing = QUOTES[value[0]]
+            is_open = is_open and not value[1:].endswith(tuple(closing))
+            value = value[1:].rstrip(closing)
+        if part["filter"]:
+            if value:
+                name = ("-" if part["minus"] else "") + part["filter"].lower()
+                filters.setdefault(name, []).append(value)
+        elif phrase := parse_phrase(value, is_prefix=is_open and not part["minus"]):
+            if part["minus"]:
+                excluded.append(phrase)
+            else:
+                wanted[value] = phrase
+    # As in "Invoice - March", punctuation next to words only separates them.
+    wanted = {word: each for word, each in wanted.items() if not is_punctuation(word)} or wanted
+    if len(wanted) + len(excluded) + sum(map(len, filters.values())) > MAX_WORDS:
+        raise BadQuery(f"A search can have at most {MAX_WORDS} words.")
+    return SearchQuery(text, [*wanted], [*wanted.values()], excluded, filters)
