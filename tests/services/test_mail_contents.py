@@ -8,8 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.base.rtf import read_rtf
 from penncloud.services.mail import contents, mime
-from penncloud.services.mail.rtf import read_rtf
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
 from tests.services.mail_forms import (
     JPEG,

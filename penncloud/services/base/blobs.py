@@ -16,7 +16,7 @@ deletes used ones:
     delete    write garbage/ID in the mutation that removes the reference
     collect   replace expired pending/ID by garbage/ID; delete the chunks of garbage/ID, then garbage/ID
 
-Row `preview/ID` has pictures of the blob, see `previews.pictures`. It is deleted with the chunks.
+Row `preview/ID` has pictures of the blob, see `files.pictures`. It is deleted with the chunks.
 
 Because publishing requires an unchanged pending/ID, an upload whose chunks are being collected cannot be
 published, and aborting is safe even if the outcome of publishing is unknown.

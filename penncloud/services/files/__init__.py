@@ -21,6 +21,7 @@ What a user sees of several trees
 - `activity`: who has changed what in a folder
 - `partial_uploads`: uploads in several requests
 - `text_formats`, `notes`: editing text files
+- `pictures`: thumbnails and other pictures, kept in the store
 
 The whole
 - `service`: the object that leads to everything above, and the cleanup

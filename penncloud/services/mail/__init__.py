@@ -1,9 +1,9 @@
 """Mail: messages, mailboxes, delivery and the outgoing queue.
 
 The text of a message
-- `headers`, `mime`, `transfer_encodings`, `charset_labels`, `line_ends`: parsing
+- `headers`, `mime`, `transfer_encodings`, `line_ends`: parsing
 - `contents`, `layout`, `part_types`, `summary`: finding its text and files; the summary for lists
-- `broken_multiparts`, `converted_parts`, `flowed`, `invitation`, `rtf`, `smime`, `tnef`: special forms
+- `broken_multiparts`, `converted_parts`, `flowed`, `invitation`, `smime`, `tnef`: special forms
 - `html`, `plain_text`, `directions`, `compose`: showing and writing it
 - `bodies`, `tombstones`, `garbage_collector`, `references`: storing it once for all mailboxes
 

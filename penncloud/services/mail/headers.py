@@ -25,8 +25,8 @@ from penncloud.services.base.addresses import (
     parse_address_list,
     with_whole_names,
 )
+from penncloud.services.base.charset_labels import codec_of, decode_bytes, decode_header_bytes
 from penncloud.services.base.charsets import limits_guesses
-from penncloud.services.mail.charset_labels import codec_of, decode_bytes, decode_header_bytes
 from penncloud.services.mail.transfer_encodings import decode_base64
 
 # Bytes and fields of one header section; the rest is ignored.

@@ -14,9 +14,9 @@ from itertools import pairwise
 from attrs import define, evolve, field, frozen
 
 from penncloud.platform.long_bytes import find_bytes
+from penncloud.services.base.charset_labels import codec_of, decode_bytes, header_charset
 from penncloud.services.base.charsets import limits_guesses
 from penncloud.services.mail import flowed, transfer_encodings
-from penncloud.services.mail.charset_labels import codec_of, decode_bytes, header_charset
 from penncloud.services.mail.headers import (
     Headers,
     clean_text,

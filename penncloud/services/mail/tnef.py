@@ -13,10 +13,10 @@ from typing import Final
 from attrs import define, field, frozen
 from compressed_rtf import decompress
 
-from penncloud.services.mail.charset_labels import decode_bytes
+from penncloud.services.base.charset_labels import decode_bytes
+from penncloud.services.base.rtf import read_rtf
 from penncloud.services.mail.converted_parts import file_part, multipart, part, text_part
 from penncloud.services.mail.mime import MAX_PARTS
-from penncloud.services.mail.rtf import read_rtf
 
 _SIGNATURE: Final = bytes.fromhex("789f3e22")
 # Attributes and values of properties in one file.

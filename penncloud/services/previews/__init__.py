@@ -3,6 +3,5 @@
 - `renderer`: runs a child process for each file
 - `render_child`: the child process, which has no access to files and little memory and time
 - `images`, `texts`: what it does with images, PDF files and text
-- `pictures`: thumbnails and other pictures, kept in the store
 - `portraits`: photos for profiles
 """

@@ -15,8 +15,8 @@ from markupsafe import Markup
 from penncloud.services.files.entries import Entry
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.home import Home
+from penncloud.services.files.pictures import Pictures
 from penncloud.services.previews import render_child
-from penncloud.services.previews.pictures import Pictures
 from penncloud.services.previews.renderer import CannotRender
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError

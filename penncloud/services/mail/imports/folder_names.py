@@ -14,7 +14,7 @@ from typing import Final
 
 from imapclient import imap_utf7
 
-from penncloud.services.mail.charset_labels import decode_bytes
+from penncloud.services.base.charset_labels import decode_bytes
 from penncloud.services.mail.folders import (
     DEFAULT_FOLDERS,
     MAX_NAME_CHARS,
