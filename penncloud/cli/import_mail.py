@@ -16,11 +16,12 @@ from penncloud.cli._command import DONE, FAILED, add_command, add_group
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.typed_text import read_stdin_line
+from penncloud.services.base.sources import Skipped
 from penncloud.services.cloud import Cloud
 from penncloud.services.mail.imports.files import MailFiles
 from penncloud.services.mail.imports.imap import ImapAccount
 from penncloud.services.mail.imports.importer import Counts
-from penncloud.services.mail.imports.source import Skipped, Source, SourceFolder
+from penncloud.services.mail.imports.source import Source, SourceFolder
 
 # Lines about files that are not mail. A directory can have thousands of them.
 _MAX_NOTES: Final = 100

@@ -11,10 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.mail.imports.compression import text_pieces
 from penncloud.services.mail.imports.gmail_labels import read_labels
 from penncloud.services.mail.imports.mbox import read_mbox
-from penncloud.services.mail.imports.source import SourceMessage
+from penncloud.services.mail.imports.source import SourceMessage, text_pieces
 from tests.services.mail_files import SEPARATOR, FilesTestCase, crlf, letter, mbox, zip_of
 from tests.services.test_mail_imports import CHRISTMAS_S, mbox_of
 

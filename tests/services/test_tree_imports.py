@@ -20,10 +20,10 @@ import zstandard
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from penncloud.services.base.compression import decompress
+from penncloud.services.base.sources import Skipped
 from penncloud.services.mail import folders
-from penncloud.services.mail.imports.compression import decompress
 from penncloud.services.mail.imports.files import MailFiles
-from penncloud.services.mail.imports.source import Skipped
 from tests.services.mail_files import (
     SEPARATOR,
     FilesTestCase,

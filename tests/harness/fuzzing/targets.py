@@ -14,6 +14,7 @@ from penncloud.imap.command import parse_command
 from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
 from penncloud.services.base import addresses, csv_tables
+from penncloud.services.base.sources import Unreadable
 from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery
 from penncloud.services.files.text_formats import NotEditable, StoredText
 from penncloud.services.joining import people_lists
@@ -34,7 +35,6 @@ from penncloud.services.mail import (
 )
 from penncloud.services.mail.folders import default_folders
 from penncloud.services.mail.imports.mbox import read_mbox
-from penncloud.services.mail.imports.source import Unreadable
 from penncloud.services.mail.line_ends import with_crlf
 from penncloud.services.mail.search import query, texts
 from penncloud.services.previews.tables import render_table

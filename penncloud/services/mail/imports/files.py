@@ -5,20 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from penncloud.services.mail.imports.compression import text_pieces
+from penncloud.services.base.file_tree import Directory, Trees
+from penncloud.services.base.sources import Skipped, SourceError, Unreadable
 from penncloud.services.mail.imports.emlx import DetachedParts, read_emlx
-from penncloud.services.mail.imports.file_tree import Directory, Trees
 from penncloud.services.mail.imports.folder_names import name_within, target_name, typed_name
 from penncloud.services.mail.imports.layout import Layout, MailFile
 from penncloud.services.mail.imports.mbox import read_mbox
 from penncloud.services.mail.imports.message_files import arrival_order, read_message
 from penncloud.services.mail.imports.source import (
-    Skipped,
-    SourceError,
     SourceFolder,
     SourceMessage,
-    Unreadable,
     failed_message,
+    text_pieces,
 )
 
 

@@ -6,8 +6,9 @@ import codecs
 import re
 from typing import Final, Literal
 
+from penncloud.services.base.sources import Unreadable
 from penncloud.services.mail.imports.mbox_splitter import begins_with_separator, contains_separator
-from penncloud.services.mail.imports.source import FIELD_NAME, Unreadable, count_usual_fields
+from penncloud.services.mail.imports.source import FIELD_NAME, count_usual_fields
 
 Format = Literal["mbox", "message", "emlx", "zip", "tar", "empty", "other"]
 

@@ -20,17 +20,16 @@ from attrs import define, evolve, frozen
 from twisted.internet.defer import Deferred, DeferredList
 
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.sources import Skipped, Unreadable
 from penncloud.services.mail.additions import MAX_IMPORTED, NewEntry
 from penncloud.services.mail.bodies import BodyWriter
 from penncloud.services.mail.folders import BadFolder, same_name
 from penncloud.services.mail.headers import parse_date, parse_headers
 from penncloud.services.mail.imports.folder_names import creatable_name
 from penncloud.services.mail.imports.source import (
-    Skipped,
     Source,
     SourceFolder,
     SourceMessage,
-    Unreadable,
     failed_message,
 )
 from penncloud.services.mail.local_delivery import LocalDelivery

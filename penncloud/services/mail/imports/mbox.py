@@ -16,6 +16,7 @@ from typing import Final
 
 from attrs import evolve
 
+from penncloud.services.base.sources import PIECE_BYTES
 from penncloud.services.mail.headers import MAX_HEADER_BYTES
 from penncloud.services.mail.imports.folder_names import name_within
 from penncloud.services.mail.imports.gmail_labels import read_labels
@@ -23,7 +24,6 @@ from penncloud.services.mail.imports.mbox_splitter import RawMessage, Splitter, 
 from penncloud.services.mail.imports.source import (
     EMPTY_LINE,
     FIELD_NAME,
-    PIECE_BYTES,
     Content,
     SourceMessage,
     count_usual_fields,

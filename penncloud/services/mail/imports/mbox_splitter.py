@@ -14,13 +14,9 @@ from typing import Final
 
 from attrs import frozen
 
+from penncloud.services.base.sources import Unreadable
 from penncloud.services.mail.headers import parse_date
-from penncloud.services.mail.imports.source import (
-    EMPTY_LINE,
-    FIELD_NAME,
-    Unreadable,
-    count_usual_fields,
-)
+from penncloud.services.mail.imports.source import EMPTY_LINE, FIELD_NAME, count_usual_fields
 from penncloud.services.mail.imports.status_fields import OWN_FIELDS
 from penncloud.services.mail.summary import HEAD_BYTES
 

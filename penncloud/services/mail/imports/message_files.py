@@ -11,15 +11,16 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from penncloud.services.mail.imports.compression import peek, text_pieces
-from penncloud.services.mail.imports.file_tree import File
+from penncloud.services.base.compression import peek
+from penncloud.services.base.file_tree import File
+from penncloud.services.base.sources import Unreadable
 from penncloud.services.mail.imports.formats import foreign_format
 from penncloud.services.mail.imports.source import (
     EMPTY_LINE,
     Content,
     SourceMessage,
-    Unreadable,
     as_keywords,
+    text_pieces,
 )
 from penncloud.services.mail.imports.status_fields import read_fields, status_flags
 from penncloud.services.mail.summary import HEAD_BYTES

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import hashlib
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -11,16 +12,15 @@ from typing import Final, Protocol
 from attrs import frozen
 from imapclient import imap_utf7
 
-from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.compression import decompress, peek
+from penncloud.services.base.sources import PIECE_BYTES, Skipped
 from penncloud.services.mail.line_ends import LineEnds
 from penncloud.services.mail.summary import HEAD_BYTES
-
-# Bytes that are read or written at once.
-PIECE_BYTES: Final = 256 * 1024
 
 # A keyword is an atom (RFC 9051, 9).
 _NOT_IN_KEYWORD: Final = re.compile(r"[^!#$&\'+-\[^-z|}~]")
 _MAX_KEYWORD_CHARS: Final = 100
+_FIRST_LINE_ENDS_WITH_CR: Final = re.compile(rb"[^\r\n]*\r+[^\r\n]+\r(?!\r*\n)")
 EMPTY_LINE: Final = re.compile(rb"^\r*\n", re.MULTILINE)
 FIELD_NAME: Final = re.compile(rb"(?!--)[!-9;-~]+[ \t]*:")
 _USUAL_FIELD: Final = re.compile(
@@ -28,23 +28,6 @@ _USUAL_FIELD: Final = re.compile(
     rb"|content-type|x-mozilla-status|x-gmail-labels)[ \t]*:",
     re.MULTILINE | re.IGNORECASE,
 )
-
-
-class SourceError(PennCloudError):
-    """The source cannot be read. The text tells the user why."""
-
-
-class Unreadable(SourceError):
-    """The rest of one file or folder cannot be read, but the others can."""
-
-
-@frozen
-class Skipped:
-    """Something that is not imported. `is_failure`: it may contain mail."""
-
-    position: str
-    problem: str
-    is_failure: bool = True
 
 
 @frozen
@@ -179,3 +162,14 @@ def as_keywords(words: Iterable[str]) -> frozenset[str]:
     return frozenset(
         _NOT_IN_KEYWORD.sub("_", word)[:_MAX_KEYWORD_CHARS] for word in encoded if word
     )
+
+
+def text_pieces(pieces: Iterator[bytes]) -> Iterator[bytes]:
+    """Yield the text of a file, with LF or CRLF at the ends of lines. Raises Unreadable."""
+    start, pieces = peek(decompress(pieces), 4)
+    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        pieces = (text.encode() for text in codecs.iterdecode(pieces, "utf-16", "replace"))
+    start, pieces = peek(pieces, 4096)
+    if _FIRST_LINE_ENDS_WITH_CR.match(start):
+        pieces = map(LineEnds(b"\n").convert, pieces)
+    yield from pieces

@@ -1,4 +1,4 @@
-"""Turns the bytes of a file into those of its text: decompresses them, and converts UTF-16 and CR.
+"""Decompresses files, whose format it recognizes.
 
 All functions take and yield pieces of bounded size. The file objects of `bz2`, `lzma` and `zstandard` are
 not used, because they take some kinds of damage for the end of the file.
@@ -7,7 +7,6 @@ not used, because they take some kinds of damage for the end of the file.
 from __future__ import annotations
 
 import bz2
-import codecs
 import lzma
 import re
 import zlib
@@ -17,8 +16,7 @@ from typing import Any, Final
 
 import zstandard
 
-from penncloud.services.mail.imports.source import PIECE_BYTES, Unreadable
-from penncloud.services.mail.line_ends import LineEnds
+from penncloud.services.base.sources import PIECE_BYTES, Unreadable
 
 # Web servers compress the compressed archives of Mailman once more.
 _MAX_LAYERS: Final = 3
@@ -28,7 +26,6 @@ _ZSTD_INPUT_BYTES: Final = 128
 _DOVECOT_LZ4: Final = b"Dovecot-LZ4\r*\x9b\xc5"
 _MAX_LZ4_BLOCK_BYTES: Final = 1024 * 1024
 _CUT_OFF: Final = "the compressed file is damaged: its end is missing"
-_FIRST_LINE_ENDS_WITH_CR: Final = re.compile(rb"[^\r\n]*\r+[^\r\n]+\r(?!\r*\n)")
 
 
 def peek(pieces: Iterator[bytes], size: int) -> tuple[bytes, Iterator[bytes]]:
@@ -60,17 +57,6 @@ def decompress(pieces: Iterator[bytes]) -> Iterator[bytes]:
             pieces = _dovecot_lz4(pieces)
         else:
             break
-    yield from pieces
-
-
-def text_pieces(pieces: Iterator[bytes]) -> Iterator[bytes]:
-    """Yield the text of a file, with LF or CRLF at the ends of lines. Raises Unreadable."""
-    start, pieces = peek(decompress(pieces), 4)
-    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        pieces = (text.encode() for text in codecs.iterdecode(pieces, "utf-16", "replace"))
-    start, pieces = peek(pieces, 4096)
-    if _FIRST_LINE_ENDS_WITH_CR.match(start):
-        pieces = map(LineEnds(b"\n").convert, pieces)
     yield from pieces
 
 

@@ -24,8 +24,8 @@ from typing import IO, Final, Self
 
 from attrs import Factory, define, evolve, frozen
 
-from penncloud.services.mail.imports.compression import decompress, peek
-from penncloud.services.mail.imports.source import PIECE_BYTES, Skipped, Unreadable
+from penncloud.services.base.compression import decompress, peek
+from penncloud.services.base.sources import PIECE_BYTES, Skipped, Unreadable
 
 _MAX_DEPTH: Final = 60
 # A temporary copy leaves this much of the disk to the servers.

@@ -1,0 +1,29 @@
+"""What can go wrong with the files and servers from which users import their data."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+
+# Bytes that are read or written at once.
+PIECE_BYTES: Final = 256 * 1024
+
+
+class SourceError(PennCloudError):
+    """The source cannot be read. The text tells the user why."""
+
+
+class Unreadable(SourceError):
+    """The rest of one file or folder cannot be read, but the others can."""
+
+
+@frozen
+class Skipped:
+    """Something that is not imported. `is_failure`: it may contain what is wanted."""
+
+    position: str
+    problem: str
+    is_failure: bool = True
