@@ -126,7 +126,8 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
         await add_teams(cloud, PEOPLE)
         for minutes, (author, text) in zip(range(30, 0, -5), _CHAT, strict=True):
             chat = set_back(cloud, minutes / 60).chat
-            await chat.post(author, text, environment.entropy(16).hex())
+            access = await chat.channels.open(author, "general")
+            await chat.messages.post(access, text, environment.entropy(16).hex())
     return f"Log in as {PEOPLE[0]} with the password {PASSWORD}"
 
 

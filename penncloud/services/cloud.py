@@ -75,7 +75,7 @@ class Cloud(Common):
         self.jobs.declare(migrator.jobs())
         self.files = self.feature(FilesFeature).files
         self.mail = self.feature(MailFeature)
-        self.chat = self.feature(ChatFeature).room
+        self.chat = self.feature(ChatFeature)
         self.deletions = self.feature(LeavingFeature).deletions
         self.exports = self.feature(LeavingFeature).exports
         self.sharing = Sharing(self, self.files, self.mail.notices.send_to_user)

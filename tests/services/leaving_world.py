@@ -21,6 +21,7 @@ from penncloud.services.identity.app_logins import AppLogins
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.outbox import Submission
 from penncloud.store.table import Unavailable
+from tests.harness.chat import say
 from tests.harness.memory_table import MemoryTable
 from tests.web.frontend import QUICK, run_here
 
@@ -117,8 +118,8 @@ class LeavingWorld:
         await logins.grant(login.page_token, "leavy")
         _, self.app_password = await logins.poll(login.poll_token)
         await cloud.throttle.add(NOTICE_LIMIT, "leavy")
-        await cloud.chat.post("leavy", "Goodbye", "message-1")
-        await cloud.chat.post("other", "Farewell", "message-2")
+        await say(cloud, "leavy", "Goodbye", "message-1")
+        await say(cloud, "other", "Farewell", "message-2")
         home = cloud.files.home("leavy")
         folder = await home.create_folder(ROOT, "Größe")
         await self.upload("leavy", "large.bin", LARGE, folder.id)

@@ -1,84 +1,281 @@
-from __future__ import annotations
+"""Tests of channels, messages, read positions and the change log."""
 
-from twisted.internet.task import Clock
-from twisted.trial.unittest import TestCase
+from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.services.chat.rooms import MAX_CHARACTERS, BadMessage, Chat, is_cursor
-from tests.harness.memory_table import MemoryTable
-from tests.web.frontend import environment_for
+from penncloud.platform.config import Cluster
+from penncloud.services.chat.expiry import KEPT_DAYS
+from penncloud.services.chat.flood import BURST, TooManyMessages
+from penncloud.services.chat.history import START
+from penncloud.services.chat.messages import MAX_CHARACTERS
+from penncloud.services.chat.model import (
+    GENERAL,
+    BadChannel,
+    BadMessage,
+    ChannelNameTaken,
+    NoSuchChannel,
+    NoSuchMessage,
+    NotAllowed,
+)
+from penncloud.services.cloud import Cloud
+from penncloud.store.table import scan_all
+from tests.harness.chat import latest, say
+from tests.harness.costs import CountingTable
+from tests.harness.jobs import run_due_jobs
+from tests.services.leaving_world import PASSWORD, LeavingWorld
+from tests.web.frontend import QUICK
 
 
-class ChatTests(TestCase):
-    def setUp(self) -> None:
-        self.wall_s = 1000.0
-        self.table = MemoryTable()
-        self.chat = Chat(self.table, environment_for(Clock(), lambda: self.wall_s))
+class ChatCase(SynchronousTestCase):
+    """A cloud with the users anna, berta and carl."""
 
-    async def post(self, text: str, author: str = "anna", client_id: str = "") -> str:
-        message = await self.chat.post(author, text, client_id or f"id-{text}-{'x' * 8}"[:60])
-        return message.cursor
+    def setUp(self):
+        self.world = LeavingWorld(CountingTable())
+        self.table, self.clock, self.cloud = self.world.table, self.world.clock, self.world.cloud
+        self.chat = self.cloud.chat
+        self.channels, self.messages = self.chat.channels, self.chat.messages
+        self.history, self.lists = self.chat.history, self.chat.lists
+        self.do = self.world.run
+        for name in ("anna", "berta", "carl"):
+            self.do(self.cloud.accounts.create(name, PASSWORD))
 
-    async def texts(self) -> list[str]:
-        return [message.text for message in (await self.chat.latest()).messages]
+    def say(self, text, author="anna", client_id="", **where):
+        return self.do(say(self.cloud, author, text, client_id, **where))
 
-    async def test_messages_are_in_commit_order(self) -> None:
-        cursors = [await self.post(f"{number}") for number in range(12)]
-        self.assertEqual(await self.texts(), [f"{number}" for number in range(12)])
-        self.assertEqual(cursors, sorted(cursors))
-        self.assertTrue(all(map(is_cursor, cursors)))
+    def open(self, user="anna", channel="general"):
+        return self.do(self.channels.open(user, channel))
 
-    async def test_server_sets_author_and_time(self) -> None:
-        message = await self.chat.post("anna", "hello", "12345678")
-        self.assertEqual((message.author, message.sent), ("anna", 1000.0))
+    def create(self, name="lab", user="anna", **settings):
+        return self.do(self.channels.create(user, name, **settings))
 
-    async def test_repeated_post_returns_the_first_message(self) -> None:
-        first = await self.chat.post("anna", "hello", "12345678")
-        self.wall_s += 5.0
-        again = await self.chat.post("anna", "hello", "12345678")
-        self.assertEqual(first, again)
-        self.assertEqual(await self.texts(), ["hello"])
+    def texts(self, channel=GENERAL):
+        return [message.text for message in self.do(latest(self.cloud, channel.id))]
 
-    async def test_authors_can_use_the_same_id(self) -> None:
-        await self.chat.post("anna", "one", "12345678")
-        await self.chat.post("berta", "two", "12345678")
-        self.assertEqual(await self.texts(), ["one", "two"])
+    def unread(self, user):
+        listed = self.do(self.lists.of(user))
+        return {x.channel.name or x.channel.people: x.unread for x in listed if x.is_shown}
 
-    async def test_paging_backwards_returns_each_message_once(self) -> None:
-        for number in range(25):
-            await self.post(f"{number}")
-        pages: list[str] = []
-        before = ""
-        while True:
-            page = await self.chat.latest(before, limit=7)
-            pages[:0] = [message.text for message in page.messages]
-            if not page.more:
-                break
-            before = page.messages[0].cursor
-        self.assertEqual(pages, [f"{number}" for number in range(25)])
+    def refuses(self, error, coroutine):
+        self.assertRaises(error, self.do, coroutine)
 
-    async def test_following_returns_the_messages_after_a_cursor(self) -> None:
-        cursors = [await self.post(f"{number}") for number in range(6)]
-        page = await self.chat.following(cursors[2], limit=2)
-        self.assertEqual([m.text for m in page.messages], ["3", "4"])
-        self.assertTrue(page.more)
-        page = await self.chat.following(page.messages[-1].cursor)
-        self.assertEqual([m.text for m in page.messages], ["5"])
-        self.assertFalse(page.more)
 
-    async def test_invalid_texts_and_ids_are_refused(self) -> None:
+class MessageTests(ChatCase):
+    def test_messages_are_in_commit_order(self):
+        ids = [self.say(f"{number}").id for number in range(12)]
+        self.assertEqual(self.texts(), [f"{number}" for number in range(12)])
+        self.assertEqual(ids, sorted(ids))
+
+    def test_server_sets_author_and_time(self):
+        message = self.say("hello")
+        self.assertEqual((message.author, message.sent), ("anna", self.cloud.environment.now()))
+
+    def test_repeated_post_returns_the_first_message(self):
+        first = self.say("hello", client_id="12345678")
+        reply = self.say("yes", client_id="23456789", thread=first.id)
+        self.clock.advance(5)
+        self.assertEqual(self.say("yes", client_id="23456789", thread=first.id), reply)
+        again = self.say("hello", client_id="12345678")
+        self.assertEqual((again.id, again.sent, again.replies), (first.id, first.sent, 1))
+        self.assertEqual(self.texts(), ["hello"])
+
+    def test_authors_can_use_the_same_id(self):
+        self.say("one", "anna", "12345678")
+        self.say("two", "berta", "12345678")
+        self.assertEqual(self.texts(), ["one", "two"])
+
+    def test_paging_returns_each_message_once_in_both_directions(self):
+        texts = [self.say(f"{number}").text for number in range(21)]
+        pages = [self.do(self.history.latest(GENERAL.id, limit=7))]
+        while pages[0].more:
+            before = pages[0].messages[0].id
+            pages.insert(0, self.do(self.history.latest(GENERAL.id, before, limit=7)))
+        self.assertEqual([x.text for page in pages for x in page.messages], texts)
+        self.assertEqual(len(pages), 3)
+        page = self.do(self.history.following(GENERAL.id, pages[0].messages[-1].id, limit=7))
+        self.assertEqual(page, pages[1])
+
+    def test_invalid_texts_and_ids_are_refused(self):
         for text in ("", "   \n ", "x" * (MAX_CHARACTERS + 1), "\x00\x01"):
-            with self.assertRaises(BadMessage):
-                await self.chat.post("anna", text, "12345678")
-        for client_id in ("", "short", "x" * 65, "with/slash", "12345678\n"):
-            with self.assertRaises(BadMessage):
-                await self.chat.post("anna", "hello", client_id)
-        self.assertEqual(await self.texts(), [])
+            self.assertRaises(BadMessage, self.say, text)
+        for client_id in ("short", "x" * 65, "with/slash", "12345678\n"):
+            self.assertRaises(BadMessage, self.say, "hello", client_id=client_id)
+        self.assertEqual(self.texts(), [])
 
-    async def test_control_characters_are_removed(self) -> None:
-        await self.chat.post("anna", "a\u202eb\x07c\r\nd\te", "12345678")
-        self.assertEqual(await self.texts(), ["abc\nd\te"])
+    def test_control_characters_are_removed(self):
+        self.say("a\u202eb\x07c\r\nd\te")
+        self.assertEqual(self.texts(), ["abc\nd\te"])
 
-    async def test_rooms_are_separate(self) -> None:
-        other = Chat(self.table, environment_for(Clock()), "other")
-        await other.post("anna", "elsewhere", "12345678")
-        self.assertEqual(await self.texts(), [])
+    def test_a_flood_is_refused_until_the_sender_has_waited(self):
+        for _ in range(BURST):
+            self.say("again")
+        refusal = self.assertRaises(TooManyMessages, self.say, "again")
+        self.say("not me", "berta")
+        self.clock.advance(refusal.wait_s)
+        self.assertEqual(self.say("at last").text, "at last")
+
+    def test_only_the_author_edits_and_managers_delete_too(self):
+        lab = self.create()
+        first, second = self.say("helo", "berta", channel="lab"), self.say("hi", channel="lab")
+        berta = self.open("berta", "lab")
+        self.refuses(NotAllowed, self.messages.edit(lab, first.id, "bye"))
+        self.refuses(NotAllowed, self.messages.delete(berta, second.id))
+        self.assertTrue(self.do(self.messages.edit(berta, first.id, "hello")).edited)
+        self.assertEqual(self.texts(lab.channel), ["hello", "hi"])
+        self.do(self.messages.delete(lab, first.id))
+        self.assertEqual(self.texts(lab.channel), ["hi"])
+
+    def test_a_deleted_message_stays_empty_until_its_last_reply_is_gone(self):
+        root = self.say("secret")
+        reply = self.say("what?", "berta", thread=root.id)
+        self.do(self.messages.pin(self.open(), root.id, is_on=True))
+        self.do(self.messages.delete(self.open(), root.id))
+        self.assertEqual((self.texts(), self.do(self.history.pinned(GENERAL.id))), ([""], []))
+        thread = self.do(self.history.latest(GENERAL.id, thread=root.id))
+        self.assertEqual(thread.messages, (reply,))
+        self.do(self.messages.delete(self.open("berta"), reply.id))
+        self.assertEqual(self.texts(), [])
+        self.assertRaises(NoSuchMessage, self.say, "late", thread=root.id)
+
+    def test_each_user_reacts_once_with_an_emoji(self):
+        message = self.say("done")
+        for user, is_on in (("anna", True), ("berta", True), ("berta", True), ("anna", False)):
+            message = self.do(self.messages.react(self.open(user), message.id, "👍", is_on=is_on))
+        self.assertEqual(message.reactions, {"👍": ("berta",)})
+
+
+class ChangeTests(ChatCase):
+    def changes(self, cursor):
+        return self.do(self.history.changes(GENERAL.id, cursor))
+
+    def test_one_cursor_gives_posts_replies_edits_and_deletions(self):
+        edited, deleted, root = self.say("a"), self.say("b"), self.say("c")
+        cursor = self.do(self.history.position(GENERAL.id))
+        self.do(self.messages.edit(self.open(), edited.id, "A"))
+        self.do(self.messages.delete(self.open(), deleted.id))
+        reply, new = self.say("d", thread=root.id), self.say("e")
+        changes = self.changes(cursor)
+        self.assertEqual(changes.new, (new, reply))
+        self.assertEqual(
+            [(x.id, x.text, x.is_gone, x.replies) for x in changes.changed],
+            [(edited.id, "A", False, 0), (deleted.id, "", True, 0), (root.id, "c", False, 1)],
+        )
+        self.assertEqual(changes.cursor, self.do(self.history.position(GENERAL.id)))
+        later = self.changes(changes.cursor)
+        self.assertEqual((later.new, later.changed), ((), ()))
+
+    def test_a_message_that_version_0_3_appends_is_new(self):
+        old = b'{"author":"anna","text":"old","sent":1.0,"id":"12345678","cursor":""}'
+        self.do(self.table.put(b"chat/main", b"m/0000000000000005", old))
+        (message,) = self.changes(START).new
+        self.assertEqual((message.id, message.client_id), ("0000000000000005", "12345678"))
+
+    def test_only_messages_stay_and_an_expired_cursor_starts_over(self):
+        async def prefixes():
+            return {x.col.partition(b"/")[0] async for x in scan_all(self.table, GENERAL.row)}
+
+        message = self.say("a")
+        cursor = self.do(self.history.position(GENERAL.id))
+        self.do(self.messages.edit(self.open(), message.id, "b"))
+        current = self.changes(cursor).cursor
+        for _ in range(KEPT_DAYS + 2):
+            self.assertLessEqual({b"sent", b"c"}, self.do(prefixes()))
+            self.clock.advance(24 * 3600 - 1)
+            self.do(run_due_jobs(self.cloud.jobs, self.table, self.cloud.environment))
+        self.clock.advance(24 * 3600)
+        self.do(run_due_jobs(self.cloud.jobs, self.table, self.cloud.environment))
+        self.assertFalse({b"sent", b"c", b"checkpoint"} & self.do(prefixes()))
+        self.assertTrue(self.changes(cursor).is_reset)
+        self.assertFalse(self.changes(current).is_reset)
+        self.assertEqual(self.texts(), ["b"])
+
+
+class ChannelTests(ChatCase):
+    def test_names_are_read_as_people_type_them(self):
+        channel = self.create(" #Lab  Meeting ").channel
+        self.assertEqual(channel.name, "lab-meeting")
+        for typed in ("lab-meeting", "#Lab Meeting", channel.id):
+            self.assertEqual(self.open("berta", typed).channel, channel)
+        self.assertEqual(self.create("Küche").channel.name, "küche")
+        for name in ("LAB-meeting", "General"):
+            self.assertRaises(ChannelNameTaken, self.create, name)
+        for name in ("", "#", "a/b", "..", "x" * 81):
+            self.assertRaises(BadChannel, self.create, name)
+
+    def test_renaming_frees_the_old_name(self):
+        lab = self.create()
+        self.refuses(NotAllowed, self.channels.update(self.open("berta", "lab"), name="mine"))
+        self.do(self.channels.update(lab, name="bench"))
+        self.assertNotEqual(self.create().channel.id, lab.channel.id)
+        self.assertEqual(self.open("carl", "bench").channel.id, lab.channel.id)
+
+    def test_a_private_channel_exists_only_for_its_members(self):
+        def browse(user):
+            return [x.channel.name for x in self.do(self.channels.browse(user))[0]]
+
+        lab = self.create(is_private=True)
+        self.do(self.channels.add(lab, ["berta"]))
+        self.assertEqual((browse("berta"), browse("carl")), (["general", "lab"], ["general"]))
+        self.refuses(NotAllowed, self.channels.remove(self.open("berta", "lab"), "anna"))
+        self.do(self.channels.remove(lab, "berta"))
+        for user in ("berta", "carl"):
+            self.assertRaises(NoSuchChannel, self.open, user, lab.channel.id)
+            self.assertEqual(self.unread(user), {"general": 0})
+        self.refuses(BadChannel, self.channels.remove(lab, "anna"))
+
+    def test_an_archived_channel_is_only_read(self):
+        lab = self.create()
+        self.say("last words", channel="lab")
+        self.do(self.channels.update(lab, is_archived=True))
+        self.assertRaises(NotAllowed, self.say, "more", channel="lab")
+        self.assertEqual(self.texts(self.open("berta", "lab").channel), ["last words"])
+
+    def test_the_same_people_have_one_conversation(self):
+        direct = self.do(self.channels.direct("anna", ["berta"])).channel
+        self.assertEqual(self.unread("berta"), {"general": 0})
+        self.say("psst", channel=direct.id)
+        self.assertEqual(self.unread("berta"), {"general": 0, ("anna", "berta"): 1})
+        self.assertEqual(self.do(self.channels.direct("berta", ["anna", "berta"])).channel, direct)
+        self.assertRaises(NoSuchChannel, self.open, "carl", direct.id)
+
+    def test_whoever_gets_the_name_of_a_deleted_user_gets_none_of_the_channels(self):
+        direct = self.do(self.channels.direct("anna", ["berta"])).channel
+        lab = self.create(is_private=True)
+        self.do(self.channels.add(lab, ["berta"]))
+        self.say("psst", channel=direct.id)
+        self.do(self.chat.delete("anna"))
+        for channel in (direct, lab.channel):
+            self.assertRaises(NoSuchChannel, self.open, "anna", channel.id)
+        self.assertNotEqual(self.do(self.channels.direct("anna", ["berta"])).channel.id, direct.id)
+        (message,) = self.do(latest(self.cloud, self.open("berta", direct.id).channel.id))
+        self.assertEqual(message.author, "anna (former member)")
+        self.assertTrue(self.do(self.channels.may_manage(self.open("berta", "lab"))))
+
+
+class ReadingTests(ChatCase):
+    def test_unread_counts_follow_the_position(self):
+        self.create()
+        self.say("before", channel="lab")
+        berta = self.do(self.channels.join(self.open("berta", "lab")))
+        first, second, _ = (self.say(text, channel="lab") for text in "abc")
+        self.say("a reply", channel="lab", thread=first.id)
+        self.assertEqual(self.unread("berta")["lab"], 3)
+        self.do(self.lists.mark_read(berta, second.id))
+        self.do(self.lists.mark_read(berta, first.id))  # by a device that is behind
+        self.assertEqual(self.unread("berta")["lab"], 1)
+        self.do(self.lists.mark_unread(berta, first.id))
+        self.assertEqual(self.unread("berta")["lab"], 3)
+        self.do(self.lists.mark_read(berta))
+        self.assertEqual(self.unread("berta")["lab"], 0)
+
+    def test_opening_a_channel_costs_the_same_at_any_size(self):
+        costs = []
+        for _ in range(2):
+            cloud = Cloud(self.table, self.cloud.environment, Cluster(), hasher=QUICK)
+            for _ in range(BURST):
+                self.do(say(cloud, "anna", "hello"))
+            before = self.table.cost["requests"], self.table.cost["cells"]
+            self.do(self.history.position(self.open().channel.id))
+            self.texts()
+            costs.append(
+                (self.table.cost["requests"] - before[0], self.table.cost["cells"] - before[1])
+            )
+        self.assertEqual(costs[0], costs[1])

@@ -5,8 +5,8 @@ import json
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.services.base.blobs import Blobs
 from penncloud.services.base.declarations import Feature, RowKind
-from penncloud.services.chat.rooms import Chat
 from penncloud.services.cloud import DECLARATIONS, find_row_kind
 from tests.harness.memory_table import MemoryTable
 from tests.web.frontend import environment_for
@@ -67,8 +67,7 @@ class DeclaredRowsTests(SynchronousTestCase):
             self.assertIsNone(find_row_kind(row), row)
 
     def test_writing_an_undeclared_row_fails_any_test(self):
-        chat = Chat(MemoryTable(), environment_for(Clock()))
-        self.successResultOf(chat.post("ada", "hello", "12345678"))
-        chat.row = b"undeclared"
-        failure = self.failureResultOf(chat.post("ada", "hello", "12345678"), AssertionError)
+        blobs = Blobs(MemoryTable(), environment_for(Clock()))
+        self.successResultOf(blobs.create(b"chat/main"))
+        failure = self.failureResultOf(blobs.create(b"undeclared"), AssertionError)
         self.assertIn("no feature declares", str(failure.value))

@@ -24,6 +24,7 @@ from penncloud.services.leaving.deletions import LATE_ROUND_S, DeletionRefused, 
 from penncloud.services.mail.aliases import BadAlias
 from penncloud.services.mail.mailbox_storage import UPKEEP
 from penncloud.store.table import StorageFailed, Unavailable, delete_all
+from tests.harness.chat import latest, say
 from tests.harness.memory_table import MemoryTable
 from tests.services.leaving_world import LARGE, PASSWORD, LeavingWorld
 
@@ -226,7 +227,7 @@ class DeletionTests(LeavingCase):
         self.assertEqual(do(world.names("other")), ["theirs.txt"])
         self.assertEqual([str(each) for each in do(cloud.mail.aliases.all())], ["both"])
         self.assertEqual(do(world.receivers("both")), ["other"])
-        authors = [each.author for each in do(cloud.chat.latest()).messages]
+        authors = [each.author for each in do(latest(cloud))]
         self.assertEqual(authors, ["leavy (former member)", "other"])
         self.assertIn(("admin", "delete account", "leavy", "done"), do(world.audited()))
 
@@ -522,8 +523,8 @@ class NameTests(LeavingCase):
             self.do(authenticator.log_in_program("leavy", self.world.app_password, ""))
         )
         self.assertEqual(self.do(self.world.names("leavy")), [])
-        self.do(self.cloud.chat.post("leavy", "I am new", "message-1"))
-        authors = [each.author for each in self.do(self.cloud.chat.latest()).messages]
+        self.do(say(self.cloud, "leavy", "I am new", "message-1"))
+        authors = [each.author for each in self.do(latest(self.cloud))]
         self.assertEqual(authors, ["leavy (former member)", "other", "leavy"])
 
     def test_account_that_an_old_server_creates_under_a_reserved_name_is_kept(self):

@@ -13,9 +13,9 @@ from twisted.internet.endpoints import TCP4ClientEndpoint, connectProtocol
 from twisted.internet.protocol import Protocol, connectionDone
 from twisted.python.failure import Failure
 
-from penncloud.services.chat.rooms import Chat
 from penncloud.web.core import events
 from penncloud.web.core.events import MAX_PER_SESSION, parse_id
+from tests.harness.chat import say
 from tests.web.frontend import Browser, Frontend
 from tests.web.test_application import FrontendTests
 
@@ -164,8 +164,8 @@ class EventStreamTests(FrontendTests):
         other = self.start(table=self.frontend.table)
         reader = await self.open(browser, "topics=chat", frontend=other)
         self.assertIn(b"text/event-stream", reader.head_bytes)
-        chat = Chat(self.frontend.table, self.frontend.context.environment)
-        await chat.post("berta", "live", "12345678")
+        cloud = self.frontend.context.cloud
+        await say(cloud, "berta", "live", "12345678")
         event = await reader.next()
         self.assertEqual(event.name, "chat")
         self.assertEqual([m["text"] for m in event.data["messages"]], ["live"])
@@ -174,19 +174,19 @@ class EventStreamTests(FrontendTests):
         """The stream continues after the last event, on any frontend."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
-        chat = Chat(self.frontend.table, self.frontend.context.environment)
+        cloud = self.frontend.context.cloud
         reader = await self.open(browser, "topics=chat")
-        await chat.post("berta", "first", "id-first")
+        await say(cloud, "berta", "first", "id-first")
         event = await reader.next()
         await self.close(reader)
-        await chat.post("berta", "second", "id-second")
-        await chat.post("berta", "third", "id-third-")
+        await say(cloud, "berta", "second", "id-second")
+        await say(cloud, "berta", "third", "id-third-")
         other = self.start(table=self.frontend.table)
         reader = await self.open(browser, "topics=chat", event.id, other)
         resumed = await reader.next()
         self.assertEqual([m["text"] for m in resumed.data["messages"]], ["second", "third"])
         self.assertEqual(resumed.data["after"], event.data["messages"][-1]["cursor"])
-        await chat.post("berta", "fourth", "id-fourth")
+        await say(cloud, "berta", "fourth", "id-fourth")
         texts = [m["text"] for m in (await reader.next()).data["messages"]]
         self.assertEqual(texts, ["fourth"])
 
@@ -194,10 +194,10 @@ class EventStreamTests(FrontendTests):
         """Pages send the cursor of their last message in the address, because they cannot set a header."""
         browser = self.frontend.browser()
         await browser.sign_up("anna")
-        chat = Chat(self.frontend.table, self.frontend.context.environment)
-        first = await chat.post("berta", "first", "id-first")
-        await chat.post("berta", "second", "id-second")
-        reader = await self.open(browser, f"topics=chat&since=chat%3D{first.cursor}")
+        cloud = self.frontend.context.cloud
+        first = await say(cloud, "berta", "first", "id-first")
+        await say(cloud, "berta", "second", "id-second")
+        reader = await self.open(browser, f"topics=chat&since=chat%3D{first.id}")
         texts = [m["text"] for m in (await reader.next()).data["messages"]]
         self.assertEqual(texts, ["second"])
 

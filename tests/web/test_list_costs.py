@@ -15,6 +15,7 @@ from penncloud.services.mail import queue, queue_list
 from penncloud.web.admin import _addresses, _deletions, _jobs, _mail_queue, _users
 from penncloud.web.files import _actions, _search, _shares, _trash
 from penncloud.web.nextcloud._ids import file_number
+from tests.harness.chat import say
 from tests.harness.costs import CostCase
 from tests.web.api.case import PASSWORD
 
@@ -210,7 +211,7 @@ class AdministrationTests(CostCase):
             recipients = [queue.Recipient("b@x.org")]
             key = f"{number:031}{copy}"
             await cloud.audit.record("admin", "create account", user)
-            await cloud.chat.post(user, "hello", key)
+            await say(cloud, user, "hello", key)
             self.now += 1
             item = queue.Item(key, "m", user, "a@b.org", recipients, self.now, self.now, "x.org")
             await cloud.mail.queue.schedule(item)

@@ -8,6 +8,7 @@ from twisted.internet.testing import MemoryReactorClock
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import Item
 from penncloud.web.core.events import HEARTBEAT_S
+from tests.harness.chat import say
 from tests.harness.memory_table import MemoryTable
 from tests.services.files_case import FilesCase
 from tests.web.frontend import start_frontend
@@ -94,7 +95,7 @@ class LiveUpdateTests(FilesCase):
         bob.events(), carl.events()
         self.run_now(self.cloud.groups.remove("lab", "bob"))
         self.add_folder(self.data)
-        self.run_now(self.cloud.chat.post("ann", "hello", "12345678"))
+        self.run_now(say(self.cloud, "ann", "hello", "12345678"))
         self.assertEqual((bob.events(), carl.events()), (["denied", "chat"], [self.topic]))
 
     def test_disabled_owner_stops_the_stream_at_the_next_heartbeat(self):
@@ -125,7 +126,8 @@ class LiveUpdateTests(FilesCase):
         )
 
     def test_chat_message_is_read_once(self):
+        self.run_now(say(self.cloud, "ann", "The first message also schedules a job."))
         reads = self.check_reads_do_not_depend_on_listeners(
-            "chat", lambda text: self.run_now(self.cloud.chat.post("ann", text, text))
+            "chat", lambda text: self.run_now(say(self.cloud, "ann", text, text))
         )
         self.assertEqual(reads, 1)

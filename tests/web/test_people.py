@@ -14,6 +14,7 @@ from PIL import Image
 from penncloud.services.files.entries import ROOT
 from penncloud.services.identity.profiles import PEOPLE, Photo, ProfileChange
 from penncloud.web.admin import _users
+from tests.harness.chat import say
 from tests.harness.costs import CostCase
 from tests.web.api.case import ApiCase
 from tests.web.test_mail import MailCase
@@ -150,7 +151,7 @@ class ProfileTests(ApiCase):
 
     async def test_chat_shows_authors(self):
         await self.cloud.people.change("ada", ProfileChange(JUERGEN, photo=Photo(b"s", b"l")))
-        await self.cloud.chat.post("ada", "Hello", "12345678")
+        await say(self.cloud, "ada", "Hello", "12345678")
         grace = await self.browser("grace")
         for path in ("/chat", "/chat/authors?name=ada&name=bob+(former+member)"):
             page = (await grace.get(path)).text
@@ -327,7 +328,7 @@ class DirectoryCostTests(CostCase):
         name = f"user{number:03}"
         await self.cloud.accounts.create_without_password(name)
         await self.cloud.people.update(name, full_name=f"Anna {'Other' if number else 'Müller'}")
-        await self.cloud.chat.post(name, "Hello", "12345678")
+        await say(self.cloud, name, "Hello", "12345678")
 
     async def requests(self):
         return {

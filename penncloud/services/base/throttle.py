@@ -23,6 +23,8 @@ from penncloud.store.table import Table
 class TooManyAttempts(PennCloudError):
     """The limit is reached. The next attempt is allowed in `wait_s` seconds."""
 
+    advice = ""  # for the user, instead of the usual text
+
     def __init__(self, wait_s: float) -> None:
         super().__init__(f"too many attempts; try again in {math.ceil(wait_s)} s")
         self.wait_s = wait_s

@@ -2,50 +2,52 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
+from functools import partial
 
-import msgspec
-
-from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, RowKind
-from penncloud.services.base.times import utc_time
-from penncloud.services.chat.rooms import Chat
+from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
+from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.chat.authorship import Authorship
+from penncloud.services.chat.channels import Channels
+from penncloud.services.chat.expiry import EXPIRY, expire
+from penncloud.services.chat.history import History
+from penncloud.services.chat.lists import LIST_ROWS, Lists
+from penncloud.services.chat.messages import Messages
+from penncloud.services.chat.model import CHANNEL_ROWS, DIRECTORY_ROW
 from penncloud.services.common import Common
 
 
 class ChatFeature(Feature):
-    """The board on which all users write."""
+    """Channels and direct conversations."""
 
     name = "chat"
     rows = (
-        RowKind(
-            "chat/{room}",
-            "A chat room. The board is the room `main`.",
-            {
-                "m/VERSION": "JSON: a message; VERSION is that of its mutation, in 16 hexadecimal digits",
-                "sent/AUTHOR/ID": "empty; the client has chosen ID for a message",
-            },
-        ),
+        CHANNEL_ROWS,
+        DIRECTORY_ROW,
+        LIST_ROWS,
     )
     has_pages = True
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
-        self.room = Chat(common.table, common.environment)
+        self._environment = common.environment
+        self.history = History(common.table)
+        self.lists = Lists(common.table)
+        self.channels = Channels(common, self.lists)
+        self.messages = Messages(common, self.channels)
+        self._authorship = Authorship(common.table, self.channels, self.lists, self.history)
+
+    def jobs(self) -> Mapping[JobKind, Handler | None]:
+        return {
+            EXPIRY: partial(expire, self._table, self._environment),
+        }
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
-        yield ExportedFile("messages.json", self._messages_as_json(owner))
+        yield ExportedFile("messages.json", self._authorship.as_json(owner))
 
     def inheritance(self) -> Inheritance:
         return Inheritance()  # The messages stay.
 
     async def delete(self, owner: str) -> None:
-        await self.room.mark_former_member(owner)
-
-    async def _messages_as_json(self, author: str) -> AsyncIterator[bytes]:
-        yield b"["
-        separator = b"\n"
-        async for message in self.room.messages_of(author):
-            fields = {"author": author, "sent": utc_time(message.sent), "text": message.text}
-            yield separator + msgspec.json.encode(fields)
-            separator = b",\n"
-        yield b"\n]\n"
+        await self._authorship.forget(owner)
+        await super().delete(owner)

@@ -81,6 +81,7 @@ class Group(msgspec.Struct, frozen=True, omit_defaults=True):
     outside: tuple[str, ...] = ()  # mail addresses that get the group's mail, and no rights
     has_folder: bool = False
     has_mailbox: bool = False  # its mail stays there, and is not copied to the members
+    has_channel: bool = False
     members_only: bool = False  # it accepts mail only from members
     name: str = ""
 
@@ -96,6 +97,7 @@ class GroupChanges(TypedDict, total=False):
     outside: Collection[str]
     has_folder: bool
     has_mailbox: bool
+    has_channel: bool
     members_only: bool
 
 

@@ -6,7 +6,8 @@ from typing import Any, Final
 
 import msgspec
 
-from penncloud.services.chat.rooms import BadMessage, Chat, is_cursor
+from penncloud.services.chat.history import History
+from penncloud.services.chat.model import GENERAL, BadMessage, is_message_id
 from penncloud.services.identity.sessions import Session
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import Pages, WebContext
@@ -30,29 +31,29 @@ class _Topic:
     `after` in the data is the cursor of the message before them, so that pages notice gaps.
     """
 
-    def __init__(self, chat: Chat) -> None:
-        self._chat = chat
-        self.rows = (chat.row,)
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self.rows = (GENERAL.row,)
 
     async def feed(self, session: Session, parameter: str) -> Feed | None:
         return None if parameter else self
 
     async def read(self, cursor: str, version: int) -> Batch:
-        if is_cursor(cursor):
-            found = await self._chat.following(cursor)
+        if _is_cursor(cursor):
+            found = await self._history.following(GENERAL.id, cursor, limit=100)
         else:
-            found, cursor = await self._chat.latest(), ""
+            found, cursor = await self._history.latest(GENERAL.id), ""
         if not found.messages:
             return Batch([])
         data: dict[str, Any] = {"after": cursor, "messages": found.messages}
         more = found.more and bool(cursor)
-        return Batch([Event(found.messages[-1].cursor, data)], more)
+        return Batch([Event(found.messages[-1].id, data)], more)
 
 
 class _ChatPages(Pages):
     async def board(self, request: WebRequest, draft: str = "", problem: str = "") -> bytes:
         before = _cursor(request.query, "before")
-        found = await self._cloud.chat.latest(before)
+        found = await self._cloud.chat.history.latest(GENERAL.id, before)
         return self._context.page(
             request,
             "chat/board.html",
@@ -78,9 +79,9 @@ class _ChatPages(Pages):
         """Return messages before or after a cursor as JSON."""
         before, after = _cursor(request.query, "before"), _cursor(request.query, "after")
         if after:
-            found = await self._cloud.chat.following(after)
+            found = await self._cloud.chat.history.following(GENERAL.id, after, limit=100)
         else:
-            found = await self._cloud.chat.latest(before)
+            found = await self._cloud.chat.history.latest(GENERAL.id, before)
         return json_response(request, {"messages": found.messages, "more": found.more})
 
     async def post(self, request: WebRequest) -> bytes:
@@ -91,7 +92,8 @@ class _ChatPages(Pages):
             form = request.form()
             posted = _NewMessage(form.text("id"), form.text("text", ""))
         try:
-            message = await self._cloud.chat.post(request.login.name, posted.text, posted.id)
+            access = await self._cloud.chat.channels.open(request.login.name, GENERAL.id)
+            message = await self._cloud.chat.messages.post(access, posted.text, posted.id)
         except BadMessage as error:
             if is_script:
                 raise WebError(422, str(error)) from error
@@ -101,9 +103,13 @@ class _ChatPages(Pages):
         return see_other(request, "/chat#end")
 
 
+def _is_cursor(text: str) -> bool:
+    return is_message_id(text) and "-" not in text
+
+
 def _cursor(query: Form, name: str) -> str:
     cursor = query.text(name, "")
-    if cursor and not is_cursor(cursor):
+    if cursor and not _is_cursor(cursor):
         raise WebError(400, "Invalid message position.")
     return cursor
 
@@ -111,7 +117,7 @@ def _cursor(query: Form, name: str) -> str:
 def mount(app: Application, context: WebContext) -> None:
     pages = _ChatPages(context)
     context.navigation.add("Chat", "/chat", icon="chat")
-    context.events.add("chat", _Topic(context.cloud.chat))
+    context.events.add("chat", _Topic(context.cloud.chat.history))
     app.route("/chat")(pages.board)
     app.route("/chat", methods=["POST"])(pages.post)
     app.route("/chat/authors")(pages.authors)

@@ -348,7 +348,8 @@ class Application(Klein):
             case TooSlow():
                 return WebError(408, "The connection is too slow.")
             case TooManyAttempts():
-                return WebError(429, wait_text(error))
+                retry = {"retry-after": str(math.ceil(error.wait_s))}
+                return WebError(429, error.advice or wait_text(error), retry)
             case TooManyBodies():
                 return WebError(
                     503,

@@ -1,0 +1,362 @@
+"""Channels and direct conversations: creating and finding them, their settings and their members.
+
+A new channel is written before its name is claimed in the directory, so a name always leads to a channel. A
+crash in between leaves a few cells that nothing refers to.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import unicodedata
+from collections.abc import AsyncIterator, Collection
+from contextlib import suppress
+from typing import Final, TypedDict, Unpack
+
+import msgspec
+
+from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.chat.access import Access, find_access, group_members, open_channel
+from penncloud.services.chat.lists import Lists
+from penncloud.services.chat.model import (
+    DIRECTORY,
+    GENERAL_ID,
+    GENERAL_NAME,
+    INFO,
+    MEMBER,
+    MEMBERS,
+    REMOVALS,
+    BadChannel,
+    Channel,
+    ChannelNameTaken,
+    NoSuchChannel,
+    NotAllowed,
+    decode_channel,
+    is_channel_id,
+)
+from penncloud.services.common import Common
+from penncloud.services.identity.accounts import NoSuchAccount, check_not_foreign, get_account
+from penncloud.services.identity.groups import find_group
+from penncloud.store.table import (
+    AddToCell,
+    Conflict,
+    DeleteCell,
+    IfValue,
+    IfVersion,
+    PutCell,
+    SubOperation,
+    delete_all,
+    scan_after,
+    scan_all,
+)
+
+MAX_NAME_CHARACTERS: Final = 80
+MAX_TOPIC_CHARACTERS: Final = 500
+MAX_DIRECT_PEOPLE: Final = 20
+NAME: Final = b"name/"
+GROUP: Final = b"group/"
+_DIRECT: Final = b"direct/"
+
+
+class ChannelChanges(TypedDict, total=False):
+    """The fields of a `Channel` that get new values."""
+
+    name: str
+    topic: str
+    is_private: bool
+    is_archived: bool
+    managers: tuple[str, ...]
+
+
+def channel_name(typed: str) -> str:
+    """Return the name of a channel for what somebody has typed, such as "#Lab Meeting". Raises BadChannel."""
+    text = unicodedata.normalize("NFKC", typed).strip().lstrip("#").strip().lower()
+    name = re.sub(r"\s*-\s*|\s+", "-", text)
+    if not 0 < len(name) <= MAX_NAME_CHARACTERS:
+        raise BadChannel(f"The name of a channel has 1 to {MAX_NAME_CHARACTERS} characters.")
+    is_plain = all(x in "-_." or unicodedata.category(x)[0] in "LMN" for x in name)
+    if not is_plain or not any(map(str.isalnum, name)):
+        raise BadChannel(
+            "The name of a channel has letters and digits, and may have “-”, “_” and “.”."
+        )
+    return name
+
+
+class Channels:
+    """All channels. The methods raise Unavailable."""
+
+    def __init__(self, common: Common, lists: Lists) -> None:
+        self._table = common.table
+        self._environment = common.environment
+        self._accounts = common.accounts
+        self._lists = lists
+
+    async def open(self, user: str, name_or_id: str) -> Access:
+        """Return a user's access to a channel; for the user "", that of a command. Raises NoSuchChannel."""
+        return await open_channel(self._table, user, await self._find_id(name_or_id))
+
+    async def browse(self, user: str, last: str = "", limit: int = 100) -> tuple[list[Access], str]:
+        """Return the channels that a user may read among the next `limit` names, and the next `last`.
+
+        `general` is first, and archived ones are included.
+        """
+        offset = int(last) if last.isdecimal() and len(last) < 9 else 0
+        # An offset, because the last name of a page can be that of a private channel.
+        cells = await scan_after(self._table, DIRECTORY, b"", offset + limit + 1, NAME)
+        named = [(GENERAL_NAME, GENERAL_ID)] if offset == 0 else []
+        for cell in cells[offset : offset + limit]:
+            named.append((cell.col.removeprefix(NAME).decode(), cell.value.decode()))
+        found = await gather(find_access(self._table, user, each) for _, each in named)
+        pairs = zip(named, found, strict=True)
+        visible = [x for (name, _), x in pairs if x is not None and x.channel.name == name]
+        return visible, str(offset + limit) if len(cells) > offset + limit else ""
+
+    async def create(
+        self, user: str, name: str, *, is_private: bool = False, topic: str = "", group: str = ""
+    ) -> Access:
+        """Create a channel, which `user` joins and manages unless it is "". Raises BadChannel."""
+        channel = Channel(
+            self._new_id("C"),
+            channel_name(name),
+            _topic(topic),
+            is_private=is_private or bool(group),
+            group=group,
+            managers=(user,) if user else (),
+            created=self._environment.now(),
+        )
+        with suppress(NoSuchChannel):
+            await self._find_id(channel.name)
+            raise _taken(channel.name)
+        claims = [NAME + channel.name.encode(), *([GROUP + group.encode()] if group else [])]
+        if not await self._store_new(channel, claims, [user] if user else []):
+            raise _taken(channel.name)
+        return Access(channel, user, is_member=True)
+
+    async def direct(self, user: str, others: Collection[str]) -> Access:
+        """Return the conversation of a user with others, and create it if necessary.
+
+        Without others, it is a place for notes. Raises NoSuchAccount, BadChannel.
+        """
+        people = tuple(sorted({user, *others}))
+        if len(people) > MAX_DIRECT_PEOPLE:
+            raise BadChannel(
+                f"A conversation has at most {MAX_DIRECT_PEOPLE} people. Create a private channel instead."
+            )
+        await self._check_accounts(people)
+        column = direct_column(people)
+        while (cell := await self._table.get(DIRECTORY, column)) is None:
+            now = self._environment.now()
+            channel = Channel(self._new_id("D"), is_private=True, people=people, created=now)
+            await self._store_new(channel, [column], people)
+        access = await open_channel(self._table, user, cell.value.decode())
+        await self._lists.set_closed(access, False)
+        return access
+
+    async def _store_new(
+        self, channel: Channel, claims: list[bytes], members: Collection[str]
+    ) -> bool:
+        """Write a channel and claim its cells in the directory. Return False if one of them exists."""
+        for member in members:
+            await self._lists.add(member, channel, is_closed=channel.is_direct)
+        cells: list[SubOperation] = [PutCell(INFO, msgspec.json.encode(channel))]
+        if channel.has_own_members:
+            cells += [PutCell(MEMBER + member.encode(), b"") for member in members]
+            cells.append(AddToCell(MEMBERS, len(members)))
+        await self._table.mutate(channel.row, cells)
+        conditions = [IfVersion(column, 0) for column in claims]
+        puts = [PutCell(column, channel.id.encode()) for column in claims]
+        try:
+            await self._table.mutate(DIRECTORY, [*conditions, *puts])
+        except Conflict:
+            await delete_all(self._table, channel.row, b"", b"")
+            for member in members:
+                await self._lists.remove(member, channel.id)
+            return False
+        return True
+
+    async def may_manage(self, access: Access) -> bool:
+        """Return whether a user may rename and archive a channel, and remove others and their messages."""
+        channel, user = access.channel, access.user
+        if not user:
+            return True
+        if channel.is_direct:
+            return False
+        if channel.has_own_members and access.is_member and user in (channel.managers or (user,)):
+            return True
+        group = await find_group(self._table, channel.group) if channel.group else None
+        if group is not None and user in group.managers:
+            return True
+        account = await self._accounts.get(user)
+        return account is not None and account.is_admin
+
+    async def update(self, access: Access, **changes: Unpack[ChannelChanges]) -> Channel:
+        """Change settings. Members may change the topic, managers all. Raises BadChannel, NotAllowed."""
+        old = access.channel
+        if "name" in changes:
+            changes["name"] = channel_name(changes["name"])
+        if "topic" in changes:
+            changes["topic"] = _topic(changes["topic"])
+        changed = {field for field, value in changes.items() if getattr(old, field) != value}
+        if not changed:
+            return old
+        if (changed != {"topic"} or not access.is_member) and not await self.may_manage(access):
+            raise NotAllowed("Only the managers of this channel can change that.")
+        if old.is_general and changed != {"topic"}:
+            raise BadChannel("Only the topic of #general can be changed.")
+        if old.group and changed & {"is_private", "managers"}:
+            raise BadChannel(
+                "The channel of a group is private, and has the managers of the group."
+            )
+        if "managers" in changed:
+            members = {each async for each in self.members(old)}
+            if strangers := set(changes["managers"]) - members:
+                raise BadChannel(f"{min(strangers)} is not a member of this channel.")
+        if "name" in changed:
+            await self._claim_name(changes["name"], old.id)
+        new = await self._change(old, {x: y for x, y in changes.items() if x in changed})
+        if "name" in changed:
+            await self.release(NAME + old.name.encode(), old.id)
+        return new
+
+    async def join(self, access: Access) -> Access:
+        """Make the user a member of a public channel. Raises BadChannel, NotAllowed."""
+        if not access.is_member:
+            check_not_archived(access.channel)
+            await self._add(access.channel, access.user)
+        return Access(access.channel, access.user, True, access.count)
+
+    async def add(self, access: Access, users: Collection[str]) -> None:
+        """Add members. Every member may do so. Raises BadChannel, NoSuchAccount, NotAllowed."""
+        _check_own_members(access.channel)
+        if access.user:
+            check_not_archived(access.channel)
+        await self._check_accounts(users)
+        await self.join(access)
+        for user in users:
+            await self._add(access.channel, user)
+
+    async def remove(self, access: Access, user: str) -> None:
+        """Leave a channel, or remove a member as its manager. Raises BadChannel, NotAllowed."""
+        channel = access.channel
+        _check_own_members(channel)
+        if user != access.user and not await self.may_manage(access):
+            raise NotAllowed("Only the managers of this channel can remove members.")
+        if access.user and channel.is_private and not channel.is_archived:
+            first = await scan_after(self._table, channel.row, b"", 2, MEMBER)
+            if [cell.col for cell in first] == [MEMBER + user.encode()]:
+                raise BadChannel(
+                    "The last member cannot leave a private channel. Archive it first."
+                )
+        await self.drop_member(channel, user)
+
+    async def drop_member(self, channel: Channel, user: str) -> None:
+        """End a membership without any check."""
+        if user in channel.managers:
+            managers = tuple(each for each in channel.managers if each != user)
+            await self._change(channel, {"managers": managers})
+        column = MEMBER + user.encode()
+        changes = DeleteCell(column), AddToCell(MEMBERS, -1), AddToCell(REMOVALS, 1)
+        try:
+            await self._table.mutate(channel.row, [IfValue(column, b""), *changes])
+        except Conflict:
+            return
+        await self._lists.remove(user, channel.id)
+
+    async def members(self, channel: Channel) -> AsyncIterator[str]:
+        """Yield the members of a channel in alphabetical order."""
+        if channel.is_general:
+            async for name in self._accounts.names():
+                yield name
+        elif channel.has_own_members:
+            async for cell in scan_all(self._table, channel.row, MEMBER):
+                yield cell.col.removeprefix(MEMBER).decode()
+        else:
+            for name in channel.people or await group_members(self._table, channel.group):
+                yield name
+
+    async def release(self, column: bytes, channel_id: str) -> None:
+        """Delete a cell of the directory if it leads to this channel."""
+        with suppress(Conflict):
+            condition = IfValue(column, channel_id.encode())
+            await self._table.mutate(DIRECTORY, [condition, DeleteCell(column)])
+
+    async def _add(self, channel: Channel, user: str) -> None:
+        await self._lists.add(user, channel)
+        column = MEMBER + user.encode()
+        with suppress(Conflict):
+            changes = IfVersion(column, 0), PutCell(column, b""), AddToCell(MEMBERS, 1)
+            await self._table.mutate(channel.row, changes)
+
+    @retry_on_conflict
+    async def _change(self, channel: Channel, fields: dict[str, object]) -> Channel:
+        cell = await self._table.get(channel.row, INFO)
+        present = decode_channel(channel.id, cell)
+        if present is None:
+            raise NoSuchChannel
+        changed = msgspec.structs.replace(present, **fields)
+        version = 0 if cell is None else cell.version
+        await self._table.put_if_version(channel.row, INFO, version, msgspec.json.encode(changed))
+        return changed
+
+    async def _claim_name(self, name: str, channel_id: str) -> None:
+        if name == GENERAL_NAME:
+            raise _taken(name)
+        try:
+            await self._table.put_if_version(
+                DIRECTORY, NAME + name.encode(), 0, channel_id.encode()
+            )
+        except Conflict as conflict:
+            if conflict.value != channel_id.encode():
+                raise _taken(name) from conflict
+
+    async def _find_id(self, name_or_id: str) -> str:
+        if is_channel_id(name_or_id):
+            return name_or_id
+        try:
+            name = channel_name(name_or_id)
+        except BadChannel as error:
+            raise NoSuchChannel from error
+        if name == GENERAL_NAME:
+            return GENERAL_ID
+        cell = await self._table.get(DIRECTORY, NAME + name.encode())
+        if cell is None:
+            raise NoSuchChannel
+        return cell.value.decode()
+
+    async def _check_accounts(self, names: Collection[str]) -> None:
+        for name in names:
+            check_not_foreign(name, NoSuchAccount)
+            if (await get_account(self._table, name)).is_leaving:
+                raise NoSuchAccount(f"The account {name} is being deleted.")
+
+    def _new_id(self, letter: str) -> str:
+        return letter + self._environment.entropy(6).hex().upper()
+
+
+def direct_column(people: tuple[str, ...]) -> bytes:
+    return _DIRECT + hashlib.sha256(" ".join(people).encode()).hexdigest().encode()
+
+
+def check_not_archived(channel: Channel) -> None:
+    if channel.is_archived:
+        raise NotAllowed(f"#{channel.name} is archived.")
+
+
+def _check_own_members(channel: Channel) -> None:
+    if channel.is_general:
+        raise BadChannel("Everybody is in #general. You can mute it.")
+    if channel.group:
+        raise BadChannel(f"This channel has the members of the group {channel.group}.")
+    if channel.is_direct:
+        raise BadChannel("The people of a conversation cannot change. Start a new one.")
+
+
+def _taken(name: str) -> ChannelNameTaken:
+    return ChannelNameTaken(f"There is already a channel #{name}.")
+
+
+def _topic(typed: str) -> str:
+    topic = " ".join(typed.split())
+    if len(topic) > MAX_TOPIC_CHARACTERS:
+        raise BadChannel(f"A topic has at most {MAX_TOPIC_CHARACTERS} characters.")
+    return topic

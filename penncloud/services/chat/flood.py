@@ -1,0 +1,39 @@
+"""Limits how fast somebody writes. Each frontend counts for itself, which needs no write."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from penncloud.services.base.throttle import TooManyAttempts
+
+BURST: Final = 120
+PER_SECOND: Final = 2
+_MAX_REMEMBERED: Final = 20_000
+
+
+class TooManyMessages(TooManyAttempts):
+    """The sender has to wait."""
+
+    advice = "You are sending messages too fast. Wait a moment, and try again."
+
+
+class FloodLimit:
+    """A token bucket for each sender. `now` returns seconds."""
+
+    def __init__(self, now: Callable[[], float]) -> None:
+        self._now = now
+        # When each bucket will be full again. The least recent sender is first.
+        self._full_at: dict[str, float] = {}
+
+    def take(self, sender: str) -> None:
+        """Count a message or a change of one. Raises TooManyMessages."""
+        now = self._now()
+        full_at = max(now, self._full_at.get(sender, now)) + 1 / PER_SECOND
+        wait_s = full_at - now - BURST / PER_SECOND
+        if wait_s > 0:
+            raise TooManyMessages(wait_s)
+        self._full_at.pop(sender, None)
+        self._full_at[sender] = full_at
+        if len(self._full_at) > _MAX_REMEMBERED:
+            del self._full_at[next(iter(self._full_at))]

@@ -1,0 +1,250 @@
+"""Writing and changing messages. The store determines their order.
+
+A message is only appended if its cell `sent/` is missing, which the same mutation writes. So a client that
+got no response can send it again without duplicating it. Every other change rewrites the message on
+condition of its version, and appends its id to the change log.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.chat.access import Access
+from penncloud.services.chat.channels import Channels, check_not_archived
+from penncloud.services.chat.expiry import EXPIRY
+from penncloud.services.chat.flood import FloodLimit
+from penncloud.services.chat.model import (
+    CHANGE,
+    COUNT,
+    PIN,
+    SENT,
+    BadMessage,
+    Channel,
+    Message,
+    NoSuchMessage,
+    NotAllowed,
+    decode_message,
+    encode_message,
+    is_message_id,
+    message_column,
+    message_id,
+    put_message,
+    thread_prefix,
+)
+from penncloud.services.common import Common
+from penncloud.store.table import (
+    AddToCell,
+    AppendCell,
+    Conflict,
+    DeleteCell,
+    IfVersion,
+    LimitExceeded,
+    PutCell,
+    SubOperation,
+    appended_column,
+)
+
+MAX_CHARACTERS: Final = 4000
+MAX_REACTIONS: Final = 50
+MAX_PINS: Final = 100
+MAX_REPLIERS: Final = 100
+PINS: Final = b"pins"
+_CLIENT_ID: Final = re.compile(r"[A-Za-z0-9-]{8,64}")
+# Control characters except newline and tab, and characters that change the direction of the text.
+_FORBIDDEN: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
+
+
+def clean_text(text: str) -> str:
+    """Return the text of a message as it is stored."""
+    return _FORBIDDEN.sub("", text.replace("\r\n", "\n").replace("\r", "\n")).strip()
+
+
+class Messages:
+    """The changes of messages. Whoever writes in a public channel joins it.
+
+    The methods raise Unavailable, TooManyMessages, and NotAllowed for an archived channel.
+    """
+
+    def __init__(self, common: Common, channels: Channels) -> None:
+        self._table = common.table
+        self._jobs = common.jobs
+        self._environment = common.environment
+        self._channels = channels
+        self._flood = FloodLimit(common.environment.reactor.seconds)
+
+    async def post(
+        self, access: Access, text: str, client_id: str, *, thread: str = "", shown_as: str = ""
+    ) -> Message:
+        """Append a message, or a reply to `thread`, and return it. If it was appended before, return that.
+
+        `client_id` identifies the message among those of the author: 8 to 64 letters, digits and hyphens.
+        Raises BadMessage, NoSuchMessage.
+        """
+        text = _checked_text(text)
+        if not _CLIENT_ID.fullmatch(client_id):
+            raise BadMessage("The message has no valid id.")
+        await self._begin(access)
+        now = self._environment.now()
+        message = Message(access.user, text, now, client_id, shown_as=shown_as)
+        # A reply to a reply belongs to the same thread.
+        return await self._append(access.channel, message, thread.partition("-")[0])
+
+    @retry_on_conflict
+    async def _append(self, channel: Channel, message: Message, thread: str) -> Message:
+        mark = SENT + f"{message.author}/{message.client_id}".encode()
+        operations: list[SubOperation] = [
+            IfVersion(mark, 0),
+            PutCell(mark, thread.encode()),
+            AppendCell(thread_prefix(thread), encode_message(message)),
+        ]
+        if thread:
+            root, unchanged = await self._read(channel, thread, may_be_deleted=True)
+            others = [each for each in root.repliers if each != message.author]
+            root = msgspec.structs.replace(
+                root,
+                replies=root.replies + 1,
+                repliers=(*others, message.author)[-MAX_REPLIERS:],
+                last_reply=message.sent,
+            )
+            operations += [unchanged, put_message(root), AppendCell(CHANGE, f"{thread}-".encode())]
+        else:
+            operations.append(AddToCell(COUNT, 1))
+        try:
+            result = await self._jobs.mutate(channel.row, operations, EXPIRY, channel.id)
+        except Conflict as conflict:
+            sent = await self._table.get(channel.row, mark)
+            if sent is None:
+                raise
+            column = appended_column(thread_prefix(sent.value.decode()), sent.version)
+            cell = await self._table.get(channel.row, column)
+            if cell is None:
+                raise BadMessage("This message has been deleted.") from conflict
+            return decode_message(cell)
+        column = appended_column(thread_prefix(thread), result.version)
+        return msgspec.structs.replace(message, id=message_id(column))
+
+    async def edit(self, access: Access, message_id: str, text: str) -> Message:
+        """Replace the text of an own message. Raises BadMessage, NoSuchMessage, NotAllowed."""
+        text = _checked_text(text)
+        await self._begin(access)
+        return await self._edit(access, message_id, text)
+
+    @retry_on_conflict
+    async def _edit(self, access: Access, message_id: str, text: str) -> Message:
+        message, unchanged = await self._read(access.channel, message_id)
+        if message.author != access.user:
+            raise NotAllowed("You can only edit your own messages.")
+        if message.text == text:
+            return message
+        edited = msgspec.structs.replace(message, text=text, edited=self._environment.now())
+        return await self._store(access.channel, edited, [unchanged])
+
+    @retry_on_conflict
+    async def delete(self, access: Access, message_id: str) -> None:
+        """Delete an own message, or any as a manager. Its replies stay. Raises NoSuchMessage, NotAllowed."""
+        channel = access.channel
+        message, unchanged = await self._read(channel, message_id)
+        if message.author != access.user and not await self._channels.may_manage(access):
+            raise NotAllowed("You can only delete your own messages.")
+        operations: list[SubOperation] = [unchanged]
+        if message.pinned_by:
+            operations += _pin_operations(message_id, is_pinned=False)
+        if message.thread:
+            root, unchanged = await self._read(channel, message.thread, may_be_deleted=True)
+            root = msgspec.structs.replace(root, replies=root.replies - 1)
+            operations += [unchanged, _put_or_delete(root)]
+        empty = Message(
+            "",
+            "",
+            message.sent,
+            id=message_id,
+            is_deleted=True,
+            replies=message.replies,
+            repliers=message.repliers,
+            last_reply=message.last_reply,
+        )
+        await self._store(channel, empty, operations)
+
+    async def react(self, access: Access, message_id: str, emoji: str, *, is_on: bool) -> Message:
+        """Add the user's reaction, or take it back. Raises BadMessage, NoSuchMessage."""
+        await self._begin(access)
+        return await self._react(access, message_id, emoji, is_on)
+
+    @retry_on_conflict
+    async def _react(self, access: Access, message_id: str, emoji: str, is_on: bool) -> Message:
+        message, unchanged = await self._read(access.channel, message_id)
+        users = message.reactions.get(emoji, ())
+        if (access.user in users) == is_on:
+            return message
+        if not users and len(message.reactions) >= MAX_REACTIONS:
+            raise BadMessage(f"A message can have at most {MAX_REACTIONS} different reactions.")
+        users = (*users, access.user) if is_on else tuple(x for x in users if x != access.user)
+        reactions = {
+            key: each for key, each in (message.reactions | {emoji: users}).items() if each
+        }
+        changed = msgspec.structs.replace(message, reactions=reactions)
+        return await self._store(access.channel, changed, [unchanged])
+
+    async def pin(self, access: Access, message_id: str, *, is_on: bool) -> Message:
+        """Pin a message for everybody, or unpin it. Raises BadMessage, NoSuchMessage."""
+        await self._begin(access)
+        try:
+            return await self._pin(access, message_id, is_on)
+        except LimitExceeded as error:
+            raise BadMessage(f"A channel can have at most {MAX_PINS} pinned messages.") from error
+
+    @retry_on_conflict
+    async def _pin(self, access: Access, message_id: str, is_on: bool) -> Message:
+        message, unchanged = await self._read(access.channel, message_id)
+        if bool(message.pinned_by) == is_on:
+            return message
+        changed = msgspec.structs.replace(message, pinned_by=access.user if is_on else "")
+        operations = [unchanged, *_pin_operations(message_id, is_pinned=is_on)]
+        return await self._store(access.channel, changed, operations)
+
+    async def _begin(self, access: Access) -> None:
+        check_not_archived(access.channel)
+        self._flood.take(access.user)
+        await self._channels.join(access)
+
+    async def _read(
+        self, channel: Channel, message_id: str, *, may_be_deleted: bool = False
+    ) -> tuple[Message, IfVersion]:
+        """Return a message, and the condition that it is unchanged."""
+        column = message_column(message_id)
+        cell = await self._table.get(channel.row, column) if is_message_id(message_id) else None
+        if cell is None or ((message := decode_message(cell)).is_deleted and not may_be_deleted):
+            raise NoSuchMessage
+        return message, IfVersion(column, cell.version)
+
+    async def _store(
+        self, channel: Channel, message: Message, operations: Sequence[SubOperation]
+    ) -> Message:
+        changes = _put_or_delete(message), AppendCell(CHANGE, message.id.encode())
+        await self._jobs.mutate(channel.row, [*operations, *changes], EXPIRY, channel.id)
+        return message
+
+
+def _checked_text(typed: str) -> str:
+    text = clean_text(typed)
+    if not text:
+        raise BadMessage("The message is empty.")
+    if len(text) > MAX_CHARACTERS:
+        raise BadMessage(f"Messages can have at most {MAX_CHARACTERS} characters.")
+    return text
+
+
+def _put_or_delete(message: Message) -> SubOperation:
+    return DeleteCell(message_column(message.id)) if message.is_gone else put_message(message)
+
+
+def _pin_operations(message_id: str, *, is_pinned: bool) -> list[SubOperation]:
+    column = PIN + message_id.encode()
+    if is_pinned:
+        return [AddToCell(PINS, 1, MAX_PINS), PutCell(column, b"")]
+    return [AddToCell(PINS, -1), DeleteCell(column)]

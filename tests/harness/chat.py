@@ -1,0 +1,14 @@
+"""Short ways to write and read chat in tests."""
+
+from penncloud.services.chat.model import GENERAL_ID
+
+
+async def say(cloud, author, text, client_id="", *, channel="general", thread=""):
+    """Post a message, and return it."""
+    access = await cloud.chat.channels.open(author, channel)
+    client_id = client_id or cloud.environment.entropy(8).hex()
+    return await cloud.chat.messages.post(access, text, client_id, thread=thread)
+
+
+async def latest(cloud, channel_id=GENERAL_ID):
+    return (await cloud.chat.history.latest(channel_id)).messages
