@@ -1,0 +1,51 @@
+// All emoji with their names, loaded at the first use, and those that the user has chosen lately.
+
+import { getJson, userName } from "../http.js";
+
+const RECENT = `chat-emoji-${userName}`;
+const MAX_RECENT = 16;
+const COMMON = ["👍", "❤️", "😂", "🎉", "✅", "👀", "🙏", "🤔"];
+
+let loading = null;
+
+/** Return the groups, as { label, emoji: [{ emoji, names }] }. Throws RequestFailed. */
+export function emojiGroups() {
+  loading ??= getJson("/chat/emoji").then(
+    (groups) => Object.entries(groups).map(([label, all]) => ({
+      label,
+      emoji: all.map(([emoji, ...names]) => ({ emoji, names })),
+    })),
+    (error) => {
+      loading = null;
+      throw error;
+    },
+  );
+  return loading;
+}
+
+/** Return the emoji with a name that contains a text, the best first, as { emoji, name }. */
+export async function findEmoji(text) {
+  const simplify = (name) => name.toLowerCase().replace(/(?<=.)[- ]+/g, "_");
+  const wanted = simplify(text.trim().replaceAll(":", ""));
+  const recent = recentEmoji();
+  const found = [];
+  for (const { emoji, names } of (await emojiGroups()).flatMap((group) => group.emoji)) {
+    const ranks = names.map(simplify).map((name) => {
+      const tests = [name === wanted, name.startsWith(wanted), name.includes(`_${wanted}`), name.includes(wanted), true];
+      return tests.indexOf(true);
+    });
+    const rank = Math.min(...ranks);
+    if (rank < 4) {
+      found.push({ emoji, name: names[ranks.indexOf(rank)], rank: rank - (recent.includes(emoji) ? 0.5 : 0) });
+    }
+  }
+  return found.sort((a, b) => a.rank - b.rank || a.name.length - b.name.length);
+}
+
+export function recentEmoji() {
+  return [...new Set([...(localStorage.getItem(RECENT)?.split(" ") ?? []), ...COMMON])].slice(0, MAX_RECENT);
+}
+
+export function rememberEmoji(emoji) {
+  localStorage.setItem(RECENT, [...new Set([emoji, ...recentEmoji()])].slice(0, MAX_RECENT).join(" "));
+}
