@@ -9,6 +9,7 @@ import msgspec
 from penncloud.services.chat.history import History
 from penncloud.services.chat.model import GENERAL, BadMessage, is_message_id
 from penncloud.services.identity.sessions import Session
+from penncloud.web.chat import _api_messages
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
@@ -118,6 +119,7 @@ def mount(app: Application, context: WebContext) -> None:
     pages = _ChatPages(context)
     context.navigation.add("Chat", "/chat", icon="chat")
     context.events.add("chat", _Topic(context.cloud.chat.history))
+    _api_messages.api.mount(app, context)
     app.route("/chat")(pages.board)
     app.route("/chat", methods=["POST"])(pages.post)
     app.route("/chat/authors")(pages.authors)

@@ -1,0 +1,250 @@
+"""The endpoints for messages, with which bots read and write."""
+
+from __future__ import annotations
+
+import hashlib
+from datetime import datetime
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from penncloud.services.base.times import utc_time
+from penncloud.services.chat import model
+from penncloud.services.chat.access import Access
+from penncloud.services.chat.messages import MAX_CHARACTERS
+from penncloud.services.chat.model import (
+    BadChannel,
+    BadMessage,
+    Channel,
+    NoSuchChannel,
+    NoSuchMessage,
+    NotAllowed,
+)
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Body, Page, Paging, Refusal
+
+api = Endpoints("chat")
+
+_CHANNEL: Final = "/chat/channels/{name}"
+_MESSAGE: Final = _CHANNEL + "/messages/{message_id}"
+_NOT_FOUND: Final = (
+    Refusal(404, "no_such_channel", NoSuchChannel),
+    Refusal(404, "no_such_message", NoSuchMessage),
+)
+_REFUSALS: Final = (
+    *_NOT_FOUND,
+    Refusal(403, "not_allowed", NotAllowed),
+    Refusal(409, "bad_message", BadMessage),
+    Refusal(409, "bad_channel", BadChannel),
+)
+_START: Final = "start"
+
+_Text = Annotated[str, Meta(min_length=1, max_length=MAX_CHARACTERS, description="Markdown")]
+_Id = Annotated[str, Meta(max_length=100)]
+_Key = Annotated[str, Meta(max_length=200)]
+
+
+class ChatMessage(msgspec.Struct):
+    """`thread` is the id of the message to which this is a reply. `reactions` has the users by emoji.
+
+    A webhook, or an imported person without an account, is `shown_as` a name. The `author` is then the
+    creator of the webhook, or "". A `deleted` message is listed as long as it has replies.
+    """
+
+    id: str
+    author: str
+    text: str
+    sent: datetime
+    edited: datetime | None
+    shown_as: str | None
+    thread: str | None
+    replies: int
+    mentions: tuple[str, ...]
+    reactions: dict[str, tuple[str, ...]]
+    pinned: bool
+    deleted: bool
+    url: str
+
+
+class NewChatMessage(Body, frozen=True):
+    """`thread` is the id of the message to which this is a reply."""
+
+    text: _Text
+    thread: _Id | None = None
+
+
+class ChatMessageChange(Body, frozen=True):
+    text: _Text
+
+
+class ChatChanges(msgspec.Struct):
+    """Messages and replies in their present state. After a `reset`, list the messages again."""
+
+    new: list[ChatMessage]
+    changed: list[ChatMessage]
+    cursor: str
+    more: bool
+    reset: bool
+
+
+class ReadPosition(msgspec.Struct):
+    last_read: str | None
+    unread: int
+
+
+class NewReadPosition(Body, frozen=True):
+    """Without `last_read`, all messages are read."""
+
+    last_read: _Id | None = None
+
+
+def _public(channel: Channel, message: model.Message) -> ChatMessage:
+    return ChatMessage(
+        message.id,
+        message.author,
+        message.text,
+        utc_time(message.sent),
+        utc_time(message.edited) if message.edited else None,
+        message.shown_as or None,
+        message.thread or None,
+        message.replies,
+        message.mentions,
+        message.reactions,
+        bool(message.pinned_by),
+        message.is_deleted,
+        channel.url(message.id),
+    )
+
+
+async def _open(call: Call, name: str) -> Access:
+    return await call.cloud.chat.channels.open(call.user, name)
+
+
+@api.route("GET", _CHANNEL + "/messages", *_NOT_FOUND)
+async def list_chat_messages(
+    call: Call, name: str, paging: Paging, *, before: _Id = "", after: _Id = "", thread: _Id = ""
+) -> Page[ChatMessage]:
+    """List the newest messages of a channel, or the replies in a `thread`. Each page has the oldest first.
+
+    `name` can also be the id of a channel or direct conversation. `next_cursor` leads to older messages, as
+    does the id of a message in `before`. With an id or `start` in `after`, the pages lead to newer ones.
+    """
+    channel, history = (await _open(call, name)).channel, call.cloud.chat.history
+    if paging.after.startswith(">") or (after and not paging.after):
+        last = paging.after[1:] or after
+        found = await history.following(
+            channel.id, "" if last == _START else last, thread=thread, limit=paging.limit
+        )
+        messages = [each for each in found.messages if not before or each.id < before]
+        has_more = found.more and len(messages) == len(found.messages)
+        position = f">{messages[-1].id}" if has_more and messages else ""
+    else:
+        first = paging.after[1:] or before
+        found = await history.latest(channel.id, first, thread=thread, limit=paging.limit)
+        messages = list(found.messages)
+        position = f"<{messages[0].id}" if found.more and messages else ""
+    return Page([_public(channel, each) for each in messages], position)
+
+
+@api.route("POST", _CHANNEL + "/messages", *_REFUSALS, status=201)
+async def post_chat_message(
+    call: Call, name: str, body: NewChatMessage, idempotency_key: _Key = ""
+) -> ChatMessage:
+    """Write a message or a reply. This makes you a member of a public channel.
+
+    With the header Idempotency-Key, you can repeat the request for a week, and it is stored only once.
+    """
+    access = await _open(call, name)
+    key = idempotency_key.encode() or call.context.environment.entropy(16)
+    client_id = hashlib.sha256(key).hexdigest()[:32]
+    messages = call.cloud.chat.messages
+    posted = await messages.post(access, body.text, client_id, thread=body.thread or "")
+    return _public(access.channel, posted)
+
+
+@api.route("GET", _MESSAGE, *_NOT_FOUND)
+async def get_chat_message(call: Call, name: str, message_id: str) -> ChatMessage:
+    """Return a message or a reply."""
+    channel = (await _open(call, name)).channel
+    return _public(channel, await call.cloud.chat.history.get(channel.id, message_id))
+
+
+@api.route("PATCH", _MESSAGE, *_REFUSALS)
+async def edit_chat_message(
+    call: Call, name: str, message_id: str, body: ChatMessageChange
+) -> ChatMessage:
+    """Replace the text of one of your messages."""
+    access = await _open(call, name)
+    edited = await call.cloud.chat.messages.edit(access, message_id, body.text)
+    return _public(access.channel, edited)
+
+
+@api.route("DELETE", _MESSAGE, *_REFUSALS)
+async def delete_chat_message(call: Call, name: str, message_id: str) -> None:
+    """Delete one of your messages, or any as a manager of the channel. Its replies stay."""
+    await call.cloud.chat.messages.delete(await _open(call, name), message_id)
+
+
+@api.route("PUT", _MESSAGE + "/reactions/{emoji}", *_REFUSALS)
+async def add_chat_reaction(call: Call, name: str, message_id: str, emoji: str) -> ChatMessage:
+    """React with an emoji, or its name such as `tada`."""
+    access = await _open(call, name)
+    changed = await call.cloud.chat.messages.react(access, message_id, emoji, is_on=True)
+    return _public(access.channel, changed)
+
+
+@api.route("DELETE", _MESSAGE + "/reactions/{emoji}", *_REFUSALS)
+async def remove_chat_reaction(call: Call, name: str, message_id: str, emoji: str) -> None:
+    """Take back your reaction."""
+    await call.cloud.chat.messages.react(await _open(call, name), message_id, emoji, is_on=False)
+
+
+@api.route("GET", _CHANNEL + "/pins", *_NOT_FOUND, items="messages")
+async def list_chat_pins(call: Call, name: str, paging: Paging) -> Page[ChatMessage]:
+    """List the pinned messages of a channel, the oldest first."""
+    channel = (await _open(call, name)).channel
+    pinned = await call.cloud.chat.history.pinned(channel.id)
+    return paging.cut((_public(channel, each) for each in pinned), lambda each: each.id)
+
+
+@api.route("PUT", _CHANNEL + "/pins/{message_id}", *_REFUSALS)
+async def pin_chat_message(call: Call, name: str, message_id: str) -> None:
+    """Pin a message for everybody in the channel."""
+    await call.cloud.chat.messages.pin(await _open(call, name), message_id, is_on=True)
+
+
+@api.route("DELETE", _CHANNEL + "/pins/{message_id}", *_REFUSALS)
+async def unpin_chat_message(call: Call, name: str, message_id: str) -> None:
+    """Unpin a message."""
+    await call.cloud.chat.messages.pin(await _open(call, name), message_id, is_on=False)
+
+
+@api.route("GET", _CHANNEL + "/changes", _NOT_FOUND[0])
+async def list_chat_changes(call: Call, name: str, cursor: _Id = "") -> ChatChanges:
+    """Return what was written, changed and deleted since the `cursor` of an earlier response.
+
+    Without a cursor, with one that is older than a week, and after an import, the response is a `reset`.
+    """
+    channel = (await _open(call, name)).channel
+    changes = await call.cloud.chat.history.changes(channel.id, cursor)
+    new, changed = ([_public(channel, x) for x in each] for each in (changes.new, changes.changed))
+    return ChatChanges(new, changed, changes.cursor, changes.more, changes.is_reset)
+
+
+@api.route("GET", _CHANNEL + "/read", _NOT_FOUND[0])
+async def get_chat_read_position(call: Call, name: str) -> ReadPosition:
+    """Return the id of the last message that you have read, and how many follow."""
+    access = await _open(call, name)
+    listed = await call.cloud.chat.lists.get(access)
+    return ReadPosition(listed.entry.read_id or None, listed.unread if access.is_member else 0)
+
+
+@api.route("PUT", _CHANNEL + "/read", *_NOT_FOUND)
+async def set_chat_read_position(call: Call, name: str, body: NewReadPosition) -> ReadPosition:
+    """Mark the messages up to one as read, on all your devices. The position only moves forward."""
+    access, chat = await _open(call, name), call.cloud.chat
+    if body.last_read:
+        await chat.history.get(access.channel.id, body.last_read)
+    listed = await chat.lists.mark_read(access, body.last_read or "")
+    return ReadPosition(listed.entry.read_id or None, listed.unread)
