@@ -1,0 +1,210 @@
+"""Reading a channel: windows of its messages, the side panel, and the read position."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+import msgspec
+from attrs import evolve, field, frozen
+
+from penncloud.services.base.concurrency import gather
+from penncloud.services.chat.access import Access
+from penncloud.services.chat.history import PAGE_SIZE, History
+from penncloud.services.chat.model import (
+    BadMessage,
+    Message,
+    NoSuchChannel,
+    NoSuchMessage,
+    NotAllowed,
+    is_message_id,
+)
+from penncloud.services.identity.people import Persons
+from penncloud.web.chat._rendering import people_of, rendered
+from penncloud.web.core.application import Application, ErrorStatuses, json_response, see_other
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import Form
+from penncloud.web.core.request import WebRequest
+
+ERRORS: Final[ErrorStatuses] = {
+    NoSuchChannel: 404,
+    NoSuchMessage: 404,
+    NotAllowed: 403,
+    BadMessage: 422,
+}
+
+
+@frozen
+class Place:
+    """Which messages of a channel or thread are wanted. Without an id, the newest."""
+
+    thread: str = ""
+    before: str = ""
+    after: str = ""
+    around: str = ""
+
+
+@frozen
+class Window:
+    """Consecutive messages. `older` and `newer` are the ids at its ends, or "" if nothing lies beyond."""
+
+    messages: Sequence[Message]
+    thread: str = ""
+    older: str = ""
+    newer: str = ""
+    people: Persons = field(factory=Persons)
+
+
+class _Position(msgspec.Struct, forbid_unknown_fields=True):
+    message: str
+    thread: str = ""
+
+
+async def timeline_values(
+    context: WebContext, request: WebRequest, access: Access
+) -> dict[str, Any]:
+    """Return the values of `chat/timeline.html`.
+
+    The query can have `m` (a message or reply to show), `thread`, `pins`, `before` and `after`.
+    """
+    chat, channel_id = context.cloud.chat, access.channel.id
+    linked = checked_id(request.query, "m")
+    # After a refused form, the page has the thread for which it was meant.
+    thread = linked.rpartition("-")[0] or checked_id(request.form(), "thread")
+    place = _place(request.query)
+    place = evolve(place, thread=thread or place.thread, around=linked)
+    # Before the messages, so that the feed repeats a change rather than misses it.
+    cursor = await chat.history.position(channel_id)
+    main = Place(around=place.thread) if place.thread else place
+    reads: list[Any] = [
+        _window(chat.history, channel_id, main),
+        _panel(chat.history, channel_id, place, bool(request.query.text("pins", ""))),
+        chat.lists.get(access),
+        chat.channels.may_manage(access),
+    ]
+    window, panel, listed, can_moderate = await gather(reads)
+    people = await people_of(context, [*window.messages, *(panel.messages if panel else ())])
+    return _form_values(context, access) | {
+        "window": evolve(window, people=people),
+        "panel": panel and evolve(panel, people=people),
+        "cursor": cursor,
+        "linked": linked,
+        "read_id": listed.entry.read_id,
+        "unread": listed.unread if access.is_member else 0,
+        "is_member": access.is_member,
+        "can_moderate": can_moderate,
+    }
+
+
+def checked_id(fields: Form, name: str) -> str:
+    """Return the id of a message in a field, or "". Raises WebError."""
+    text = fields.text(name, "")
+    if text and not is_message_id(text):
+        raise WebError(400, "Invalid message position.")
+    return text
+
+
+def _place(query: Form) -> Place:
+    return Place(*(checked_id(query, name) for name in ("thread", "before", "after", "around")))
+
+
+def _form_values(context: WebContext, access: Access) -> dict[str, Any]:
+    return {
+        "can_post": access.is_member and not access.channel.is_archived,
+        # A form that is sent twice creates one message.
+        "client_id": context.environment.entropy(16).hex(),
+        "refused": None,
+    }
+
+
+async def _panel(history: History, channel_id: str, place: Place, has_pins: bool) -> Window | None:
+    """Return the contents of the side panel, or None if there is none or its thread is gone."""
+    if place.thread:
+        window = await _window(history, channel_id, place)
+        return window if window.messages or window.older else None
+    return Window((await history.pinned(channel_id))[::-1]) if has_pins else None
+
+
+async def _window(history: History, channel_id: str, place: Place) -> Window:
+    """Return messages. A thread begins with the message to which it replies. Raises NoSuchMessage."""
+    thread = place.thread
+    if "-" in thread:
+        raise NoSuchMessage
+    if place.after:
+        page = await history.following(channel_id, place.after, thread=thread)
+        messages, has_older, has_newer = [*page.messages], True, page.more
+    elif place.around and place.around != thread:
+        half = PAGE_SIZE // 2
+        earlier, later = await gather(
+            read(channel_id, place.around, thread=thread, limit=half)
+            for read in (history.latest, history.following)
+        )
+        middle = await history.get_many(channel_id, [place.around])
+        messages = [*earlier.messages, *middle, *later.messages]
+        has_older, has_newer = earlier.more, later.more
+    elif place.around:
+        page = await history.following(channel_id, thread=thread)
+        messages, has_older, has_newer = [*page.messages], False, page.more
+    else:
+        page = await history.latest(channel_id, place.before, thread=thread)
+        messages, has_older, has_newer = [*page.messages], page.more, bool(place.before)
+    ends = [each.id for each in messages] or [place.after or place.before]
+    if thread and not has_older:
+        messages[:0] = await history.get_many(channel_id, [thread])
+    return Window(messages, thread, ends[0] if has_older else "", ends[-1] if has_newer else "")
+
+
+class _Timeline(Pages):
+    async def messages(self, request: WebRequest, name: str) -> bytes:
+        access = await self._open(request, name)
+        window = await _window(self._cloud.chat.history, access.channel.id, _place(request.query))
+        html = await rendered(self._context, access.channel, window.messages)
+        messages = [{"id": x.id, "html": y} for x, y in zip(window.messages, html, strict=True)]
+        return json_response(
+            request, {"messages": messages, "older": window.older, "newer": window.newer}
+        )
+
+    async def panel(self, request: WebRequest, name: str) -> bytes:
+        access = await self._open(request, name)
+        history, channel = self._cloud.chat.history, access.channel
+        cursor = await history.position(channel.id)
+        panel = await _panel(history, channel.id, _place(request.query), has_pins=True)
+        if panel is None:
+            raise NoSuchMessage
+        html = self._context.page(
+            request,
+            "chat/side_panel.html",
+            channel=channel,
+            cursor=cursor,
+            panel=evolve(panel, people=await people_of(self._context, panel.messages)),
+            **_form_values(self._context, access),
+        )
+        return json_response(request, {"html": html.decode()})
+
+    async def read(self, request: WebRequest, name: str) -> bytes:
+        """Note that the user has seen a channel or thread up to a message."""
+        access = await self._open(request, name)
+        if request.wants_page:
+            await self._cloud.chat.lists.mark_read(access, request.form().text("message"))
+            return see_other(request, access.channel.url())
+        position = request.json(_Position)
+        if not position.thread:
+            await self._cloud.chat.lists.mark_read(access, position.message)
+        return json_response(request, {})
+
+    async def unread(self, request: WebRequest, name: str) -> bytes:
+        access = await self._open(request, name)
+        listed = await self._cloud.chat.lists.mark_unread(access, request.json(_Position).message)
+        return json_response(request, {"read": listed.entry.read_id})
+
+    async def _open(self, request: WebRequest, name: str) -> Access:
+        return await self._cloud.chat.channels.open(request.login.name, name)
+
+
+def mount(app: Application, context: WebContext) -> None:
+    pages = _Timeline(context)
+    app.route("/chat/c/<name>/messages", errors=ERRORS)(pages.messages)
+    app.route("/chat/c/<name>/panel", errors=ERRORS)(pages.panel)
+    app.route("/chat/c/<name>/read", methods=["POST"], errors=ERRORS)(pages.read)
+    app.route("/chat/c/<name>/unread", methods=["POST"], errors=ERRORS)(pages.unread)

@@ -1,0 +1,122 @@
+// How the user chooses a message and an action: one toolbar that moves to the message, its menu, and keys.
+
+const KEYS = { r: "react", t: "thread", e: "edit", p: "pin", u: "unread", l: "copy", Delete: "delete", Backspace: "delete" };
+const MARGIN_PX = 8;
+
+export class MessageControls {
+  #timeline;
+  #perform;
+  #toolbar = document.importNode(document.querySelector("#message-tools").content.firstElementChild, true);
+  #menu = document.querySelector("#message-menu");
+  #menuMessage = null;
+
+  /** `perform(action, message, button)` is called with the `data-action` of a button. */
+  constructor(timeline, perform) {
+    this.#timeline = timeline;
+    this.#perform = perform;
+    // A toolbar that appears under a finger would get its tap.
+    timeline.addEventListener("pointerover", (event) => event.pointerType === "mouse" && this.#moveTo(event.target));
+    timeline.addEventListener("focusin", (event) => event.target.matches(":focus-visible") && this.#moveTo(event.target));
+    timeline.addEventListener("click", (event) => this.#click(event));
+    timeline.addEventListener("keydown", (event) => this.#press(event));
+    this.#menu.addEventListener("beforetoggle", (event) => event.newState === "open" && this.#prepareMenu());
+  }
+
+  #allows(action, message) {
+    const { canPost, isMember, canModerate } = this.#timeline.dataset;
+    const [isOwn, exists] = [message.matches(".is-own"), !("deleted" in message.dataset)];
+    const canChange = canPost !== undefined && exists;
+    const isInThread = Boolean(message.closest(".side-panel"));
+    return {
+      react: canChange,
+      thread: !isInThread && (canPost !== undefined || Boolean(message.querySelector(".replies"))),
+      edit: canChange && isOwn,
+      pin: canChange,
+      unread: isMember !== undefined && !isInThread,
+      copy: Boolean(navigator.clipboard),
+      delete: canChange && (isOwn || canModerate !== undefined),
+    }[action];
+  }
+
+  #offer(container, message) {
+    for (const button of container.querySelectorAll("[data-action]")) {
+      button.hidden = !this.#allows(button.dataset.action, message);
+    }
+  }
+
+  #moveTo(target) {
+    const message = target.closest(".messages > [data-id]");
+    if (message && !this.#menu.matches(":popover-open") && !message.contains(this.#toolbar)) {
+      if (this.#toolbar.contains(document.activeElement)) {
+        this.#toolbar.parentElement.focus({ preventScroll: true });
+      }
+      this.#offer(this.#toolbar, message);
+      message.append(this.#toolbar);
+    }
+    return message;
+  }
+
+  #prepareMenu() {
+    const menu = this.#menu;
+    const message = this.#toolbar.parentElement;
+    this.#menuMessage = message;
+    this.#offer(menu, message);
+    menu.querySelector('[data-action="pin"] span').textContent = "pinned" in message.dataset ? "Unpin" : "Pin";
+    const { top, bottom, right } = this.#toolbar.getBoundingClientRect();
+    const [above, below] = top > innerHeight / 2 ? ["auto", `${innerHeight - top}px`] : [`${bottom}px`, "auto"];
+    menu.style.inset = `${above} ${Math.max(MARGIN_PX, innerWidth - right)}px ${below} auto`;
+  }
+
+  #click({ target }) {
+    const button = target.closest(":is(.message, #message-menu) [data-action]");
+    if (button && this.#menu.contains(button)) {
+      this.#menu.hidePopover();
+      this.#menuMessage.focus({ preventScroll: true });
+      this.#perform(button.dataset.action, this.#menuMessage, button);
+    } else if (button && this.#allows(button.dataset.action, button.closest(".message"))) {
+      this.#perform(button.dataset.action, button.closest(".message"), button);
+    } else if (!target.closest("a, button, form, video, audio")) {
+      this.#moveTo(target)?.focus({ preventScroll: true });
+    }
+  }
+
+  #press(event) {
+    const { target, key } = event;
+    if (event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey || event.shiftKey) {
+      return;
+    }
+    if (this.#menu.matches(":popover-open")) {
+      this.#step(event, [...this.#menu.querySelectorAll("button:not([hidden])")], target);
+      return;
+    }
+    const scroller = target.closest(".message-scroller");
+    if (!scroller || target.closest("form, video, audio")) {
+      return;
+    }
+    const message = target.closest(".message[data-id]");
+    const messages = [...scroller.querySelectorAll(".message[data-id]:not([hidden])")];
+    if (message && KEYS[key] && this.#allows(KEYS[key], message)) {
+      event.preventDefault();
+      this.#perform(KEYS[key], message, message.querySelector(".message-tools") ?? message);
+    } else if (key === "Escape" && !scroller.closest(".side-panel")) {
+      this.#timeline.querySelector(".message-writing textarea")?.focus();
+    } else if (message) {
+      this.#step(event, messages, message);
+    } else if (key === "ArrowUp" || key === "ArrowDown") {
+      event.preventDefault();
+      const { bottom } = scroller.getBoundingClientRect();
+      messages.findLast((each) => each.getBoundingClientRect().top < bottom)?.focus();
+    }
+  }
+
+  /** Move the focus with the arrow keys. */
+  #step(event, elements, present) {
+    const step = { ArrowUp: -1, ArrowDown: 1 }[event.key];
+    if (step) {
+      event.preventDefault();
+      const next = elements[elements.includes(present) ? elements.indexOf(present) + step : 0];
+      next?.focus({ preventScroll: true });
+      next?.scrollIntoView({ block: "nearest" });
+    }
+  }
+}

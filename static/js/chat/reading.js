@@ -1,0 +1,136 @@
+// The reader's position in a channel: marks what was seen as read, and places the "new" line.
+
+import { subscribe } from "../events.js";
+import { ask, channelUrl } from "./requests.js";
+
+// At most one request in this time.
+const PAUSE_MS = 5000;
+const BEFORE_ALL = "0000000000000000";
+
+export class Reading {
+  #list;
+  #channel;
+  #button;
+  #seen; // the id of the newest message that was in view
+  #stored; // the position that the server has
+  #request = null; // the last one
+  #isPausing = false;
+  #isHeld = false; // The user has marked a message as unread.
+  #hasSeenLine = false;
+
+  /** `list` is the list of the channel, or of a thread. Only the first has a line. */
+  constructor(list, channel) {
+    const { read = "", unread } = list.root.dataset;
+    this.#list = list;
+    this.#channel = channel;
+    this.#seen = this.#stored = read;
+    const leaving = new AbortController();
+    const look = () => (list.root.isConnected ? this.look() : leaving.abort());
+    list.addEventListener("move", look);
+    document.addEventListener("visibilitychange", look, { signal: leaving.signal });
+    addEventListener("pagehide", () => this.#seen > this.#stored && this.#store(), { signal: leaving.signal });
+    if (!list.thread) {
+      this.#keepLine(Number(unread) > 0 ? read : null);
+    }
+  }
+
+  #keepLine(readUpTo) {
+    const list = this.#list;
+    this.#button = list.root.querySelector("[data-first-unread]");
+    this.#button.addEventListener("click", async () => {
+      await list.show(list.readUpTo || BEFORE_ALL);
+      list.firstUnread?.focus();
+    });
+    list.addEventListener("arrive", ({ detail: message }) => this.#arrive(message));
+    subscribe("channels", {
+      onEvent: ({ channels }) => {
+        // Read on another device
+        if (document.hidden && !this.#isHeld && list.readUpTo !== null && channels[this.#channel]?.unread === 0) {
+          this.#seen = this.#stored = list.messages.at(-1)?.dataset.id ?? this.#seen;
+          this.#setLine(null);
+        }
+      },
+    });
+    list.readUpTo = readUpTo;
+    list.change(() => {});
+  }
+
+  /** Mark the messages up to the last visible one as read. */
+  look() {
+    const list = this.#list;
+    const { visible } = list.position;
+    if (this.#isInSight && !this.#isHeld && visible.at(-1)?.dataset.id > this.#seen) {
+      this.#seen = visible.at(-1).dataset.id;
+    }
+    if (this.#button) {
+      this.#hasSeenLine ||= this.#isInSight && visible.includes(list.firstUnread);
+      const isAbove = list.readUpTo !== null && visible[0]?.dataset.id > list.readUpTo && visible[0] !== list.firstUnread;
+      this.#button.hidden = this.#hasSeenLine || !isAbove;
+    }
+    // A phone ends a hidden page without another event.
+    if (this.#seen > this.#stored && (!this.#isPausing || document.hidden)) {
+      this.#store();
+    }
+  }
+
+  /** Make a message the first unread one. It stays so until the user writes or opens the channel again. */
+  async markUnread(id) {
+    this.#isHeld = true;
+    this.#seen = this.#stored;
+    await this.#request;
+    try {
+      const { read } = await ask(channelUrl(this.#channel, "unread"), { message: id });
+      this.#seen = this.#stored = read;
+      this.#setLine(read);
+    } catch (error) {
+      this.#isHeld = false;
+      throw error;
+    }
+  }
+
+  /** The user has written a message, and so has read the others. */
+  finish() {
+    this.#isHeld = false;
+    this.#setLine(null);
+  }
+
+  // On a phone, a thread covers the channel.
+  get #isInSight() {
+    return !document.hidden && getComputedStyle(this.#list.root).visibility === "visible";
+  }
+
+  // The list is in the middle of a change, and draws the line afterwards.
+  #arrive(message) {
+    const list = this.#list;
+    const previous = list.messages.at(-1)?.dataset.id ?? "";
+    if (message.matches(".is-own")) {
+      this.#isHeld = false;
+      list.readUpTo = null;
+    } else if (!(this.#isInSight && list.isAtNewest) && (list.readUpTo === null || (this.#hasSeenLine && this.#seen >= previous))) {
+      list.readUpTo = this.#seen;
+      this.#hasSeenLine = false;
+    }
+  }
+
+  #setLine(readUpTo) {
+    this.#hasSeenLine = false;
+    this.#list.change(() => {
+      this.#list.readUpTo = readUpTo;
+    });
+  }
+
+  async #store() {
+    const [message, before] = [this.#seen, this.#stored];
+    this.#stored = message;
+    this.#isPausing = true;
+    this.#request = ask(channelUrl(this.#channel, "read"), { message, thread: this.#list.thread }, { keepalive: true })
+      .then(() => true, (error) => !error.retryable);
+    const isDone = await this.#request;
+    await new Promise((resolve) => { setTimeout(resolve, PAUSE_MS); });
+    if (!isDone && this.#stored === message) {
+      this.#stored = before;
+    }
+    this.#isPausing = false;
+    this.look();
+  }
+}
