@@ -39,6 +39,7 @@ from penncloud.web import (
     old_routes,
     people,
 )
+from penncloud.web.app import mount as mount_app
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.events import Events
@@ -134,6 +135,7 @@ class SiteServer:
         )
         app = Application(self.context)
         statics.mount(app)
+        mount_app(app, self.context, statics)
         certificates.mount(app, self.context, proxy_token)
         app.route("/events")(self.context.events.serve)
         for package in _PACKAGES:

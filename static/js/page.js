@@ -1,5 +1,8 @@
-// Every page: times in the local time zone, notifications, the field for people, and a banner while the server cannot be reached.
+// Every page: the installed app, times in the local time zone, notifications, the field for people, and a banner while the server
+// cannot be reached.
 
+// First, because it deletes the drafts of an earlier user.
+import "./app/app.js";
 import { onConnection } from "./events.js";
 import { userName } from "./http.js";
 import "./notifications.js";
@@ -12,6 +15,17 @@ if (userName) {
 }
 
 const banner = document.querySelector("[data-connection]");
+let isConnected = true;
+
+function showConnection(isOnline) {
+  banner.hidden = isOnline && isConnected;
+  banner.firstElementChild.textContent = isOnline ? "Connection lost. Reconnecting…" : "You are offline. Reconnecting…";
+}
+
+// A device without a network can still reach a server on itself, so `navigator.onLine` alone shows no banner.
 onConnection((connected) => {
-  banner.hidden = connected;
+  isConnected = connected;
+  showConnection(connected || navigator.onLine);
 });
+addEventListener("offline", () => fetch("/healthz").catch(() => showConnection(navigator.onLine)));
+addEventListener("online", () => showConnection(true));

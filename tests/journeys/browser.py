@@ -158,7 +158,9 @@ class Chromium:
                 executable_path=path, args=_FLAGS
             )
         size = {"width": DESKTOP[0], "height": DESKTOP[1]}
-        settings: dict[str, Any] = {"viewport": size, "color_scheme": "light", **options}
+        # Installing the service worker in each new profile would take time.
+        usual = {"viewport": size, "color_scheme": "light", "service_workers": "block"}
+        settings: dict[str, Any] = usual | options
         return Visitor(name, self._browsers[path].new_context(**settings))
 
     def close(self) -> None:

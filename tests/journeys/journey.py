@@ -20,6 +20,7 @@ class Journey(SynchronousTestCase):
 
     # Chromium's headless shell lacks some features, such as notifications.
     needs_full_browser = False
+    service_workers = "block"  # or "allow"
 
     def setUp(self) -> None:
         chromium = find_chromium()
@@ -37,7 +38,10 @@ class Journey(SynchronousTestCase):
         """Return a visitor with a new browser profile, whose pages are checked at the end of the
         test."""
         visitor = SHARED.browser.visitor(
-            name, needs_full_browser=self.needs_full_browser, accept_downloads=True
+            name,
+            needs_full_browser=self.needs_full_browser,
+            accept_downloads=True,
+            service_workers=self.service_workers,
         )
         self.addCleanup(visitor.close)
         self.addCleanup(visitor.check)

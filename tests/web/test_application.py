@@ -114,6 +114,12 @@ class AdmissionTests(FrontendTests):
                 "/api/v1/openapi.json",
                 "/favicon.ico",
                 "/static/<version>/<path:name>",
+                "/manifest.webmanifest",
+                "/icons/<name>",
+                "/apple-touch-icon.png",
+                "/service-worker.js",
+                "/clear-cache",
+                "/share",  # only POST, which stores nothing
                 "/.well-known/acme-challenge/<token>",
                 "/balancer/certificate",  # requires the token of the load balancers
                 "/.well-known/autoconfig/mail/config-v1.1.xml",

@@ -355,9 +355,10 @@ class WebRequest(Request):
     def wants_page(self) -> bool:
         """Whether the response is shown in a browser window, not used by a script."""
         mode = self.getHeader(b"sec-fetch-mode")
-        if mode is not None:
-            return mode == b"navigate"
         accept = self.getHeader(b"accept") or b""
+        if mode is not None:
+            # Some browsers send "same-origin" for a page that the service worker loads.
+            return mode == b"navigate" or (mode == b"same-origin" and b"text/html" in accept)
         is_script = any(map(self.getHeader, _SCRIPT_HEADERS))
         return not is_script and b"application/json" not in accept
 

@@ -12,7 +12,7 @@ from typing import Final
 CONTENT_SECURITY_POLICY: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self';"
     " connect-src 'self'; media-src 'self'; frame-src 'self'; form-action 'self'; base-uri 'none';"
-    " frame-ancestors 'none'"
+    " manifest-src 'self'; frame-ancestors 'none'"
 )
 
 # Defaults for all responses.

@@ -74,6 +74,10 @@ class Statics:
             raise KeyError(f"no static file {name}")
         return f"/static/{self.version}/{name}"
 
+    def content(self, name: str) -> bytes:
+        """Return a file for a route that sends it under an address of its own. Raises KeyError."""
+        return self._files[name].data
+
     def mount(self, app: Application) -> None:
         @app.route("/static/<version>/<path:name>", access="open")
         def static(request: WebRequest, version: str, name: str) -> bytes:

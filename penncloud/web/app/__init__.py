@@ -1,0 +1,146 @@
+"""The pages as an installed app: manifest, icons, service worker, and the page for what other apps share."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import Final
+
+import msgspec
+
+from penncloud.services.files.entries import ROOT
+from penncloud.web.core.application import Application, see_other
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.security import SECURITY_HEADERS
+from penncloud.web.core.statics import Statics
+
+# Files and texts from other apps that wait in a browser.
+MAX_SHARED_ITEMS: Final = 500
+_OFFLINE_FILES: Final = ("css/penncloud.css", "img/logo.svg", "js/app/offline.js")
+_ICONS: Final = ("192.png", "512.png", "maskable.png", "apple.png", "badge.png")
+
+
+def mount(app: Application, context: WebContext, statics: Statics) -> None:
+    pages = AppPages(context, statics)
+    app.route("/manifest.webmanifest", access="open")(pages.manifest)
+    app.route("/service-worker.js", access="open")(pages.service_worker)
+    # These addresses stay after an upgrade. Browsers would ask the user about each new one.
+    app.route("/icons/<name>", access="open")(pages.icon)
+    app.route("/apple-touch-icon.png", access="open", defaults={"name": "apple.png"})(pages.icon)
+    app.route("/clear-cache", access="open")(pages.clear_cache)
+    app.route("/share")(pages.share)
+    app.route(
+        "/share",
+        methods=["POST"],
+        access="open",
+        streamed=True,
+        max_body_bytes=context.config.max_upload_bytes,
+    )(pages.share_without_worker)
+
+
+class AppPages(Pages):
+    def __init__(self, context: WebContext, statics: Statics) -> None:
+        super().__init__(context)
+        self._statics = statics
+
+    def manifest(self, request: WebRequest) -> bytes:
+        request.setHeader("content-type", "application/manifest+json")
+        request.setHeader("cache-control", "public, max-age=3600")
+        icons = (("192", 192, "any"), ("512", 512, "any"), ("maskable", 512, "maskable"))
+        return msgspec.json.encode(
+            {
+                "id": "/",
+                "name": "PennCloud",
+                "short_name": "PennCloud",
+                "description": f"Mail, files and chat at {self._context.cluster.domain}",
+                "lang": "en",
+                "start_url": "/",
+                "scope": "/",
+                "display": "standalone",
+                "background_color": "#f7f8fa",
+                "theme_color": "#ffffff",
+                "icons": [
+                    {
+                        "src": f"/icons/{name}.png",
+                        "sizes": f"{size}x{size}",
+                        "type": "image/png",
+                        "purpose": purpose,
+                    }
+                    for name, size, purpose in icons
+                ],
+                "shortcuts": [
+                    {"name": each.label, "url": each.path}
+                    for each in self._context.navigation.visible(is_admin=False)
+                ],
+                "share_target": {
+                    "action": "/share",
+                    "method": "POST",
+                    "enctype": "multipart/form-data",
+                    "params": {
+                        "title": "title",
+                        "text": "text",
+                        "url": "url",
+                        "files": [{"name": "files", "accept": ["*/*"]}],
+                    },
+                },
+            }
+        )
+
+    def icon(self, request: WebRequest, name: str) -> bytes:
+        if name not in _ICONS:
+            raise WebError(404, "File not found.")
+        request.setHeader("content-type", "image/png")
+        request.setHeader("cache-control", "public, max-age=86400")
+        return self._statics.content(f"img/app/{name}")
+
+    def service_worker(self, request: WebRequest) -> bytes:
+        request.setHeader("content-type", "text/javascript; charset=utf-8")
+        return self._worker_script
+
+    @cached_property
+    def _worker_script(self) -> bytes:
+        """The script changes with every static file, so browsers install it again after an upgrade."""
+        # The query keeps all other pages from loading these files through the worker.
+        files = {name: f"{self._statics.url(name)}?offline" for name in _OFFLINE_FILES}
+        template = self._context.templates.get_template("app/offline.html")
+        headers = {name.decode(): value.decode() for name, value in SECURITY_HEADERS}
+        settings = {
+            "version": self._statics.version,
+            "offlinePage": template.render(files=files, lb_url=self._context.config.lb_url),
+            "offlineFiles": list(files.values()),
+            "pageHeaders": headers | {"content-type": "text/html; charset=utf-8"},
+            "startPages": ["/", "/share", *(x.path for x in self._context.navigation.entries)],
+            "maxSharedItems": MAX_SHARED_ITEMS,
+        }
+        script = self._statics.content("js/app/service-worker.js")
+        return b"const SETTINGS = %b;\n%b" % (msgspec.json.encode(settings), script)
+
+    def clear_cache(self, request: WebRequest) -> bytes:
+        """Make the browser delete the thumbnails and files in its HTTP cache.
+
+        Browsers hold back a response with this header until they are done. So a script asks for it after the
+        logout, and no page waits.
+        """
+        request.setHeader("clear-site-data", '"cache"')
+        request.setHeader("content-type", "text/plain; charset=utf-8")
+        return b"ok\n"
+
+    def share(self, request: WebRequest) -> bytes:
+        """Show what the service worker has received from other apps. The server does not have it yet."""
+        return self._context.page(
+            request,
+            "app/share.html",
+            {
+                "lost": "What you shared did not arrive. Please share it again.",
+                "full": "This device has no room for what you shared. Save or discard what is "
+                "waiting, or free some space, and share it again.",
+            }.get(request.query.text("problem", ""), ""),
+            200,
+            root=ROOT,
+            max_bytes=self._context.config.max_upload_bytes,
+        )
+
+    def share_without_worker(self, request: WebRequest) -> bytes:
+        """Store nothing: the request has no CSRF token, so any site could have sent it."""
+        return see_other(request, "/share?problem=lost")

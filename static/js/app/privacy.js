@@ -1,0 +1,79 @@
+// Deletes what the browser has of a user, when the session has ended or somebody else has logged in.
+//
+// It runs before the other scripts of a page. The header Clear-Site-Data cannot do all of this: it would also remove the service
+// worker, and a photo that is shared before the login would be lost.
+
+import { sessionName, userName } from "../http.js";
+import { removeItems, waitingItems } from "./shared-items.js";
+
+const USER = "user"; // whose data a storage has
+const UNFINISHED = "unfinished-logout";
+/** The time until which shared items belong to the user who is logged in. Later ones wait for the next login. */
+export const SHARED_SEEN = "shared-seen";
+const SHARED_WAIT_MS = 3600_000;
+
+// Other pages lack the session also if the server could not look for it.
+const isLoggedOut = !sessionName && document.body.classList.contains("logged-out");
+
+/** Clear a storage unless it is that of the present user. Return whether it had the data of another. */
+function takeOver(storage) {
+  const previous = storage.getItem(USER);
+  const hasEnded = previous !== null && previous !== userName;
+  if (hasEnded || isLoggedOut) {
+    const kept = [UNFINISHED, SHARED_SEEN].map((key) => [key, storage.getItem(key)]);
+    storage.clear();
+    kept.filter(([, value]) => value !== null).forEach(([key, value]) => storage.setItem(key, value));
+  }
+  if (userName) {
+    storage.setItem(USER, userName);
+  }
+  return hasEnded;
+}
+
+async function forgetShared() {
+  const until = Math.max(Number(localStorage.getItem(SHARED_SEEN)), Date.now() - SHARED_WAIT_MS);
+  await removeItems((await waitingItems()).filter(({ time }) => time <= until));
+}
+
+async function forgetNotifications() {
+  await navigator.clearAppBadge?.().catch(() => {});
+  const registration = await navigator.serviceWorker?.getRegistration();
+  for (const shown of (await registration?.getNotifications?.()) ?? []) {
+    shown.close();
+  }
+  await (await registration?.pushManager?.getSubscription())?.unsubscribe();
+}
+
+async function forgetDatabases() {
+  for (const { name } of await indexedDB.databases()) {
+    indexedDB.deleteDatabase(name);
+  }
+}
+
+async function forget() {
+  if (!userName && !isLoggedOut) {
+    return;
+  }
+  takeOver(sessionStorage);
+  if (takeOver(localStorage)) {
+    localStorage.setItem(UNFINISHED, "");
+  }
+  if (localStorage.getItem(UNFINISHED) !== null) {
+    const cache = isSecureContext && fetch("/clear-cache");
+    await Promise.all([forgetShared(), forgetNotifications(), forgetDatabases(), cache]);
+    localStorage.removeItem(UNFINISHED);
+  } else if (isLoggedOut) {
+    await forgetShared();
+  }
+}
+
+/** Resolves when nothing of an earlier user is left. If a storage is switched off, it has nothing; otherwise the next page goes on. */
+export const forgotten = forget().catch(() => {});
+
+// Some browsers keep a page for the back button in spite of its header Cache-Control.
+addEventListener("pageshow", ({ persisted }) => {
+  if (persisted && userName && localStorage.getItem(USER) !== userName) {
+    document.body.replaceChildren();
+    location.reload();
+  }
+});

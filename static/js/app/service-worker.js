@@ -1,0 +1,129 @@
+// The service worker: the offline page, files that other apps share, and push messages.
+//
+// The server sends this script as /service-worker.js, after the constant SETTINGS. It is not a module, because older
+// versions of Firefox load none here. It caches no page and no data of a user.
+
+/* global SETTINGS, clients, registration, skipWaiting */
+
+const OFFLINE_CACHE = `offline-${SETTINGS.version}`;
+const SHARED_CACHE = "shared"; // read by shared-items.js
+
+addEventListener("install", (event) => {
+  skipWaiting();
+  event.waitUntil(caches.open(OFFLINE_CACHE).then((cache) => cache.addAll(SETTINGS.offlineFiles)));
+  event.waitUntil(addRoutes(event));
+});
+
+/** Tell browsers that can use it which requests need not wait for this worker. The first matching rule counts. */
+async function addRoutes(event) {
+  try {
+    await event.addRoutes([
+      { condition: { urlPattern: { pathname: "/static/*", search: "offline" } }, source: "fetch-event" },
+      { condition: { urlPattern: { pathname: "/share" }, requestMethod: "POST" }, source: "fetch-event" },
+      { condition: { requestMode: "navigate", requestMethod: "GET" }, source: "race-network-and-fetch-handler" },
+      { condition: { urlPattern: { pathname: "/*" } }, source: "network" },
+    ]);
+  } catch {
+    // The listener for `fetch` leaves the same requests to the browser.
+  }
+}
+
+addEventListener("activate", (event) => {
+  const deleteOld = async () => {
+    const old = (await caches.keys()).filter((name) => name.startsWith("offline-") && name !== OFFLINE_CACHE);
+    await Promise.all(old.map((name) => caches.delete(name)));
+  };
+  event.waitUntil(Promise.all([deleteOld(), clients.claim()]));
+});
+
+addEventListener("fetch", (event) => {
+  const { request } = event;
+  const { origin, pathname, search } = new URL(request.url);
+  if (origin !== location.origin) {
+    return;
+  }
+  if (request.method === "POST" && pathname === "/share") {
+    event.respondWith(receiveShare(request));
+  } else if (SETTINGS.offlineFiles.includes(pathname + search)) {
+    event.respondWith(caches.match(request, { ignoreVary: true }).then((cached) => cached ?? fetch(request)));
+  } else if (request.mode === "navigate" && request.method === "GET") {
+    // Other addresses can be downloads, which must not depend on a worker that the browser may stop.
+    if (SETTINGS.startPages.includes(pathname) || !navigator.onLine) {
+      event.respondWith(fetch(request).catch(() => new Response(SETTINGS.offlinePage, { headers: SETTINGS.pageHeaders })));
+    }
+  }
+});
+
+// Sharing. The items wait in the browser until the user, who may have to log in first, chooses a place for them.
+
+async function receiveShare(request) {
+  let problem = "";
+  try {
+    await keepShared(await request.formData());
+  } catch (error) {
+    problem = error.name === "QuotaExceededError" ? "?problem=full" : "?problem=lost";
+  }
+  return Response.redirect(`/share${problem}`, 303);
+}
+
+async function keepShared(form) {
+  const files = form.getAll("files").filter((file) => file instanceof File && (file.name || file.size));
+  const items = files.map((file) => [{ name: file.name || "Shared file", modified: file.lastModified }, file]);
+  // Apps often repeat the title or the link in the text.
+  const [title, text, url] = ["title", "text", "url"].map((name) => String(form.get(name) ?? "").trim());
+  const isTitleNew = !text.includes(title) && !files.some((file) => file.name === title);
+  const lines = [isTitleNew && title, text, !text.includes(url) && url].filter(Boolean);
+  if (lines.length) {
+    items.push([{ title: title.slice(0, 80) }, lines.join("\n")]);
+  }
+  if (!items.length) {
+    throw new Error("Nothing was shared.");
+  }
+  const cache = await caches.open(SHARED_CACHE);
+  if ((await cache.keys()).length + items.length > SETTINGS.maxSharedItems) {
+    throw new DOMException("Too many items are waiting.", "QuotaExceededError");
+  }
+  const keys = items.map(([facts]) => `/share/${crypto.randomUUID()}?${new URLSearchParams({ ...facts, time: Date.now() })}`);
+  try {
+    for (const [index, [, content]] of items.entries()) {
+      await cache.put(keys[index], new Response(content));
+    }
+  } catch (error) {
+    await Promise.all(keys.map((key) => cache.delete(key)));
+    throw error;
+  }
+}
+
+// Push messages. Browsers end a subscription whose messages show nothing, so each one shows a notification.
+
+addEventListener("push", (event) => event.waitUntil(showPushed(event.data.json())));
+
+/** `unread` has the first 32 bits of the SHA-256 of each key that is still new, or null if they are not known. */
+async function showPushed({ key, title, text, url, time, total, unread }) {
+  const options = { body: text, tag: key, data: { url }, timestamp: time * 1000, icon: "/icons/192.png", badge: "/icons/badge.png" };
+  await registration.showNotification(title, options);
+  if (unread) {
+    for (const shown of await registration.getNotifications()) {
+      if (shown.tag !== key && !unread.includes(await digestOf(shown.tag))) {
+        shown.close();
+      }
+    }
+    await navigator.setAppBadge?.(total).catch(() => {});
+  }
+}
+
+async function digestOf(key) {
+  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(key));
+  return new DataView(digest).getUint32(0);
+}
+
+addEventListener("notificationclick", (event) => {
+  event.notification.close();
+  event.waitUntil(openPage(new URL(event.notification.data.url, location.origin).href));
+});
+
+/** Show a page. Other open pages stay as they are, because the user may be writing or uploading there. */
+async function openPage(url) {
+  const windows = await clients.matchAll({ type: "window" });
+  await (windows.find((each) => each.url === url)?.focus() ?? clients.openWindow(url));
+}
