@@ -1,0 +1,124 @@
+"""The routes and the topic of version 0.3, which had one board. They work on the channel `general`."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+from penncloud.services.chat.history import History
+from penncloud.services.chat.model import GENERAL, BadMessage, is_message_id
+from penncloud.services.identity.sessions import Session
+from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import Form
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.topics import Batch, Event, Feed
+
+# A page of messages has no more.
+_MAX_AUTHORS: Final = 100
+
+
+class _NewMessage(msgspec.Struct, forbid_unknown_fields=True):
+    id: str
+    text: str
+
+
+class _Topic:
+    """Events with new messages.
+
+    `after` in the data is the cursor of the message before them, so that pages notice gaps.
+    """
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self.rows = (GENERAL.row,)
+
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        return None if parameter else self
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        if _is_cursor(cursor):
+            found = await self._history.following(GENERAL.id, cursor, limit=100)
+        else:
+            found, cursor = await self._history.latest(GENERAL.id), ""
+        if not found.messages:
+            return Batch([])
+        data: dict[str, Any] = {"after": cursor, "messages": found.messages}
+        more = found.more and bool(cursor)
+        return Batch([Event(found.messages[-1].id, data)], more)
+
+
+class _ChatPages(Pages):
+    async def board(self, request: WebRequest, draft: str = "", problem: str = "") -> bytes:
+        before = _cursor(request.query, "before")
+        found = await self._cloud.chat.history.latest(GENERAL.id, before)
+        return self._context.page(
+            request,
+            "chat/board.html",
+            messages=found.messages,
+            people=await self._cloud.people.get_many(each.author for each in found.messages),
+            more=found.more,
+            before=before,
+            draft=draft,
+            problem=problem,
+            problem_status=422,
+            # A form that is sent twice creates one message.
+            client_id=self._context.environment.entropy(16).hex(),
+        )
+
+    async def authors(self, request: WebRequest) -> bytes:
+        """Return the names and avatars of the users `name`, for messages that scripts show."""
+        people = await self._cloud.people.get_many(
+            names := request.query.all("name")[:_MAX_AUTHORS]
+        )
+        return self._context.page(request, "chat/authors.html", authors=[people[x] for x in names])
+
+    async def messages(self, request: WebRequest) -> bytes:
+        """Return messages before or after a cursor as JSON."""
+        before, after = _cursor(request.query, "before"), _cursor(request.query, "after")
+        if after:
+            found = await self._cloud.chat.history.following(GENERAL.id, after, limit=100)
+        else:
+            found = await self._cloud.chat.history.latest(GENERAL.id, before)
+        return json_response(request, {"messages": found.messages, "more": found.more})
+
+    async def post(self, request: WebRequest) -> bytes:
+        is_script = not request.wants_page
+        if is_script:
+            posted = request.json(_NewMessage)
+        else:
+            form = request.form()
+            posted = _NewMessage(form.text("id"), form.text("text", ""))
+        try:
+            access = await self._cloud.chat.channels.open(request.login.name, GENERAL.id)
+            message = await self._cloud.chat.messages.post(access, posted.text, posted.id)
+        except BadMessage as error:
+            if is_script:
+                raise WebError(422, str(error)) from error
+            return await self.board(request, draft=posted.text, problem=str(error))
+        if is_script:
+            return json_response(request, message)
+        return see_other(request, "/chat#end")
+
+
+def _is_cursor(text: str) -> bool:
+    return is_message_id(text) and "-" not in text
+
+
+def _cursor(query: Form, name: str) -> str:
+    cursor = query.text(name, "")
+    if cursor and not _is_cursor(cursor):
+        raise WebError(400, "Invalid message position.")
+    return cursor
+
+
+def mount(app: Application, context: WebContext) -> None:
+    pages = _ChatPages(context)
+    context.events.add("chat", _Topic(context.cloud.chat.history))
+    app.route("/chat")(pages.board)
+    app.route("/chat", methods=["POST"])(pages.post)
+    app.route("/chat/authors")(pages.authors)
+    app.route("/chat/messages")(pages.messages)
+    app.route("/chat/messages", methods=["POST"])(pages.post)
