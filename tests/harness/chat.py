@@ -12,3 +12,13 @@ async def say(cloud, author, text, client_id="", *, channel="general", thread=""
 
 async def latest(cloud, channel_id=GENERAL_ID):
     return (await cloud.chat.history.latest(channel_id)).messages
+
+
+async def attach(cloud, author, name, content, *, channel="general"):
+    """Upload a file, and return its id."""
+
+    async def pieces():
+        yield content
+
+    access = await cloud.chat.channels.open(author, channel)
+    return (await cloud.chat.attachments.upload(access, name, pieces())).attachment.id

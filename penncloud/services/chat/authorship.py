@@ -13,6 +13,7 @@ import msgspec
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.times import utc_time
 from penncloud.services.chat.access import find_access
+from penncloud.services.chat.attachments import Attachments, exported_path
 from penncloud.services.chat.channels import Channels, direct_column
 from penncloud.services.chat.history import History
 from penncloud.services.chat.lists import Lists
@@ -35,11 +36,19 @@ def former_member(name: str) -> str:
 
 
 class Authorship:
-    def __init__(self, table: Table, channels: Channels, lists: Lists, history: History) -> None:
+    def __init__(
+        self,
+        table: Table,
+        channels: Channels,
+        lists: Lists,
+        history: History,
+        attachments: Attachments,
+    ) -> None:
         self._table = table
         self._channels = channels
         self._lists = lists
         self._history = history
+        self._attachments = attachments
 
     async def messages_of(self, author: str) -> AsyncIterator[tuple[Channel, Message]]:
         async for channel in self._channels_of(author):
@@ -60,6 +69,8 @@ class Authorship:
             }
             if message.thread:
                 fields["thread"] = message.thread
+            if message.attachments:
+                fields["attachments"] = list(map(exported_path, message.attachments))
             yield separator + msgspec.json.encode(fields)
             separator = b",\n"
         yield b"\n]\n"
@@ -103,6 +114,7 @@ class Authorship:
         present = msgspec.json.decode(cell.value, type=Channel)
         people = tuple(former_member(x) if x == user else x for x in present.people)
         if all(each.endswith(former_member("")) for each in people):
+            await self._attachments.delete_all(channel.id)
             await delete_all(self._table, channel.row, prefix_stop(INFO), b"")
             await delete_all(self._table, channel.row, b"", b"")
         else:

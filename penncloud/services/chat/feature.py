@@ -7,6 +7,12 @@ from functools import partial
 
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
 from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.chat.attachments import (
+    COLLECTION,
+    UPLOAD_ROWS,
+    AttachmentReferences,
+    Attachments,
+)
 from penncloud.services.chat.authorship import Authorship
 from penncloud.services.chat.channels import Channels
 from penncloud.services.chat.expiry import EXPIRY, expire
@@ -25,7 +31,9 @@ class ChatFeature(Feature):
         CHANNEL_ROWS,
         DIRECTORY_ROW,
         LIST_ROWS,
+        UPLOAD_ROWS,
     )
+    references = AttachmentReferences
     has_pages = True
 
     def __init__(self, common: Common) -> None:
@@ -34,20 +42,27 @@ class ChatFeature(Feature):
         self.history = History(common.table)
         self.lists = Lists(common.table)
         self.channels = Channels(common, self.lists)
-        self.messages = Messages(common, self.channels)
-        self._authorship = Authorship(common.table, self.channels, self.lists, self.history)
+        self.attachments = Attachments(common)
+        self.messages = Messages(common, self.channels, self.attachments)
+        self._authorship = Authorship(
+            common.table, self.channels, self.lists, self.history, self.attachments
+        )
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {
+            COLLECTION: self.attachments.collect,
             EXPIRY: partial(expire, self._table, self._environment),
         }
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         yield ExportedFile("messages.json", self._authorship.as_json(owner))
+        async for file in self.attachments.export(owner):
+            yield file
 
     def inheritance(self) -> Inheritance:
         return Inheritance()  # The messages stay.
 
     async def delete(self, owner: str) -> None:
+        await self.attachments.delete_unsent(owner)
         await self._authorship.forget(owner)
         await super().delete(owner)

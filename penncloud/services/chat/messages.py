@@ -9,15 +9,19 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
 import msgspec
 
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.chat.access import Access
+from penncloud.services.chat.attachments import Attachments
 from penncloud.services.chat.channels import Channels, check_not_archived
+from penncloud.services.chat.emojis import emoji_for, one_emoji
 from penncloud.services.chat.expiry import EXPIRY
 from penncloud.services.chat.flood import FloodLimit
+from penncloud.services.chat.mentions import resolve_names
 from penncloud.services.chat.model import (
     CHANGE,
     COUNT,
@@ -46,6 +50,7 @@ from penncloud.store.table import (
     LimitExceeded,
     PutCell,
     SubOperation,
+    Unavailable,
     appended_column,
 )
 
@@ -70,37 +75,64 @@ class Messages:
     The methods raise Unavailable, TooManyMessages, and NotAllowed for an archived channel.
     """
 
-    def __init__(self, common: Common, channels: Channels) -> None:
+    def __init__(self, common: Common, channels: Channels, attachments: Attachments) -> None:
         self._table = common.table
         self._jobs = common.jobs
         self._environment = common.environment
         self._channels = channels
+        self._attachments = attachments
         self._flood = FloodLimit(common.environment.reactor.seconds)
 
     async def post(
-        self, access: Access, text: str, client_id: str, *, thread: str = "", shown_as: str = ""
+        self,
+        access: Access,
+        text: str,
+        client_id: str,
+        *,
+        thread: str = "",
+        shown_as: str = "",
+        attachments: Sequence[str] = (),
     ) -> Message:
         """Append a message, or a reply to `thread`, and return it. If it was appended before, return that.
 
         `client_id` identifies the message among those of the author: 8 to 64 letters, digits and hyphens.
-        Raises BadMessage, NoSuchMessage.
+        `attachments` are the ids of the author's unsent files. Raises BadMessage, NoSuchMessage.
         """
-        text = _checked_text(text)
+        text = _checked_text(text, may_be_empty=bool(attachments))
         if not _CLIENT_ID.fullmatch(client_id):
             raise BadMessage("The message has no valid id.")
         await self._begin(access)
-        now = self._environment.now()
-        message = Message(access.user, text, now, client_id, shown_as=shown_as)
+        names = await resolve_names(self._table, access.user, text)
+        message = Message(
+            access.user,
+            text,
+            self._environment.now(),
+            client_id,
+            shown_as=shown_as,
+            mentions=names.mentions,
+            channels=names.channels,
+        )
         # A reply to a reply belongs to the same thread.
-        return await self._append(access.channel, message, thread.partition("-")[0])
+        return await self._append(access, message, thread.partition("-")[0], attachments)
 
     @retry_on_conflict
-    async def _append(self, channel: Channel, message: Message, thread: str) -> Message:
+    async def _append(
+        self, access: Access, message: Message, thread: str, files: Sequence[str]
+    ) -> Message:
+        channel = access.channel
         mark = SENT + f"{message.author}/{message.client_id}".encode()
+        try:
+            attachments, sending = await self._attachments.sending(access, files)
+        except BadMessage:
+            if earlier := await self._sent_before(channel, mark):
+                return earlier
+            raise
+        message = msgspec.structs.replace(message, attachments=attachments)
         operations: list[SubOperation] = [
             IfVersion(mark, 0),
             PutCell(mark, thread.encode()),
             AppendCell(thread_prefix(thread), encode_message(message)),
+            *sending,
         ]
         if thread:
             root, unchanged = await self._read(channel, thread, may_be_deleted=True)
@@ -116,21 +148,25 @@ class Messages:
             operations.append(AddToCell(COUNT, 1))
         try:
             result = await self._jobs.mutate(channel.row, operations, EXPIRY, channel.id)
-        except Conflict as conflict:
-            sent = await self._table.get(channel.row, mark)
-            if sent is None:
-                raise
-            column = appended_column(thread_prefix(sent.value.decode()), sent.version)
-            cell = await self._table.get(channel.row, column)
-            if cell is None:
-                raise BadMessage("This message has been deleted.") from conflict
-            return decode_message(cell)
+        except Conflict:
+            if earlier := await self._sent_before(channel, mark):
+                return earlier
+            raise
         column = appended_column(thread_prefix(thread), result.version)
         return msgspec.structs.replace(message, id=message_id(column))
 
+    async def _sent_before(self, channel: Channel, mark: bytes) -> Message | None:
+        sent = await self._table.get(channel.row, mark)
+        if sent is None:
+            return None
+        column = appended_column(thread_prefix(sent.value.decode()), sent.version)
+        cell = await self._table.get(channel.row, column)
+        if cell is None:
+            raise BadMessage("This message has been deleted.")
+        return decode_message(cell)
+
     async def edit(self, access: Access, message_id: str, text: str) -> Message:
         """Replace the text of an own message. Raises BadMessage, NoSuchMessage, NotAllowed."""
-        text = _checked_text(text)
         await self._begin(access)
         return await self._edit(access, message_id, text)
 
@@ -139,9 +175,17 @@ class Messages:
         message, unchanged = await self._read(access.channel, message_id)
         if message.author != access.user:
             raise NotAllowed("You can only edit your own messages.")
+        text = _checked_text(text, may_be_empty=bool(message.attachments))
         if message.text == text:
             return message
-        edited = msgspec.structs.replace(message, text=text, edited=self._environment.now())
+        names = await resolve_names(self._table, access.user, text)
+        edited = msgspec.structs.replace(
+            message,
+            text=text,
+            edited=self._environment.now(),
+            mentions=names.mentions,
+            channels=names.channels,
+        )
         return await self._store(access.channel, edited, [unchanged])
 
     @retry_on_conflict
@@ -151,7 +195,7 @@ class Messages:
         message, unchanged = await self._read(channel, message_id)
         if message.author != access.user and not await self._channels.may_manage(access):
             raise NotAllowed("You can only delete your own messages.")
-        operations: list[SubOperation] = [unchanged]
+        operations = [unchanged, *await self._attachments.deleting(channel.id, message.attachments)]
         if message.pinned_by:
             operations += _pin_operations(message_id, is_pinned=False)
         if message.thread:
@@ -169,9 +213,19 @@ class Messages:
             last_reply=message.last_reply,
         )
         await self._store(channel, empty, operations)
+        if message.attachments:
+            with suppress(Unavailable):  # A job does it later.
+                await self._attachments.release(channel.id)
 
     async def react(self, access: Access, message_id: str, emoji: str, *, is_on: bool) -> Message:
-        """Add the user's reaction, or take it back. Raises BadMessage, NoSuchMessage."""
+        """Add the user's reaction, or take it back. `emoji` is one, or its name.
+
+        Raises BadMessage, NoSuchMessage.
+        """
+        standard = one_emoji(emoji) or emoji_for(emoji[:100])
+        if standard is None and is_on:
+            raise BadMessage("A reaction is one emoji.")
+        emoji = standard or emoji
         await self._begin(access)
         return await self._react(access, message_id, emoji, is_on)
 
@@ -230,9 +284,9 @@ class Messages:
         return message
 
 
-def _checked_text(typed: str) -> str:
+def _checked_text(typed: str, *, may_be_empty: bool) -> str:
     text = clean_text(typed)
-    if not text:
+    if not text and not may_be_empty:
         raise BadMessage("The message is empty.")
     if len(text) > MAX_CHARACTERS:
         raise BadMessage(f"Messages can have at most {MAX_CHARACTERS} characters.")

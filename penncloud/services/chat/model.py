@@ -38,6 +38,11 @@ CHANNEL_ROWS: Final = RowKind(
         "pin/ID": "empty",
         "pins": "counter: the cells `pin/`",
         "sent/AUTHOR/ID": "the client has chosen ID for a message; ROOT if that is a reply",
+        "file/ID": "`StoredFile` as JSON: a file in a message",
+        "unsent/ID": "the same, of a file whose message is not sent yet",
+        "release/ID": "the uploader of a deleted file that may still be counted",
+        "pending/ID": "JSON: a blob that is being written",
+        "garbage/ID": "JSON: an unused blob",
         "checkpoint": "a Unix time; a week later, the cells `c/` and `sent/` before this one expire",
     },
 )
@@ -140,6 +145,16 @@ class Channel(msgspec.Struct, frozen=True, omit_defaults=True):
         return "/chat" if self.is_general else f"/chat/c/{quote(self.name or self.id)}"
 
 
+class Attachment(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A file in a message. `width` and `height` are those of its preview in pixels, or 0 if it has none."""
+
+    id: str
+    name: str
+    size: int
+    width: int = 0
+    height: int = 0
+
+
 class Message(
     msgspec.Struct, frozen=True, omit_defaults=True, rename={"client_id": "id", "id": "cursor"}
 ):
@@ -153,7 +168,9 @@ class Message(
     edited: float = 0.0  # Unix seconds; 0 if never
     is_deleted: bool = False  # it has no content, and stays only while it has replies
     shown_as: str = ""  # the name of a bot, or of an imported person without an account
-    mentions: tuple[str, ...] = ()
+    mentions: tuple[str, ...] = ()  # users, groups, and words of `markup.EVERYBODY`
+    channels: dict[str, str] = msgspec.field(default_factory=dict)  # ids by the names after `#`
+    attachments: tuple[Attachment, ...] = ()
     reactions: dict[str, tuple[str, ...]] = msgspec.field(default_factory=dict)  # users by emoji
     pinned_by: str = ""
     replies: int = 0
