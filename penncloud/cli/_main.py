@@ -40,6 +40,7 @@ _MODULES: Final = (
     "link",
     "oidc",
     "note",
+    "notification",
     "mail",
     "import_mail",
     "job",

@@ -1,9 +1,10 @@
-"""Home page: unread mail, recent files and used storage."""
+"""Home page: notifications, unread mail, recent files and used storage."""
 
 from __future__ import annotations
 
 from typing import Final
 
+from penncloud.services.base.concurrency import both
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.mailbox_reader import Overview
 from penncloud.web.core.application import Application
@@ -11,6 +12,7 @@ from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files import describe
 from penncloud.web.mail import Correspondents
+from penncloud.web.notifications import list_values
 
 # Mails and files on the page.
 _SHOWN: Final = 5
@@ -25,7 +27,7 @@ def mount(app: Application, context: WebContext) -> None:
     async def home(request: WebRequest) -> bytes:
         name = request.login.name
         mailbox = context.cloud.mail.delivery.mailbox(name)
-        overview = await mailbox.overview()
+        overview, new = await both(mailbox.overview(), list_values(context.cloud, name, is_home=True))
         unread = _unread(overview)
         shared = await context.cloud.mail.shared.of(name, overview)
         mails = await mailbox.unread(min(unread, _SHOWN)) if unread else []
@@ -43,4 +45,5 @@ def mount(app: Application, context: WebContext) -> None:
                 for folder, entry in await context.cloud.files.home(name).recent_uploads(_SHOWN)
             ],
             usage=await context.cloud.quotas.usage(name),
+            **new,
         )

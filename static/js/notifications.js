@@ -1,70 +1,85 @@
-// Desktop notifications of new messages in the inbox. Users turn them on in the mail settings, for each browser.
+// Every page: the counts of notifications in the bar and the title. The topic `notifications` has them, see
+// web/notifications/_live.py. At each change, the document gets the event "news" with the keys of all notifications.
 
+import { announce } from "./alerts.js";
 import { subscribe } from "./events.js";
-import { getJson, userName } from "./http.js";
+import { getJson, postForm, sessionName } from "./http.js";
 
-// UID of the newest message that was announced, or null if notifications are off. All tabs share it.
-const KEY = `announced-mail:${userName}`;
+// The counts of the tab's previous page, which are shown until the server has answered.
+const KEY = `counts:${sessionName}`;
+const MAX_SHOWN = 99;
 
-const isSupported = "Notification" in globalThis && "locks" in navigator;
+// The titles with a count, and what they were without. Other scripts keep a title and set it again later.
+const ownTitles = new Map();
+let state = null;
+let total = 0;
 
-export const areNotificationsOn = () =>
-  isSupported && Notification.permission === "granted" && localStorage.getItem(KEY) !== null;
+/** Clear notifications on all devices. `keys` are separated by spaces. */
+export function markRead(keys) {
+  return postForm("/notifications/read", new URLSearchParams({ keys }));
+}
 
-function openMessage(url) {
-  if (document.getElementById("mail-list")) {
-    focus();
-    location.assign(url);
-  } else {
-    open(url); // The user may be writing something on this page.
+const countText = (count) => (count > MAX_SHOWN ? `${MAX_SHOWN}+` : `${count}`);
+
+function showTitle() {
+  const own = ownTitles.get(document.title) ?? document.title;
+  const title = total ? `(${countText(total)}) ${own}` : own;
+  ownTitles.set(title, own);
+  if (title !== document.title) {
+    document.title = title;
   }
 }
 
-async function announce() {
-  const after = localStorage.getItem(KEY);
-  if (after === null) {
-    return;
+function showCounts(counts) {
+  for (const badge of document.querySelectorAll(".bar [data-count]")) {
+    const count = counts[badge.dataset.count] ?? 0;
+    badge.textContent = countText(count);
+    badge.hidden = count === 0;
+    badge.parentElement.ariaDescription = count ? `${count} new` : null;
   }
-  const { last_uid: last, messages } = await getJson(`/mail/new?${new URLSearchParams({ after })}`);
-  localStorage.setItem(KEY, last);
-  for (const { url, sender, subject, snippet } of messages) {
-    const notification = new Notification(sender, { body: `${subject}\n${snippet}`, tag: url });
-    notification.onclick = () => {
-      notification.close();
-      openMessage(url);
-    };
+  total = counts.notifications ?? 0;
+  showTitle();
+}
+
+// Servers and browsers escape different characters in an address.
+const plain = (url) => url.replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+
+// Whoever looks at the page of a notification has seen it.
+function clearShown() {
+  const here = plain(location.pathname.replace(/\/$/, "") + location.search);
+  const keys = Object.keys(state?.urls ?? {}).filter((key) => plain(state.urls[key]) === here);
+  if (keys.length > 0 && !document.hidden) {
+    markRead(keys.join(" ")).catch(() => {});
   }
 }
 
-/** Announce new messages in this tab, or after the tab that does so was closed. */
-function start() {
-  navigator.locks.request(KEY, () => {
-    let last = Promise.resolve();
-    subscribe("mail", {
-      onEvent: () => {
-        // One after the other, so that no message is announced twice. If it fails, the next event tries again.
-        last = last.then(announce).catch(() => {});
-      },
-    });
-    return new Promise(() => {});
-  });
+function show(received) {
+  state = received;
+  const counts = { ...state.counts, notifications: Object.keys(state.urls).length };
+  sessionStorage.setItem(KEY, JSON.stringify(counts));
+  showCounts(counts);
+  navigator.setAppBadge?.(total).catch(() => {});
+  clearShown();
+  announce(state);
+  document.dispatchEvent(new CustomEvent("news", { detail: Object.keys(state.urls) }));
 }
 
-/** Ask for permission. Return whether the user has granted it. */
-export async function turnOnNotifications() {
-  if (!isSupported || (await Notification.requestPermission()) !== "granted") {
-    return false;
+// The stream of another tab has already had the last event.
+async function catchUp() {
+  const before = state;
+  const fetched = await getJson("/notifications/state").catch(() => null);
+  if (fetched && state === before) {
+    show(fetched);
   }
-  const { last_uid: last } = await getJson("/mail/new");
-  localStorage.setItem(KEY, last);
-  start();
-  return true;
 }
 
-export function turnOffNotifications() {
-  localStorage.removeItem(KEY);
-}
-
-if (areNotificationsOn()) {
-  start();
+if (sessionName) {
+  showCounts(JSON.parse(sessionStorage.getItem(KEY)) ?? {});
+  subscribe("notifications", { onEvent: show, onPosition: catchUp });
+  // Scripts change the title when they show another message or folder.
+  new MutationObserver(() => {
+    showTitle();
+    setTimeout(clearShown);
+  }).observe(document.querySelector("title"), { childList: true });
+  document.addEventListener("visibilitychange", clearShown);
 }

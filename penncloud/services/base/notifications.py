@@ -37,6 +37,7 @@ NOTIFICATIONS: Final = RowKind(
         "new/KEY": "`Notification` as JSON. KEY begins with the name of a feature",
         "count": "counter: the cells `new`",
         "cleared": "digests of the keys that were cleared last, so that they are not added again",
+        "dismissed": "the same for notifications that are not stored, such as those of mail",
         "settings": "`Settings` as JSON",
         "push": "the Unix time since which the user has a device that gets push messages",
         "pushed": "what needs no more push message, `Announced` as JSON",
@@ -58,6 +59,7 @@ SETTINGS: Final = b"settings"
 _NEW: Final = b"new/"
 _COUNT: Final = b"count"
 _CLEARED: Final = b"cleared"
+_DISMISSED: Final = b"dismissed"
 _HAS_PUSH: Final = b"push"
 _DIGEST_BYTES: Final = 8
 _MAX_CLEARED: Final = 2 * MAX_NOTIFICATIONS
@@ -143,11 +145,8 @@ class Source:
         """
         return Current(stored, len(stored))
 
-    async def mark_read(self, user: str, keys: Sequence[str]) -> None:
-        """Mark the things with these keys as read, if `current` would otherwise return them again."""
-
-    async def follow_push(self, user: str) -> None:
-        """Prepare to request `PUSH` for notifications that are not stored. The user has a device for it."""
+    async def follow_push(self, user: str, *, has_push: bool) -> None:
+        """Begin or cease to request `PUSH` for notifications that are not stored. This can be repeated."""
 
 
 @frozen
@@ -203,7 +202,7 @@ class Notifications:
             row, [column, _CLEARED, SETTINGS, _HAS_PUSH]
         )
         level = decode_settings(settings).level(notification.kind)
-        if existing or level == "off" or _digest(column) in _digests(cleared):
+        if existing or level == "off" or _digest(notification.key) in _digests(cleared):
             return
         stored = msgspec.structs.replace(shortened(notification), time=self._now())
         operations: list[SubOperation] = [
@@ -229,35 +228,33 @@ class Notifications:
 
     async def withdraw(self, user: str, key: str) -> None:
         """Delete a notification whose cause is gone. Unlike a cleared one, it can be added again."""
-        await self._delete(
-            user, key, lambda found: [x for x in found if x.key == key], is_remembered=False
-        )
+        await self._delete(user, key, _with_keys({key}), is_remembered=False)
 
-    async def mark_read(self, user: str, keys: Iterable[str]) -> None:
-        """Clear notifications because the user says so. Unknown keys are ignored."""
-        chosen = set(keys)
-        await self.clear(user, "", chosen.__contains__)
-        for source in self.sources:
-            if own := sorted(key for key in chosen if key.startswith(source.name + "/")):
-                await source.mark_read(user, own)
+    async def mark_read(self, user: str, keys: Iterable[str] | None) -> None:
+        """Clear notifications because the user says so; None stands for all. Unknown keys are ignored."""
+        chosen = {each.key for each in (await self.news(user)).notifications}
+        chosen &= chosen if keys is None else set(keys)
+        await self._dismiss(user, chosen - await self._delete(user, "", _with_keys(chosen)))
 
-    async def news(self, user: str) -> News:
-        row = NOTIFICATIONS.row(user)
-        (cell, has_push), [page] = await self._table.get_with_ranges(
-            row, [SETTINGS, _HAS_PUSH], [_range("")]
+    async def news(self, user: str, only: Sequence[Source] = ()) -> News:
+        """Return what is new in all sources, or `only` in these."""
+        row, sources = NOTIFICATIONS.row(user), only or self.sources
+        (cell, has_push, dismissed), [page] = await self._table.get_with_ranges(
+            row, [SETTINGS, _HAS_PUSH, _DISMISSED], [_range("")]
         )
         settings, stored = decode_settings(cell), list(map(_decode, page.cells))
         wanted = [each for each in stored if settings.level(each.kind) != "off"]
         answers = await gather(
             source.current(user, [x for x in wanted if x.source == source.name], settings)
-            for source in self.sources
+            for source in sources
         )
-        found = _newest_first(each for answer in answers for each in answer.notifications)
+        hidden = set(_digests(dismissed))
+        found = [x for each in answers for x in each.notifications if _digest(x.key) not in hidden]
         # A server of a newer release can have further sources.
-        known = {each.name for each in self.sources}
+        known = {each.name for each in sources}
         return News(
-            found,
-            {source.name: each.count for source, each in zip(self.sources, answers, strict=True)},
+            _newest_first(found)[:MAX_NOTIFICATIONS],
+            {source.name: each.count for source, each in zip(sources, answers, strict=True)},
             settings,
             float(has_push.value) if has_push else 0.0,
             [row, *(each for answer in answers for each in answer.rows)],
@@ -270,12 +267,19 @@ class Notifications:
     async def set_has_push(self, user: str, has_push: bool) -> None:
         """Note whether a user has a device that gets push messages. Other users cause no work for them."""
         row = NOTIFICATIONS.row(user)
-        if not has_push:
-            await self._table.delete(row, _HAS_PUSH)
-        elif not await self.has_push(user):
+        if has_push != await self.has_push(user):
             since = PutCell(_HAS_PUSH, b"%d" % self._now())
-            await self._jobs.mutate(row, [since], FOLLOW_UP, user)
-            await gather(source.follow_push(user) for source in self.sources)
+            change = since if has_push else DeleteCell(_HAS_PUSH)
+            await self._jobs.mutate(row, [change], FOLLOW_UP, user)
+            await gather(source.follow_push(user, has_push=has_push) for source in self.sources)
+
+    @retry_on_conflict
+    async def _dismiss(self, user: str, keys: set[str]) -> None:
+        """Hide notifications that are not stored."""
+        if keys:
+            row = NOTIFICATIONS.row(user)
+            cell = await self._table.get(row, _DISMISSED)
+            await self._table.mutate(row, _remember(_DISMISSED, cell, keys))
 
     @retry_on_conflict
     async def _delete(
@@ -285,21 +289,17 @@ class Notifications:
         choose: Callable[[list[Notification]], Sequence[Notification]],
         *,
         is_remembered: bool = True,
-    ) -> None:
+    ) -> set[str]:
+        """Delete those of the stored notifications with a prefix that `choose` returns. Return their keys."""
         row = NOTIFICATIONS.row(user)
         [cleared], [page] = await self._table.get_with_ranges(row, [_CLEARED], [_range(prefix)])
-        columns = [_NEW + each.key.encode() for each in choose(list(map(_decode, page.cells)))]
-        if not columns:
-            return
-        digests = [*_digests(cleared), *(map(_digest, columns) if is_remembered else ())]
-        # Every deletion writes `cleared`, so this one condition keeps the counter exact.
-        operations: list[SubOperation] = [
-            IfVersion(_CLEARED, cleared.version if cleared else 0),
-            PutCell(_CLEARED, b"".join(digests[-_MAX_CLEARED:])),
-            AddToCell(_COUNT, -len(columns)),
-            *map(DeleteCell, columns),
-        ]
-        await self._table.mutate(row, operations)
+        keys = {each.key for each in choose(list(map(_decode, page.cells)))}
+        if keys:
+            # Every deletion writes `cleared`, so its condition keeps the counter exact.
+            operations = _remember(_CLEARED, cleared, keys if is_remembered else set())
+            operations += [DeleteCell(_NEW + key.encode()) for key in sorted(keys)]
+            await self._table.mutate(row, [*operations, AddToCell(_COUNT, -len(keys))])
+        return keys
 
 
 def shortened(notification: Notification) -> Notification:
@@ -333,8 +333,18 @@ def _newest_first(notifications: Iterable[Notification]) -> list[Notification]:
     return sorted(notifications, key=lambda each: (each.time, each.key), reverse=True)
 
 
-def _digest(column: bytes) -> bytes:
-    return hashlib.sha256(column).digest()[:_DIGEST_BYTES]
+def _with_keys(keys: set[str]) -> Callable[[list[Notification]], list[Notification]]:
+    return lambda found: [each for each in found if each.key in keys]
+
+
+def _remember(column: bytes, old: Cell | None, keys: set[str]) -> list[SubOperation]:
+    """Return the operations that add keys to a cell with the digests of the latest ones."""
+    digests = [*_digests(old), *map(_digest, sorted(keys))][-_MAX_CLEARED:]
+    return [IfVersion(column, old.version if old else 0), PutCell(column, b"".join(digests))]
+
+
+def _digest(key: str) -> bytes:
+    return hashlib.sha256(key.encode()).digest()[:_DIGEST_BYTES]
 
 
 def _digests(cell: Cell | None) -> list[bytes]:

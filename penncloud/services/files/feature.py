@@ -15,6 +15,7 @@ from penncloud.services.files.export import export_files
 from penncloud.services.files.index import INDEX
 from penncloud.services.files.links import INDEX_LINKS, LINK_INDEX
 from penncloud.services.files.migrations import build_index, count_folder_sizes, count_used
+from penncloud.services.files.notifications import ShareNotifications
 from penncloud.services.files.references import FileReferences
 from penncloud.services.files.service import Files
 from penncloud.services.files.sharing import NOTICE_LIMIT
@@ -112,6 +113,7 @@ class FilesFeature(Feature):
         super().__init__(common.table)
         self._common = common
         self.files = Files(common)
+        common.notifications.sources.append(ShareNotifications(self.files))
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {CLEANUP: self._clean_up}

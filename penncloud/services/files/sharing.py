@@ -28,6 +28,7 @@ from penncloud.services.files.links import (
     is_orphaned,
 )
 from penncloud.services.files.lookups import Locator
+from penncloud.services.files.notifications import notify_of_share
 from penncloud.services.files.places import SEPARATOR
 from penncloud.services.files.service import Files
 from penncloud.services.files.shares import CannotShare, NoSuchShare, Share, Shares
@@ -186,10 +187,12 @@ class Sharing:
         for name, users in members.items():
             is_group = users is not None
             is_new = await origin.shares.share(stored, name, can_edit=can_edit, is_group=is_group)
-            if is_new and sends_mail:
-                recipients = {name} if users is None else set(users)
-                await self._send_notices(user, sorted(recipients - told), stored)
-                told |= recipients
+            if is_new:
+                recipients = sorted(({name} if users is None else set(users)) - told)
+                await notify_of_share(self._common, user, recipients, stored)
+                if sends_mail:
+                    await self._send_notices(user, recipients, stored)
+                told.update(recipients)
 
     async def share_with_one(
         self, user: str, entry: Entry, name: str, *, can_edit: bool

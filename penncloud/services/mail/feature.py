@@ -36,6 +36,7 @@ from penncloud.services.mail.mailbox_deletion import delete_mailbox
 from penncloud.services.mail.mailbox_reader import MailboxReader
 from penncloud.services.mail.mailbox_storage import INDEXING, UPKEEP
 from penncloud.services.mail.notices import Notices
+from penncloud.services.mail.notifications import MailNotifications
 from penncloud.services.mail.outbox import Outbox
 from penncloud.services.mail.queue import Queue
 from penncloud.services.mail.queue_list import INDEX_QUEUE, QueueList
@@ -193,6 +194,7 @@ class MailFeature(Feature):
         self.bodies = Bodies(table, environment)
         self.delivery = LocalDelivery(common, self.bodies, self.aliases)
         self.shared = SharedMailboxes(common, self.mailbox)
+        common.notifications.sources.append(MailNotifications(common, self.shared))
         role = common.role
         self.queue = Queue(table, environment, role.id, common.incarnation)
         self.queue_list = QueueList(table, self.queue, common.migrations)

@@ -11,6 +11,7 @@ from twisted.internet.defer import DeferredSemaphore
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import Address, BadAddress, ascii_domain, parse_address
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.notifications import PUSH
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import RESERVED, Account
 from penncloud.services.identity.grants import Right, member_right
@@ -302,6 +303,8 @@ class LocalDelivery:
         elif delivered.uid is None:
             await self.mailbox(name).references.release_unused("inbox", new_entry.id)
             return None
+        elif delivered.settings.has_push and folder_id == INBOX:
+            await self._common.jobs.report_change(PUSH, name)
         vacation = delivered.settings.vacation if folder_id == INBOX else None
         return vacation if vacation and self._common.environment.now() < vacation.until else None
 

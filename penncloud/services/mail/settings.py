@@ -42,6 +42,8 @@ class MailSettings(msgspec.Struct, frozen=True):
     )
     signature: str = ""  # plain text
     forwarding: AutoForward = AutoForward()
+    # A reader gets push messages. It is here because delivery knows the settings without a read.
+    has_push: bool = False
 
     @property
     def forwarding_targets(self) -> frozenset[str]:

@@ -14,6 +14,7 @@ from contextlib import suppress
 from typing import Final
 
 from attrs import frozen
+from msgspec.structs import replace
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import TaskPool, gather
@@ -170,3 +171,12 @@ class SharedMailboxes:
     async def _show(self, name: str, user: str) -> None:
         with suppress(MailboxClosed):
             await self._mailbox(user).row.write([PutCell(SHARED + name.encode(), b"")])
+        if await self._common.notifications.has_push(user):
+            await set_has_push(self._mailbox(name), True)
+
+
+async def set_has_push(mailbox: Mailbox, has_push: bool) -> None:
+    """Choose whether a new message in a mailbox requests push messages for its readers."""
+    with suppress(MailboxClosed):
+        if (await mailbox.settings.read()).has_push != has_push:
+            await mailbox.settings.change(lambda old: replace(old, has_push=has_push))

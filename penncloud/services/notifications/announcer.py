@@ -13,10 +13,12 @@ from urllib.parse import urljoin
 import msgspec
 from attrs import frozen
 
+from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.base.notifications import NOTIFICATIONS, PUSH, News, Notification
 from penncloud.services.base.times import local_text
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import Account
+from penncloud.services.identity.groups import group_members
 from penncloud.services.notifications.choices import quiet_end
 from penncloud.store.table import delete_all
 
@@ -29,6 +31,7 @@ MAIL_PAUSE_S: Final = 86_400.0
 MAX_MAILED: Final = 20
 # For clocks that differ, and for a notification whose write takes long.
 _MARGIN_S: Final = 60.0
+_MEMBERS_AT_ONCE: Final = 8
 _PUSHED: Final = b"pushed"
 _MAILED: Final = b"mailed"
 
@@ -51,9 +54,14 @@ class Announcer:
     _send_mail: Callable[[str, str, str, str], Awaitable[None]]
 
     async def push(self, user: str) -> float | None:
-        """Run the job `PUSH`."""
+        """Run the job `PUSH`. If something of a group is new, its key is the name of the group."""
         notifications, now = self._common.notifications, self._common.environment.now()
-        if notifications.push is None or not await self._is_enabled(user):
+        if notifications.push is None:
+            return None
+        account = await self._common.accounts.get(user)
+        if account is None:
+            await self._push_to_members(user)
+        if account is None or account.disabled:
             return None
         news, pushed = await notifications.news(user), await self._announced(user, _PUSHED)
         fresh = [
@@ -100,7 +108,7 @@ class Announcer:
         if news.has_push:
             # The process that has changed something may have died before it did this.
             for source in notifications.sources:
-                await source.follow_push(user)
+                await source.follow_push(user, has_push=True)
             await self._common.jobs.schedule(PUSH, user)
         return None if news.settings.missed_mail == "off" else await self._mail(account, news)
 
@@ -147,9 +155,15 @@ class Announcer:
         parts.append(f"To turn these mails off: {urljoin(site, '/notifications/settings')}")
         return "\n\n".join(parts) + "\n"
 
-    async def _is_enabled(self, user: str) -> bool:
-        account = await self._common.accounts.get(user)
-        return account is not None and not account.disabled
+    async def _push_to_members(self, group: str) -> None:
+        async def request(user: str) -> None:
+            if await self._common.notifications.has_push(user):
+                await self._common.jobs.schedule(PUSH, user)
+
+        pool = TaskPool(_MEMBERS_AT_ONCE)
+        for user in await group_members(self._common.table, group):
+            await pool.start(request, user)
+        await pool.finish()
 
     async def _announced(self, user: str, column: bytes) -> Announced:
         cell = await self._common.table.get(NOTIFICATIONS.row(user), column)

@@ -18,6 +18,7 @@ class NotificationsFeature(Feature):
 
     name = "notifications"
     rows = (NOTIFICATIONS,)
+    has_pages = True
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)

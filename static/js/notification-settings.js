@@ -1,21 +1,21 @@
 // The switch for desktop notifications.
 
-import { areNotificationsOn, turnOffNotifications, turnOnNotifications } from "./notifications.js";
+import { areAlertsOn, turnOffAlerts, turnOnAlerts } from "./alerts.js";
 
 const button = document.getElementById("notifications-switch");
 const problem = document.getElementById("notifications-problem");
 
 function show() {
-  const isOn = areNotificationsOn();
+  const isOn = areAlertsOn();
   button.textContent = isOn ? "Turn off" : "Turn on";
   document.getElementById("notifications-state").hidden = !isOn;
 }
 
 button.addEventListener("click", async () => {
-  if (areNotificationsOn()) {
-    turnOffNotifications();
+  if (areAlertsOn()) {
+    turnOffAlerts();
   } else {
-    problem.hidden = await turnOnNotifications();
+    problem.hidden = await turnOnAlerts();
   }
   show();
 });

@@ -1,0 +1,69 @@
+"""Notifications about files and folders that somebody has shared with a user."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+from urllib.parse import quote
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.services.base.concurrency import TaskPool, both
+from penncloud.services.base.notifications import Current, Kind, Notification, Settings, Source
+from penncloud.services.common import Common
+from penncloud.services.files.entries import Entry
+from penncloud.services.files.lookups import Locator
+from penncloud.services.files.service import Files
+from penncloud.services.files.tree import MOUNTS
+
+# A share has a mail of its own.
+SHARES: Final = Kind("share", "Files and folders shared with you", is_mailed=False)
+_USERS_AT_ONCE: Final = 8
+
+
+async def notify_of_share(
+    common: Common, user: str, recipients: Iterable[str], entry: Entry
+) -> None:
+    """Tell the recipients of a new share, which `user` has made."""
+    person = await common.people.get(user)
+    kind = "folder" if entry.is_folder else "file"
+    # With the time, a share that has ended and is made again is new.
+    key = f"files/{entry.id}/{int(common.environment.now())}"
+    title = f"{person.label} shared a {kind} with you"
+    notification = Notification(key, SHARES.name, title, entry.name, "/files/", user)
+    pool = TaskPool(_USERS_AT_ONCE)
+    for recipient in recipients:
+        await pool.start(common.notifications.add, recipient, notification)
+    await pool.finish()
+
+
+@frozen
+class ShareNotifications(Source):
+    """Shows each share that still works once, under the name that it has for the recipient now."""
+
+    name = "files"
+    kinds = (SHARES,)
+
+    _files: Files
+
+    async def current(
+        self, user: str, stored: Sequence[Notification], settings: Settings
+    ) -> Current:
+        if not stored:
+            return Current([], 0)
+        newest = {each.key.split("/")[1]: each for each in stored}
+        places = self._files.home(user).places
+        columns = [MOUNTS + each.encode() for each in newest]
+        cells = await places.own.table.get_many(places.own.row, columns)
+        mounts = {id_: x.value.decode() for id_, x in zip(newest, cells, strict=True) if x}
+        shared, locations = await both(
+            places.read_shared(mounts), Locator(places.own).locations(mounts)
+        )
+        found = []
+        for entry_id, (_, entry) in shared.items():
+            if location := locations.get(entry_id):
+                url = "/files/" + quote(location.name, safe="")
+                url += "" if entry.is_folder else "?preview=1"
+                found.append(replace(newest[entry_id], text=location.name, url=url))
+        return Current(found, len(found))

@@ -1,0 +1,90 @@
+"""The topic `notifications`. Pages get their counts from it, so that rendering them reads nothing for these."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+from attrs import field, frozen
+
+from penncloud.services.base.notifications import NOTIFICATIONS, News, Notification
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.sessions import Session
+from penncloud.services.notifications.announcer import MAX_PUSHED
+from penncloud.services.notifications.feature import NotificationsFeature
+from penncloud.web.core.events import MAX_STREAMS
+from penncloud.web.core.topics import Batch, Event, Feed
+
+_MAX_REMEMBERED: Final = 2 * MAX_STREAMS
+
+
+class State(msgspec.Struct, frozen=True):
+    """What a page knows of the notifications.
+
+    urls: of all of them, by key. newest: the time of the latest.
+    alerts: the latest ones that a device may put on its screen now, the oldest first.
+    """
+
+    counts: Mapping[str, int]
+    urls: Mapping[str, str]
+    newest: float
+    alerts: Sequence[Notification]
+    has_push: bool
+
+
+def _version(news: News) -> str:
+    shown = news.notifications, news.counts, news.has_push
+    return hashlib.sha256(msgspec.json.encode(shown)).hexdigest()[:16]
+
+
+async def state_of(cloud: Cloud, user: str, news: News) -> State:
+    alerts = [each for each in news.notifications if news.settings.level(each.kind) == "alert"]
+    if alerts and await cloud.feature(NotificationsFeature).announcer.quiet_end(user, news):
+        alerts = []
+    return State(
+        news.counts,
+        {each.key: each.url for each in news.notifications},
+        max((each.time for each in news.notifications), default=0.0),
+        alerts[:MAX_PUSHED][::-1],
+        news.has_push,
+    )
+
+
+@frozen
+class NewsTopic:
+    """Streams ask for their feed at each heartbeat, so this reads nothing.
+
+    Only a read tells which rows a feed has to watch. It leaves them in `_rows`, and changes the stamp, after
+    which the stream asks again.
+    """
+
+    _cloud: Cloud
+    _rows: dict[str, tuple[bytes, ...]] = field(factory=dict)  # by user, the oldest first
+
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        rows = self._rows.get(session.name, (NOTIFICATIONS.row(session.name),))
+        return None if parameter else _NewsFeed(session.name, rows, self)
+
+    async def read(self, user: str, cursor: str) -> Batch:
+        news = await self._cloud.notifications.news(user)
+        self._rows.pop(user, None)
+        self._rows[user] = tuple(news.rows)
+        if len(self._rows) > _MAX_REMEMBERED:
+            del self._rows[next(iter(self._rows))]
+        stamp = b" ".join(news.rows).decode()
+        if _version(news) == cursor:
+            return Batch([], stamp=stamp)
+        state = await state_of(self._cloud, user, news)
+        return Batch([Event(_version(news), state)], stamp=stamp)
+
+
+@frozen
+class _NewsFeed:
+    _user: str
+    rows: tuple[bytes, ...]
+    _topic: NewsTopic = field(eq=False)
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        return await self._topic.read(self._user, cursor)

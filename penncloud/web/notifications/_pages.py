@@ -1,0 +1,100 @@
+"""The list of what is new, and the settings for notifications."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from penncloud.services.base.concurrency import both
+from penncloud.services.base.notifications import Settings
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import get_account
+from penncloud.services.notifications.choices import BadSettings, SettingsChange
+from penncloud.services.notifications.feature import NotificationsFeature
+from penncloud.web.core.application import json_response, see_other
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+from penncloud.web.notifications._live import state_of
+
+
+async def list_values(cloud: Cloud, user: str, *, is_home: bool = False) -> dict[str, Any]:
+    """Return the values for `notifications/list.html`. The home page has a list of its own for mail."""
+    sources = [x for x in cloud.notifications.sources if not (is_home and x.name == "mail")]
+    shown = (await cloud.notifications.news(user, sources)).notifications
+    return {
+        "notifications": shown,
+        "actors": await cloud.people.get_many(each.actor for each in shown),
+        "is_home": is_home,
+    }
+
+
+class NotificationPages(Pages):
+    def __init__(self, context: WebContext) -> None:
+        super().__init__(context)
+        self._feature = context.cloud.feature(NotificationsFeature)
+
+    async def show(self, request: WebRequest) -> bytes:
+        values = await list_values(self._cloud, request.login.name)
+        return self._context.page(request, "notifications/page.html", **values)
+
+    async def fragment(self, request: WebRequest) -> bytes:
+        is_home = bool(request.query.text("home", ""))
+        values = await list_values(self._cloud, request.login.name, is_home=is_home)
+        return self._context.page(request, "notifications/list.html", **values)
+
+    async def state(self, request: WebRequest) -> bytes:
+        user = request.login.name
+        news = await self._cloud.notifications.news(user)
+        return json_response(request, await state_of(self._cloud, user, news))
+
+    async def mark_read(self, request: WebRequest) -> bytes:
+        """Clear the notifications in the field `keys`, so that one that has arrived meanwhile stays."""
+        form = request.form()
+        await self._cloud.notifications.mark_read(request.login.name, form.text("keys").split())
+        if not request.wants_page:
+            return json_response(request, {})
+        return see_other(request, "/" if form.text("home", "") else "/notifications")
+
+    async def skip_push(self, request: WebRequest) -> bytes:
+        await self._feature.announcer.skip_push(request.login.name)
+        return json_response(request, {})
+
+    async def settings(self, request: WebRequest) -> bytes:
+        return await self._settings_page(request)
+
+    async def change_settings(self, request: WebRequest) -> bytes:
+        form = request.form()
+        kinds = [each.name for each in self._cloud.notifications.kinds]
+        entered = {
+            "levels": {kind: form.text(kind) for kind in kinds if form.all(kind)},
+            **{name: form.text(name) for name in ("quiet_from", "quiet_until", "missed_mail")},
+        }
+        try:
+            change = msgspec.convert(entered, SettingsChange)
+        except msgspec.ValidationError as error:
+            raise WebError(400, "Choose one of the offered values.") from error
+        try:
+            await self._feature.choices.change(request.login.name, change)
+        except BadSettings as error:
+            typed = msgspec.convert(entered, Settings)
+            return await self._settings_page(request, typed, sentence(error))
+        return see_other(request, "/notifications/settings?saved=1")
+
+    async def _settings_page(
+        self, request: WebRequest, typed: Settings | None = None, problem: str = ""
+    ) -> bytes:
+        user = request.login.name
+        stored, account = await both(
+            self._feature.choices.get(user), get_account(self._cloud.table, user)
+        )
+        return self._context.page(
+            request,
+            "notifications/settings.html",
+            problem,
+            settings=typed or stored,
+            kinds=self._cloud.notifications.kinds,
+            recovery_address=account.recovery_address,
+            done="Saved." if request.query.text("saved", "") else "",
+        )

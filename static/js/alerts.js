@@ -1,0 +1,106 @@
+// Notifications on the desktop while a page is open in the background. Users turn them on for each browser.
+
+import { getJson, postJson, userName } from "./http.js";
+
+// The time of the newest notification that needs no alert, or null if alerts are off. All tabs share it.
+const KEY = `announced-mail:${userName}`;
+// Version 0.3 has stored the UID of a message there.
+const EARLIEST_TIME = 1e9;
+// The time of the newest notification for which this tab has asked that no push message is sent.
+const SEEN = `seen:${userName}`;
+// A tab in the background waits so long for one that the user is looking at.
+const HEAD_START_MS = 500;
+// After this time without input the user may have left, and gets push messages again.
+const AWAY_MS = 120_000;
+
+const isSupported = "Notification" in globalThis && "locks" in navigator;
+const shown = new Map(); // key -> Notification
+let current = null;
+let lastInput = Date.now();
+
+export const areAlertsOn = () => isSupported && Notification.permission === "granted" && localStorage.getItem(KEY) !== null;
+
+/** Ask for permission. Return whether the user has granted it. */
+export async function turnOnAlerts() {
+  if (!isSupported || (await Notification.requestPermission()) !== "granted") {
+    return false;
+  }
+  const { newest } = await getJson("/notifications/state");
+  localStorage.setItem(KEY, Math.max(newest, EARLIEST_TIME));
+  return true;
+}
+
+export function turnOffAlerts() {
+  localStorage.removeItem(KEY);
+}
+
+function openPage(url) {
+  if (document.querySelector("#mail-list, #notifications") || location.pathname.startsWith("/chat")) {
+    focus();
+    location.assign(url);
+  } else {
+    open(url); // The user may be writing something on this page.
+  }
+}
+
+/** Return the alerts that no tab has taken yet. */
+function takeAlerts() {
+  return navigator.locks.request(KEY, () => {
+    if (!areAlertsOn()) {
+      return [];
+    }
+    const after = Number(localStorage.getItem(KEY));
+    localStorage.setItem(KEY, Math.max(after, current.newest, EARLIEST_TIME));
+    return after < EARLIEST_TIME ? [] : current.alerts.filter((each) => each.time > after);
+  });
+}
+
+function showAlert({ key, title, text, url }) {
+  const alert = new Notification(title, { body: text, tag: key });
+  shown.set(key, alert);
+  alert.onclick = () => {
+    alert.close();
+    openPage(url);
+  };
+}
+
+function closeCleared(pushed) {
+  for (const alert of [...shown.values(), ...pushed]) {
+    if (!(alert.tag in current.urls)) {
+      alert.close();
+      shown.delete(alert.tag);
+    }
+  }
+}
+
+async function follow() {
+  const hasFocus = document.hasFocus();
+  if (hasFocus && current.has_push && current.newest > Number(sessionStorage.getItem(SEEN)) && Date.now() - lastInput < AWAY_MS) {
+    sessionStorage.setItem(SEEN, current.newest);
+    postJson("/notifications/seen", {}).catch(() => {});
+  }
+  const registration = await navigator.serviceWorker?.getRegistration();
+  closeCleared((await registration?.getNotifications?.()) ?? []);
+  if (!areAlertsOn()) {
+    return;
+  }
+  if (!hasFocus) {
+    await new Promise((resolve) => setTimeout(resolve, HEAD_START_MS));
+  }
+  const alerts = await takeAlerts();
+  // A device that gets push messages shows those.
+  if (!hasFocus && alerts.length > 0 && !(await registration?.pushManager?.getSubscription())) {
+    alerts.forEach(showAlert);
+  }
+}
+
+/** Show alerts for what is new in a state of the topic `notifications`, and close those that are cleared. */
+export function announce(state) {
+  current = state;
+  // Browsers on phones let only a service worker show notifications.
+  follow().catch(() => {});
+}
+
+for (const type of ["keydown", "pointerdown", "pointermove"]) {
+  addEventListener(type, () => (lastInput = Date.now()), { passive: true });
+}
