@@ -8,7 +8,9 @@ the user may no longer see reaches nobody, even if it was never cleared.
 from __future__ import annotations
 
 import hashlib
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from os.path import commonprefix
 from typing import ClassVar, Final, Literal
 
 import msgspec
@@ -215,7 +217,7 @@ class Notifications:
         if has_push and level == "alert":
             await self._jobs.report_change(PUSH, user)
         if count > MAX_NOTIFICATIONS:
-            await self._delete(user, "", lambda found: _newest_first(found)[MAX_NOTIFICATIONS:])
+            await self._delete(user, "", _surplus)
 
     async def clear(
         self, user: str, prefix: str, is_cleared: Callable[[str], bool] = lambda _: True
@@ -226,9 +228,9 @@ class Notifications:
     async def clear_key(self, user: str, key: str) -> None:
         await self.clear(user, key, key.__eq__)
 
-    async def withdraw(self, user: str, key: str) -> None:
-        """Delete a notification whose cause is gone. Unlike a cleared one, it can be added again."""
-        await self._delete(user, key, _with_keys({key}), is_remembered=False)
+    async def withdraw(self, user: str, *keys: str) -> None:
+        """Delete notifications whose cause is gone. Unlike cleared ones, they can be added again."""
+        await self._delete(user, commonprefix(keys), _with_keys(set(keys)), is_remembered=False)
 
     async def mark_read(self, user: str, keys: Iterable[str] | None) -> None:
         """Clear notifications because the user says so; None stands for all. Unknown keys are ignored."""
@@ -331,6 +333,14 @@ def _decode(cell: Cell) -> Notification:
 
 def _newest_first(notifications: Iterable[Notification]) -> list[Notification]:
     return sorted(notifications, key=lambda each: (each.time, each.key), reverse=True)
+
+
+def _surplus(found: list[Notification]) -> list[Notification]:
+    """Return the oldest of the most frequent kind, so that a flood does not push out other kinds."""
+    kinds = Counter(each.kind for each in found)
+    frequent = max(kinds, key=kinds.__getitem__, default="")
+    oldest_first = [each for each in reversed(_newest_first(found)) if each.kind == frequent]
+    return oldest_first[: max(0, len(found) - MAX_NOTIFICATIONS)]
 
 
 def _with_keys(keys: set[str]) -> Callable[[list[Notification]], list[Notification]]:
