@@ -27,7 +27,9 @@ def mount(app: Application, context: WebContext) -> None:
     async def home(request: WebRequest) -> bytes:
         name = request.login.name
         mailbox = context.cloud.mail.delivery.mailbox(name)
-        overview, new = await both(mailbox.overview(), list_values(context.cloud, name, is_home=True))
+        overview, new = await both(
+            mailbox.overview(), list_values(context.cloud, name, is_home=True)
+        )
         unread = _unread(overview)
         shared = await context.cloud.mail.shared.of(name, overview)
         mails = await mailbox.unread(min(unread, _SHOWN)) if unread else []

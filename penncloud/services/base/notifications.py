@@ -10,7 +10,6 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from os.path import commonprefix
 from typing import ClassVar, Final, Literal
 
 import msgspec
@@ -228,9 +227,13 @@ class Notifications:
     async def clear_key(self, user: str, key: str) -> None:
         await self.clear(user, key, key.__eq__)
 
-    async def withdraw(self, user: str, *keys: str) -> None:
-        """Delete notifications whose cause is gone. Unlike cleared ones, they can be added again."""
-        await self._delete(user, commonprefix(keys), _with_keys(set(keys)), is_remembered=False)
+    async def withdraw(self, user: str, key: str) -> None:
+        """Delete the notification `key`, and those below `key/`. Unlike cleared ones, they can come again."""
+
+        def choose(found: list[Notification]) -> list[Notification]:
+            return [each for each in found if f"{each.key}/".startswith(f"{key}/")]
+
+        await self._delete(user, key, choose, is_remembered=False)
 
     async def mark_read(self, user: str, keys: Iterable[str] | None) -> None:
         """Clear notifications because the user says so; None stands for all. Unknown keys are ignored."""

@@ -99,7 +99,7 @@ class MailNotifications(Source):
                 f"mail/{owner}/{message.uid}",
                 _kind(listed).name,
                 title,
-                " – ".join(filter(None, (entry.subject or "(no subject)", entry.snippet))),
+                " · ".join(filter(None, (entry.subject or "(no subject)", entry.snippet))),
                 f"{place}/{INBOX}/{message.uid}",
                 time=entry.date,
             )

@@ -1,4 +1,4 @@
-"""The topic `notifications`. Pages get their counts from it, so that rendering them reads nothing for these."""
+"""The topic `notifications`. Pages get counts from it, so rendering a page needs no read for them."""
 
 from __future__ import annotations
 
