@@ -6,7 +6,7 @@ const exempt = `
   admin avatar compose copy early-events editor file-picker files
   files/details files/dialogs files/drop files/listing files/search files/share files/thumbnails
   files/transfers files/trash files/uploads http mail-changes mail-drag mail-list mail-queue mail-search
-  mail-settings mail-shortcuts mail message-frame message-text notifications page passkeys pdf-pages
+  mail-shortcuts mail message-frame message-text page passkeys pdf-pages
   reading-pane recipients select-all sizes times viewer
 `;
 
