@@ -1,6 +1,6 @@
 """Tests of notifications: the list, new mail and shares, push messages, choices, and the mail about them."""
 
-from contextlib import suppress
+import contextlib
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
@@ -253,7 +253,7 @@ class PushTests(NotificationCase):
 
     def test_a_disabled_user_gets_nothing(self):
         self.add("one")
-        self.do(self.cloud.accounts.set_disabled("berta", True))
+        self.do(self.cloud.accounts.set_enabled("berta", False))
         self.wait(2 * MISSED_AFTER_S)
         self.assertEqual((self.pushed, self.inbox()), ([], []))
 
@@ -303,7 +303,7 @@ class MissedMailTests(NotificationCase):
             writes += 1
             self.use(start.restarted())
             self.table.writes_left = writes
-            with suppress(Unavailable):
+            with contextlib.suppress(Unavailable):
                 self.do(self.feature.announcer.follow_up("berta"))
             has_died = self.table.unavailable
             self.use(self.world.restarted())

@@ -16,10 +16,13 @@ from penncloud.services.chat.attachments import (
 from penncloud.services.chat.authorship import Authorship
 from penncloud.services.chat.channels import Channels
 from penncloud.services.chat.expiry import EXPIRY, expire
+from penncloud.services.chat.followers import set_following
 from penncloud.services.chat.history import History
 from penncloud.services.chat.lists import LIST_ROWS, Lists
 from penncloud.services.chat.messages import Messages
-from penncloud.services.chat.model import CHANNEL_ROWS, DIRECTORY_ROW
+from penncloud.services.chat.model import CHANNEL_ROWS, DIRECTORY_ROW, GENERAL_ID
+from penncloud.services.chat.notifications import ChatNotifications
+from penncloud.services.chat.notifier import NOTIFYING, Notifier
 from penncloud.services.common import Common
 
 
@@ -40,10 +43,14 @@ class ChatFeature(Feature):
         super().__init__(common.table)
         self._environment = common.environment
         self.history = History(common.table)
-        self.lists = Lists(common.table)
+        self.lists = Lists(common.table, common.notifications)
         self.channels = Channels(common, self.lists)
         self.attachments = Attachments(common)
-        self.messages = Messages(common, self.channels, self.attachments)
+        self._notifier = Notifier(common, self.channels, self.lists, self.history)
+        common.notifications.sources.append(
+            ChatNotifications(common.table, self.lists, self.history)
+        )
+        self.messages = Messages(common, self.channels, self._notifier, self.attachments)
         self._authorship = Authorship(
             common.table, self.channels, self.lists, self.history, self.attachments
         )
@@ -51,6 +58,7 @@ class ChatFeature(Feature):
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {
             COLLECTION: self.attachments.collect,
+            NOTIFYING: self._notifier.handle_marks,
             EXPIRY: partial(expire, self._table, self._environment),
         }
 
@@ -65,4 +73,5 @@ class ChatFeature(Feature):
     async def delete(self, owner: str) -> None:
         await self.attachments.delete_unsent(owner)
         await self._authorship.forget(owner)
+        await set_following(self._table, GENERAL_ID, owner, is_on=False)
         await super().delete(owner)

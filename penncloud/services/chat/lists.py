@@ -17,7 +17,9 @@ from attrs import frozen
 
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.declarations import RowKind
+from penncloud.services.base.notifications import Notifications
 from penncloud.services.chat.access import Access, find_access
+from penncloud.services.chat.followers import set_following
 from penncloud.services.chat.model import (
     COUNT,
     GENERAL_ID,
@@ -29,6 +31,7 @@ from penncloud.services.chat.model import (
     is_message_id,
     message_column,
     message_id,
+    notification_prefix,
 )
 from penncloud.store.table import (
     Cell,
@@ -100,8 +103,9 @@ class Listed:
 class Lists:
     """The lists of all users. The methods raise Unavailable."""
 
-    def __init__(self, table: Table) -> None:
+    def __init__(self, table: Table, notifications: Notifications) -> None:
         self._table = table
+        self._notifications = notifications
 
     async def entries(self, user: str) -> dict[str, Entry]:
         """Return the entries of a user by the ids of their channels, without checking access."""
@@ -154,6 +158,8 @@ class Lists:
         """Take a channel out of a list, and remember that the user can have written in it."""
         changes = DeleteCell(_column(channel_id)), PutCell(_WAS + channel_id.encode(), b"")
         await self._table.mutate(LIST_ROWS.row(user), changes)
+        await set_following(self._table, channel_id, user, is_on=False)
+        await self._notifications.clear(user, notification_prefix(channel_id))
 
     async def mark_read(self, access: Access, up_to: str = "") -> Listed:
         """Move the position forward to a message, by default the newest. Raises NoSuchMessage."""
@@ -169,7 +175,16 @@ class Lists:
                 read_count=max(entry.read_count, read_count),
             )
 
-        return await self._change(access, advance)
+        def is_read(key: str) -> bool:
+            """Replies are read in their threads."""
+            message = key.split("/")[2]
+            return "-" not in message and message <= read_id
+
+        listed = await self._change(access, advance)
+        await self._notifications.clear(
+            access.user, notification_prefix(access.channel.id), is_read
+        )
+        return listed
 
     async def mark_unread(self, access: Access, first: str) -> Listed:
         """Move the position to just before a message. Raises NoSuchMessage."""
@@ -183,7 +198,13 @@ class Lists:
         )
 
     async def set_level(self, access: Access, level: Level) -> Listed:
-        return await self._change(access, lambda x: msgspec.structs.replace(x, level=level))
+        # In this order, a crash leaves at most a follower without the level, who is not notified.
+        if level == "all" and access.is_member:
+            await set_following(self._table, access.channel.id, access.user, is_on=True)
+        listed = await self._change(access, lambda x: msgspec.structs.replace(x, level=level))
+        if level != "all":
+            await set_following(self._table, access.channel.id, access.user, is_on=False)
+        return listed
 
     async def set_closed(self, access: Access, is_closed: bool) -> Listed:
         """Hide a direct conversation until its next message, or show it."""

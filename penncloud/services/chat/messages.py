@@ -40,6 +40,7 @@ from penncloud.services.chat.model import (
     put_message,
     thread_prefix,
 )
+from penncloud.services.chat.notifier import Mark, Notifier, mark_of_change, mark_of_post
 from penncloud.services.common import Common
 from penncloud.store.table import (
     AddToCell,
@@ -48,6 +49,7 @@ from penncloud.store.table import (
     DeleteCell,
     IfVersion,
     LimitExceeded,
+    MutationResult,
     PutCell,
     SubOperation,
     Unavailable,
@@ -75,11 +77,14 @@ class Messages:
     The methods raise Unavailable, TooManyMessages, and NotAllowed for an archived channel.
     """
 
-    def __init__(self, common: Common, channels: Channels, attachments: Attachments) -> None:
+    def __init__(
+        self, common: Common, channels: Channels, notifier: Notifier, attachments: Attachments
+    ) -> None:
         self._table = common.table
         self._jobs = common.jobs
         self._environment = common.environment
         self._channels = channels
+        self._notifier = notifier
         self._attachments = attachments
         self._flood = FloodLimit(common.environment.reactor.seconds)
 
@@ -147,7 +152,7 @@ class Messages:
         else:
             operations.append(AddToCell(COUNT, 1))
         try:
-            result = await self._jobs.mutate(channel.row, operations, EXPIRY, channel.id)
+            result = await self._mutate(channel, operations, mark_of_post(channel, message, thread))
         except Conflict:
             if earlier := await self._sent_before(channel, mark):
                 return earlier
@@ -186,7 +191,8 @@ class Messages:
             mentions=names.mentions,
             channels=names.channels,
         )
-        return await self._store(access.channel, edited, [unchanged])
+        mark = mark_of_change(access.channel, message, edited)
+        return await self._store(access.channel, edited, [unchanged], mark)
 
     @retry_on_conflict
     async def delete(self, access: Access, message_id: str) -> None:
@@ -212,7 +218,7 @@ class Messages:
             repliers=message.repliers,
             last_reply=message.last_reply,
         )
-        await self._store(channel, empty, operations)
+        await self._store(channel, empty, operations, mark_of_change(channel, message, empty))
         if message.attachments:
             with suppress(Unavailable):  # A job does it later.
                 await self._attachments.release(channel.id)
@@ -277,11 +283,21 @@ class Messages:
         return message, IfVersion(column, cell.version)
 
     async def _store(
-        self, channel: Channel, message: Message, operations: Sequence[SubOperation]
+        self,
+        channel: Channel,
+        message: Message,
+        operations: Sequence[SubOperation],
+        mark: Mark | None = None,
     ) -> Message:
         changes = _put_or_delete(message), AppendCell(CHANGE, message.id.encode())
-        await self._jobs.mutate(channel.row, [*operations, *changes], EXPIRY, channel.id)
+        await self._mutate(channel, [*operations, *changes], mark)
         return message
+
+    async def _mutate(
+        self, channel: Channel, operations: Sequence[SubOperation], mark: Mark | None
+    ) -> MutationResult:
+        await self._jobs.expect_change(EXPIRY, channel.id)
+        return await self._notifier.mutate(channel, operations, mark)
 
 
 def _checked_text(typed: str, *, may_be_empty: bool) -> str:

@@ -43,6 +43,9 @@ CHANNEL_ROWS: Final = RowKind(
         "release/ID": "the uploader of a deleted file that may still be counted",
         "pending/ID": "JSON: a blob that is being written",
         "garbage/ID": "JSON: an unused blob",
+        "notify/VERSION": "`Mark` as JSON: the notifications about a message are not complete yet",
+        "follower/USER": "empty; this member has chosen to be notified of all messages",
+        "followers": "counter: the cells `follower/`",
         "checkpoint": "a Unix time; a week later, the cells `c/` and `sent/` before this one expire",
     },
 )
@@ -120,6 +123,7 @@ class Channel(msgspec.Struct, frozen=True, omit_defaults=True):
     people: tuple[str, ...] = ()  # in alphabetical order
     managers: tuple[str, ...] = ()  # without any, every member manages the channel
     created: float = 0.0  # Unix seconds
+    is_followed: bool = False  # see `followers`
 
     @property
     def row(self) -> bytes:
@@ -201,6 +205,11 @@ def is_message_id(text: str) -> bool:
 
 def channel_row(channel_id: str) -> bytes:
     return b"chat/main" if channel_id == GENERAL_ID else b"chat/" + channel_id.encode()
+
+
+def notification_prefix(channel_id: str) -> str:
+    """Return what precedes the id of a message in the key of its notification."""
+    return f"chat/{channel_id}/"
 
 
 def decode_channel(channel_id: str, info: Cell | None) -> Channel | None:
