@@ -31,6 +31,7 @@ from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.oidc_links import OidcLinks
 from penncloud.services.identity.passkeys import Passkeys
 from penncloud.services.identity.people import People
+from penncloud.services.identity.presence import Presence
 from penncloud.services.identity.quotas import Quotas
 from penncloud.services.identity.sessions import Sessions
 from penncloud.store.client.directory import ServerDirectory
@@ -73,6 +74,7 @@ class Common:
         self.notifications = Notifications(table, environment, self.jobs)
         self.accounts = Accounts(table, environment, hasher)
         self.people = People(table, self.accounts, self.jobs, self.migrations)
+        self.presence = Presence(table, environment, f"{self.incarnation:x}")
         self.authenticator = Authenticator(table, environment, self.accounts)
         self.passkeys = Passkeys(
             environment, self.accounts, self.authenticator.tokens, self.authenticator.two_factor

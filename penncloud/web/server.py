@@ -198,5 +198,6 @@ class SiteServer:
         listening, self._listening = self._listening, None
         if listening is not None:
             await maybeDeferred(listening.stopListening)
+        self.context.cloud.presence.stop()
         self.context.events.end()
         await self.site.end(timeout_s, keep_idle=keep_idle)

@@ -6,6 +6,9 @@ const MIN_RETRY_MS = 500;
 const MAX_RETRY_MS = 8_000;
 // The server refuses a stream with more.
 const MAX_TOPICS = 32;
+// The user counts as active while a stream has this topic. It stays for a moment, in which the next page can load.
+export const ACTIVE_TOPIC = "active:now";
+const ACTIVE_GRACE_MS = 2_000;
 
 export class EventStream {
   /**
@@ -19,11 +22,15 @@ export class EventStream {
     this.retryMs = MIN_RETRY_MS;
     this.retryTimer = null;
     this.silenceTimer = null;
+    this.inactiveTimer = null;
     this.isConnected = true;
   }
 
   /** Add a topic and return "". If the stream has it already, return its present cursor. */
   subscribe(topic, cursor) {
+    if (topic === ACTIVE_TOPIC) {
+      clearTimeout(this.inactiveTimer);
+    }
     if (this.cursors.has(topic)) {
       return this.cursors.get(topic);
     }
@@ -35,9 +42,22 @@ export class EventStream {
 
   /** Remove a topic. The server learns of it with the next connection. */
   unsubscribe(topic) {
+    if (topic === ACTIVE_TOPIC) {
+      clearTimeout(this.inactiveTimer);
+      this.inactiveTimer = setTimeout(() => this.endActivity(), ACTIVE_GRACE_MS);
+      return;
+    }
     this.cursors.delete(topic);
     if (this.cursors.size === 0) {
       this.disconnect();
+    }
+  }
+
+  endActivity() {
+    this.cursors.delete(ACTIVE_TOPIC);
+    this.disconnect();
+    if (this.cursors.size > 0) {
+      this.reconnect(0);
     }
   }
 

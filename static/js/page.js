@@ -3,6 +3,7 @@
 
 // First, because it deletes the drafts of an earlier user.
 import "./app/app.js";
+import { reportActivity } from "./activity.js";
 import { onConnection } from "./events.js";
 import { userName } from "./http.js";
 import "./notifications.js";
@@ -12,6 +13,7 @@ import { localizeTimes, reportTimeZone } from "./times.js";
 localizeTimes();
 if (userName) {
   reportTimeZone();
+  reportActivity();
 }
 
 const banner = document.querySelector("[data-connection]");

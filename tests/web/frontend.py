@@ -97,6 +97,7 @@ class Frontend:
         for browser in self.browsers:
             await browser.close()
         await maybeDeferred(self.listening.stopListening)
+        self.context.cloud.presence.stop()
         self.context.events.end()
         await self.site.end()
 

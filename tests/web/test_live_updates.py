@@ -130,4 +130,4 @@ class LiveUpdateTests(FilesCase):
         reads = self.check_reads_do_not_depend_on_listeners(
             "chat", lambda text: self.run_now(say(self.cloud, "ann", text, text))
         )
-        self.assertEqual(reads, 1)
+        self.assertEqual(reads, 2)  # one by the author, and one for all listeners

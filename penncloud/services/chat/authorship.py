@@ -28,6 +28,7 @@ from penncloud.services.chat.model import (
     message_column,
     put_message,
 )
+from penncloud.services.chat.typists import forget_typists
 from penncloud.store.table import AppendCell, IfVersion, Table, delete_all, prefix_stop
 
 
@@ -87,6 +88,7 @@ class Authorship:
                 await self._table.mutate(channel.row, [AppendCell(CHANGE, ANY_CHANGES)])
             sent = SENT + f"{user}/".encode()
             await delete_all(self._table, channel.row, sent, prefix_stop(sent))
+            await forget_typists(self._table, channel.id)
             if user in channel.people:
                 await self._channels.release(direct_column(channel.people), channel.id)
                 await self._leave_conversation(channel, user)

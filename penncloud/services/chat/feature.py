@@ -23,6 +23,8 @@ from penncloud.services.chat.messages import Messages
 from penncloud.services.chat.model import CHANNEL_ROWS, DIRECTORY_ROW, GENERAL_ID
 from penncloud.services.chat.notifications import ChatNotifications
 from penncloud.services.chat.notifier import NOTIFYING, Notifier
+from penncloud.services.chat.typists import TYPING_ROWS, Typing
+from penncloud.services.chat.unread import UnreadCounts
 from penncloud.services.common import Common
 
 
@@ -34,6 +36,7 @@ class ChatFeature(Feature):
         CHANNEL_ROWS,
         DIRECTORY_ROW,
         LIST_ROWS,
+        TYPING_ROWS,
         UPLOAD_ROWS,
     )
     references = AttachmentReferences
@@ -51,6 +54,8 @@ class ChatFeature(Feature):
             ChatNotifications(common.table, self.lists, self.history)
         )
         self.messages = Messages(common, self.channels, self._notifier, self.attachments)
+        self.typing = Typing(common.table, common.environment)
+        self.unread = UnreadCounts(common.table, common.environment, self.lists)
         self._authorship = Authorship(
             common.table, self.channels, self.lists, self.history, self.attachments
         )

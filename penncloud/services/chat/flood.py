@@ -21,16 +21,20 @@ class TooManyMessages(TooManyAttempts):
 class FloodLimit:
     """A token bucket for each sender. `now` returns seconds."""
 
-    def __init__(self, now: Callable[[], float]) -> None:
+    def __init__(
+        self, now: Callable[[], float], burst: int = BURST, per_second: float = PER_SECOND
+    ) -> None:
         self._now = now
+        self._burst = burst
+        self._per_second = per_second
         # When each bucket will be full again. The least recent sender is first.
         self._full_at: dict[str, float] = {}
 
     def take(self, sender: str) -> None:
         """Count a message or a change of one. Raises TooManyMessages."""
         now = self._now()
-        full_at = max(now, self._full_at.get(sender, now)) + 1 / PER_SECOND
-        wait_s = full_at - now - BURST / PER_SECOND
+        full_at = max(now, self._full_at.get(sender, now)) + 1 / self._per_second
+        wait_s = full_at - now - self._burst / self._per_second
         if wait_s > 0:
             raise TooManyMessages(wait_s)
         self._full_at.pop(sender, None)

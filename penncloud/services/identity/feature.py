@@ -32,6 +32,7 @@ from penncloud.services.identity.groups import (
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.oidc_links import LINK_ROWS, forget_link, public_link
 from penncloud.services.identity.people import DIRECTORY_ROWS, FOLLOW_PROFILE, INDEX_PEOPLE, People
+from penncloud.services.identity.presence import PRESENCE_ROW
 from penncloud.store.table import Table
 
 
@@ -63,6 +64,7 @@ class IdentityFeature(Feature):
         RowKind("groups", "All groups.", {"NAME": "JSON: members, description and quota"}),
         DIRECTORY_ROWS,
         MEMBERSHIP_ROWS,
+        PRESENCE_ROW,
         GRANT_ROWS,
         SETTINGS_ROW,
         LINK_ROWS,

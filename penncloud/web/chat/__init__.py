@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from penncloud.web.chat import _api_messages, _board, _timeline
+from penncloud.web.chat import _api_messages, _board, _live, _timeline
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 
@@ -12,3 +12,4 @@ def mount(app: Application, context: WebContext) -> None:
     _api_messages.api.mount(app, context)
     _board.mount(app, context)
     _timeline.mount(app, context)
+    _live.mount(app, context)

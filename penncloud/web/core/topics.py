@@ -11,7 +11,7 @@ are sent. So nobody gets an event that happened after their access ended.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final, Protocol
 
 import msgspec
@@ -20,7 +20,7 @@ from twisted.internet.defer import Deferred
 from twisted.python.failure import Failure
 
 from penncloud.services.identity.sessions import Session
-from penncloud.store.table import Subscription, Table
+from penncloud.store.table import Table
 
 # Results that a feed keeps until its next change. Listeners that keep up all have the same cursor.
 MAX_KEPT_READS: Final = 4
@@ -67,6 +67,16 @@ class Feed(Hashable, Protocol):
         ...
 
 
+class SelfWatchingFeed:
+    """Base class of feeds that notice their changes themselves, and name no rows."""
+
+    rows: Sequence[bytes] = ()
+
+    def start(self, changed: Callable[[], None]) -> Callable[[], None]:
+        """Begin to call `changed`, for the first listener. Return a function that ends this."""
+        raise NotImplementedError
+
+
 class Topic(Protocol):
     """Kind of events that a page can subscribe to, as `NAME` or `NAME:PARAMETER`."""
 
@@ -105,7 +115,9 @@ class Feeds:
         watched = self._watched.get(feed)
         if watched is None:
             watched = self._watched[feed] = _WatchedFeed()
-            watched.watches = [self._table.watch(row, watched.notify) for row in feed.rows]
+            watched.stops = [self._table.watch(row, watched.notify).stop for row in feed.rows]
+            if isinstance(feed, SelfWatchingFeed):
+                watched.stops.append(feed.start(partial(watched.notify, 0)))
         watched.listeners[changed] = None
         if watched.version is not None:
             changed()
@@ -115,8 +127,8 @@ class Feeds:
         del watched.listeners[changed]
         if not watched.listeners:
             del self._watched[feed]
-            for watch in watched.watches:
-                watch.stop()
+            for stop in watched.stops:
+                stop()
 
     async def read(self, feed: Feed, cursor: str) -> Batch:
         """Return the events after `cursor` for a listener. Raises Unavailable."""
@@ -154,7 +166,7 @@ class _SharedRead:
 
 @define
 class _WatchedFeed:
-    watches: Sequence[Subscription] = ()
+    stops: list[Callable[[], None]] = field(factory=list)
     listeners: dict[Callable[[], None], None] = field(factory=dict)
     version: int | None = None  # of the last commit; None until a watch is established
     reads: dict[str, _SharedRead] = field(factory=dict)  # begun since then, by cursor

@@ -9,7 +9,7 @@ from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
-from penncloud.web.people import _api
+from penncloud.web.people import _api, _presence
 from penncloud.web.people._field import FieldRoutes
 from penncloud.web.people._profile import ProfilePages
 
@@ -31,5 +31,6 @@ def mount(app: Application, context: WebContext) -> None:
     post("/account/profile")(pages.change)
     get("/admin/users/<name>/profile", access="admin")(pages.show)
     post("/admin/users/<name>/profile", access="admin")(pages.change)
+    _presence.mount(app, context)
     _api.own_api.mount(app, context)
     _api.api.mount(app, context)

@@ -1,0 +1,162 @@
+"""The live updates of chat: the topics `channel:ID`, `typing:ID` and `channels`."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+from attrs import field, frozen
+
+from penncloud.services.chat.access import access_stamp, find_access
+from penncloud.services.chat.history import Changes
+from penncloud.services.chat.model import Channel, NoSuchChannel, is_channel_id
+from penncloud.services.chat.typists import typing_row
+from penncloud.services.chat.unread import Follower, UnreadCounts
+from penncloud.services.identity.names import GROUPS
+from penncloud.services.identity.sessions import Session
+from penncloud.web.chat._rendering import rendered
+from penncloud.web.core.application import Application, json_response
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.topics import Batch, Event, Feed, SelfWatchingFeed
+
+
+async def _event_data(
+    context: WebContext, channel: Channel, after: str, changes: Changes
+) -> dict[str, Any]:
+    messages = [*changes.new, *changes.changed]
+    shown = [each for each in messages if not each.is_gone]
+    pieces = await rendered(context, channel, shown) if shown else []
+    html = {each.id: piece for each, piece in zip(shown, pieces, strict=True)}
+    items = [
+        {
+            "id": each.id,
+            "thread": each.thread,
+            "author": each.author,
+            "client_id": each.client_id,
+            "is_new": number < len(changes.new),
+            "html": html.get(each.id, ""),
+        }
+        for number, each in enumerate(messages)
+    ]
+    return {"after": after, "cursor": changes.cursor, "reset": changes.is_reset, "messages": items}
+
+
+@frozen
+class _ChannelFeed:
+    """The changes of a channel, rendered once for all listeners."""
+
+    context: WebContext = field(eq=False)
+    channel: Channel
+
+    @property
+    def rows(self) -> tuple[bytes, ...]:
+        return (self.channel.row, GROUPS) if self.channel.group else (self.channel.row,)
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        history, channel = self.context.cloud.chat.history, self.channel
+        if cursor:
+            changes = await history.changes(channel.id, cursor)
+        else:
+            changes = Changes(await history.position(channel.id))
+        stamp = await access_stamp(self.context.table, channel.id, channel.group)
+        if changes.cursor == cursor:
+            return Batch([], stamp=stamp)
+        data = await _event_data(self.context, channel, cursor, changes)
+        return Batch([Event(changes.cursor, data)], changes.more, stamp)
+
+
+@frozen
+class _TypingFeed:
+    """The data is {"typing": [{"name", "label", "at"}]}."""
+
+    context: WebContext = field(eq=False)
+    channel: Channel
+
+    @property
+    def rows(self) -> tuple[bytes]:
+        return (typing_row(self.channel.id),)
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        cloud, channel = self.context.cloud, self.channel
+        typists = await cloud.chat.typing.typists(channel.id)
+        position = _digest(typists)
+        stamp = await access_stamp(cloud.table, channel.id, channel.group)
+        if not typists or position == cursor:
+            return Batch([], stamp=stamp)
+        people = await cloud.people.get_many(each.name for each in typists)
+        items = [{"name": x.name, "label": people[x.name].label, "at": x.at} for x in typists]
+        return Batch([Event(position, {"typing": items})], stamp=stamp)
+
+
+@frozen
+class _ChannelTopic:
+    context: WebContext
+    kind: Callable[[WebContext, Channel], Feed]
+
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        if not is_channel_id(parameter):
+            return None
+        access = await find_access(self.context.table, session.name, parameter)
+        return None if access is None else self.kind(self.context, access.channel)
+
+
+@frozen
+class _ListFeed(SelfWatchingFeed):
+    """The data is {"channels": {ID: {"unread": N}}, "version": TEXT}."""
+
+    unread: UnreadCounts
+    user: str
+    followers: dict[str, Follower] = field(eq=False)  # of this process, by their users
+
+    def start(self, changed: Callable[[], None]) -> Callable[[], None]:
+        self.followers[self.user] = self.unread.follow(self.user, changed)
+        return lambda: self.followers.pop(self.user).stop()
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        counts = self.followers[self.user].counts
+        if counts is None:
+            return Batch([])
+        channels = {channel: {"unread": unread} for channel, unread in counts.unread.items()}
+        data = {"channels": channels, "version": counts.version}
+        position = _digest(data)
+        return Batch([] if position == cursor else [Event(position, data)])
+
+
+@frozen
+class _ListTopic:
+    unread: UnreadCounts
+    followers: dict[str, Follower] = field(factory=dict)
+
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        return None if parameter else _ListFeed(self.unread, session.name, self.followers)
+
+
+class _Routes(Pages):
+    async def changes(self, request: WebRequest, channel: str) -> bytes:
+        """Return what a page has missed, like an event."""
+        chat, after = self._cloud.chat, request.query.text("after", "")
+        access = await chat.channels.open(request.login.name, channel)
+        changes = await chat.history.changes(access.channel.id, after)
+        data = await _event_data(self._context, access.channel, after, changes)
+        return json_response(request, data | {"more": changes.more})
+
+    async def typing(self, request: WebRequest, channel: str) -> bytes:
+        chat = self._cloud.chat
+        await chat.typing.report(await chat.channels.open(request.login.name, channel))
+        return json_response(request, {})
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(msgspec.json.encode(value)).hexdigest()[:12]
+
+
+def mount(app: Application, context: WebContext) -> None:
+    context.events.add("channel", _ChannelTopic(context, _ChannelFeed))
+    context.events.add("typing", _ChannelTopic(context, _TypingFeed))
+    context.events.add("channels", _ListTopic(context.cloud.chat.unread))
+    routes, errors = _Routes(context), {NoSuchChannel: 404}
+    app.route("/chat/c/<channel>/changes", errors=errors)(routes.changes)
+    app.route("/chat/c/<channel>/typing", methods=["POST"], errors=errors)(routes.typing)

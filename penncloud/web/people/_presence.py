@@ -1,0 +1,81 @@
+"""The topics `active:now`, with which a page tells that it is in use, and `presence`, of who is online."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.identity.presence import ROW, Presence
+from penncloud.services.identity.sessions import Session
+from penncloud.web.core.application import Application, json_response
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.topics import Batch, Event, Feed, SelfWatchingFeed
+
+_MAX_KEPT_SETS: Final = 8
+
+
+@frozen
+class _ActiveFeed(SelfWatchingFeed):
+    """Has no events. Its user is active while it has listeners."""
+
+    presence: Presence
+    user: str
+
+    def start(self, changed: Callable[[], None]) -> Callable[[], None]:
+        self.presence.enter(self.user)
+        return lambda: self.presence.leave(self.user)
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        return Batch([])
+
+
+@frozen
+class _ActiveTopic:
+    presence: Presence
+
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        return _ActiveFeed(self.presence, session.name) if parameter == "now" else None
+
+
+class _OnlineTopic:
+    """The data is {"online": NAMES} at first, and then {"came": NAMES, "went": NAMES}."""
+
+    rows = (ROW,)
+
+    def __init__(self, presence: Presence) -> None:
+        self._presence = presence
+        self._sets: dict[str, frozenset[str]] = {}  # the latest ones, by their cursors
+
+    async def feed(self, session: Session, parameter: str) -> Feed | None:
+        return None if parameter else self
+
+    async def read(self, cursor: str, version: int) -> Batch:
+        online = await self._presence.online()
+        names = sorted(online)
+        position = hashlib.sha256(" ".join(names).encode()).hexdigest()[:12]
+        if position == cursor:
+            return Batch([])
+        known = self._sets.get(cursor)
+        self._sets.pop(position, None)
+        self._sets[position] = online
+        if len(self._sets) > _MAX_KEPT_SETS:
+            del self._sets[next(iter(self._sets))]
+        if known is None:
+            return Batch([Event(position, {"online": names})])
+        return Batch(
+            [Event(position, {"came": sorted(online - known), "went": sorted(known - online)})]
+        )
+
+
+def mount(app: Application, context: WebContext) -> None:
+    presence = context.cloud.presence
+    context.events.add("active", _ActiveTopic(presence))
+    context.events.add("presence", _OnlineTopic(presence))
+
+    @app.route("/people/online")
+    async def online(request: WebRequest) -> bytes:
+        return json_response(request, {"online": sorted(await presence.online())})
