@@ -9,6 +9,7 @@ from attrs import evolve
 
 from penncloud.services.base.addresses import NamedAddress, parse_address
 from penncloud.services.cloud import Cloud
+from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import Item
 from penncloud.services.identity.names import find_name, is_reserved
 from penncloud.services.joining.feature import JoiningFeature
@@ -43,7 +44,10 @@ def set_back(cloud: Cloud, hours: float) -> Cloud:
 
 
 async def _add_team_folder(cloud: Cloud, people: Sequence[str]) -> None:
-    """Add a folder with versions, trash and a link. The first user also shares "Photos" with the group."""
+    """Add a folder with versions, trash and a link.
+
+    The first user also shares "Photos" with the group, and is notified of a share of the last.
+    """
     first, second, third, reader = people
     await cloud.groups.create(TEAM, "Everybody who works on the engine", people)
     await cloud.groups.update(TEAM, readers=[reader], managers=[first], has_folder=True)
@@ -62,6 +66,10 @@ async def _add_team_folder(cloud: Cloud, people: Sequence[str]) -> None:
     await cloud.sharing.create_link(second, runs, last_day=None, password="", can_upload=False)
     photos = await home(first).lookup(["Photos"])
     await cloud.files.shares(first).share(photos, TEAM, can_edit=False, is_group=True)
+    handbook = await home(reader).create_file(
+        ROOT, "Handbook.md", b"# Handbook\n\nNever switch it off.\n"
+    )
+    await cloud.sharing.share(reader, handbook, [first], can_edit=False, sends_mail=False)
 
 
 async def _add_shared_mailbox(cloud: Cloud, people: Sequence[str]) -> None:

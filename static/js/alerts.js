@@ -1,22 +1,17 @@
 // Notifications on the desktop while a page is open in the background. Users turn them on for each browser.
 
-import { getJson, postJson, userName } from "./http.js";
+import { getJson, userName } from "./http.js";
 
 // The time of the newest notification that needs no alert, or null if alerts are off. All tabs share it.
 const KEY = `announced-mail:${userName}`;
 // Version 0.3 has stored the UID of a message there.
 const EARLIEST_TIME = 1e9;
-// The time of the newest notification for which this tab has asked that no push message is sent.
-const SEEN = `seen:${userName}`;
 // A tab in the background waits so long for one that the user is looking at.
 const HEAD_START_MS = 500;
-// After this time without input the user may have left, and gets push messages again.
-const AWAY_MS = 120_000;
 
 const isSupported = "Notification" in globalThis && "locks" in navigator;
 const shown = new Map(); // key -> Notification
 let current = null;
-let lastInput = Date.now();
 
 export const areAlertsOn = () => isSupported && Notification.permission === "granted" && localStorage.getItem(KEY) !== null;
 
@@ -75,10 +70,6 @@ function closeCleared(pushed) {
 
 async function follow() {
   const hasFocus = document.hasFocus();
-  if (hasFocus && current.has_push && current.newest > Number(sessionStorage.getItem(SEEN)) && Date.now() - lastInput < AWAY_MS) {
-    sessionStorage.setItem(SEEN, current.newest);
-    postJson("/notifications/seen", {}).catch(() => {});
-  }
   const registration = await navigator.serviceWorker?.getRegistration();
   closeCleared((await registration?.getNotifications?.()) ?? []);
   if (!areAlertsOn()) {
@@ -88,8 +79,8 @@ async function follow() {
     await new Promise((resolve) => setTimeout(resolve, HEAD_START_MS));
   }
   const alerts = await takeAlerts();
-  // A device that gets push messages shows those.
-  if (!hasFocus && alerts.length > 0 && !(await registration?.pushManager?.getSubscription())) {
+  // A push message about the same has the same tag, and so replaces the alert.
+  if (!hasFocus) {
     alerts.forEach(showAlert);
   }
 }
@@ -99,8 +90,4 @@ export function announce(state) {
   current = state;
   // Browsers on phones let only a service worker show notifications.
   follow().catch(() => {});
-}
-
-for (const type of ["keydown", "pointerdown", "pointermove"]) {
-  addEventListener(type, () => (lastInput = Date.now()), { passive: true });
 }

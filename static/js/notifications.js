@@ -11,6 +11,7 @@ const MAX_SHOWN = 99;
 
 // The titles with a count, and what they were without. Other scripts keep a title and set it again later.
 const ownTitles = new Map();
+const requested = new Set(); // keys whose clearing was requested since the last event
 let state = null;
 let total = 0;
 
@@ -44,17 +45,24 @@ function showCounts(counts) {
 // Servers and browsers escape different characters in an address.
 const plain = (url) => url.replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 
-// Whoever looks at the page of a notification has seen it.
-function clearShown() {
-  const here = plain(location.pathname.replace(/\/$/, "") + location.search);
-  const keys = Object.keys(state?.urls ?? {}).filter((key) => plain(state.urls[key]) === here);
+/** Clear the notifications that `isSeen(key, url)` chooses. */
+export function clearSeen(isSeen) {
+  const keys = Object.keys(state?.urls ?? {}).filter((key) => !requested.has(key) && isSeen(key, state.urls[key]));
   if (keys.length > 0 && !document.hidden) {
+    keys.forEach((key) => requested.add(key));
     markRead(keys.join(" ")).catch(() => {});
   }
 }
 
+// Whoever looks at the page of a notification has seen it.
+function clearShown() {
+  const here = plain(location.pathname.replace(/\/$/, "") + location.search);
+  clearSeen((_, url) => plain(url) === here);
+}
+
 function show(received) {
   state = received;
+  requested.clear();
   const counts = { ...state.counts, notifications: Object.keys(state.urls).length };
   sessionStorage.setItem(KEY, JSON.stringify(counts));
   showCounts(counts);

@@ -36,6 +36,7 @@ EXECUTED_BY = {
     r"penncloud job (list --failing|retry( files-cleanup ada)?)": "tests.cli.test_job.JobCommandTests",
     r"penncloud (user admin|group delete) NAME": "tests.cli.test_accounts.AuditLogTests",
     r"penncloud (folder|share) \w+ USER.*": "tests.cli.test_team_files.TeamFileTests",
+    r"penncloud notification \w+ USER.*": "tests.cli.test_notification.NotificationTests",
     r"penncloud oidc (list|link USER SUBJECT|unlink USER)": "tests.cli.test_notes_and_links.LinkTests",
     r"penncloud (user import FILE\.csv|user list --csv|settings|audit( --csv)?)": (
         "tests.cli.test_joining.JoiningCommandTests"

@@ -50,6 +50,8 @@ class Photographer:
             ("files", "/files/"),
             ("mail", "/mail"),
             ("chat", "/chat"),
+            ("notifications", "/notifications"),
+            ("notification-settings", "/notifications/settings"),
             ("account", "/account"),
             ("mail-apps", "/account/mail-apps"),
             ("file-apps", "/account/file-apps"),

@@ -6,20 +6,9 @@ import re
 
 from playwright.sync_api import Page, expect
 
-from tests.journeys.browser import PHONE, wait_for
+from tests.journeys.browser import PHONE
 from tests.journeys.mail_case import MailCase
 from tests.long import long_test
-
-# Reports each notification to the test, and keeps the last one to click it.
-_WATCH_NOTIFICATIONS = """
-globalThis.Notification = class extends Notification {
-  constructor(title, options) {
-    super(title, options);
-    globalThis.lastNotification = this;
-    notified(`${title}: ${options.body}`);
-  }
-};
-"""
 
 
 class MailListJourney(MailCase):
@@ -163,31 +152,6 @@ class MailListJourney(MailCase):
         page.goto(self.origin(xenia) + "/mail")
         page.get_by_label("Select all").check()
         expect(page.get_by_role("button", name="Select all 120 messages")).to_be_visible()
-
-    def test_one_tab_notifies_of_new_mail(self) -> None:
-        self.needs_full_browser = True
-        yara = self.new_user("yara")
-        notified: list[str] = []
-        yara.context.grant_permissions(["notifications"])
-        yara.context.expose_function("notified", notified.append)
-        yara.context.add_init_script(_WATCH_NOTIFICATIONS)
-        page = yara.page
-        page.goto(self.origin(yara) + "/mail/settings")
-        self.check_page(yara)
-        page.locator("#notifications-switch").click()
-        expect(page.locator("#notifications-state")).to_be_visible()
-        page.goto(self.origin(yara) + "/mail")
-        other = yara.context.new_page()
-        other.goto(self.origin(yara) + "/mail")
-        self.deliver("yara@penncloud", ["First", "Second"])
-        expect(other).to_have_title("Inbox (2) · PennCloud")
-        expect(page).to_have_title("Inbox (2) · PennCloud")
-        wait_for(page, lambda: len(notified) >= 2, "notifications")
-        self.assertEqual(
-            notified, [f"nils@example.org: {each}\nText" for each in ("First", "Second")]
-        )
-        page.evaluate("lastNotification.onclick()")
-        expect(page.get_by_role("heading", name="Second", exact=True)).to_be_visible()
 
     def test_message_has_a_page_of_its_own_on_a_phone(self) -> None:
         """A message page links to the list. After archiving, the back button shows the list too."""

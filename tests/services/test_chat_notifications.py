@@ -71,10 +71,12 @@ class ChatNotificationTests(NotificationCase):
 
     def test_replies_notify_those_in_the_thread(self):
         root = self.say("Question")
-        self.say("Answer", "berta", thread=root.id)
+        answer = self.say("Answer", "berta", thread=root.id)
         self.say("Another", "carl", thread=root.id)
         self.do(self.cloud.chat.lists.mark_read(self.open("anna")))
         self.assertEqual(self.kinds(), ("reply reply", "reply", ""))
+        self.do(self.cloud.chat.lists.mark_read(self.open("anna"), answer.id))
+        self.assertEqual(self.texts("anna"), ["Another"])
 
     def test_a_channel_can_notify_of_all_messages(self):
         self.set_level("berta", "all")

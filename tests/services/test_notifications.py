@@ -21,7 +21,12 @@ from penncloud.services.files.file_tree import Item
 from penncloud.services.files.sharing import id_of_share
 from penncloud.services.mail.compose import OutgoingMessage
 from penncloud.services.mail.sending import Recipients
-from penncloud.services.notifications.announcer import MAIL_PAUSE_S, MAX_PUSHED, MISSED_AFTER_S
+from penncloud.services.notifications.announcer import (
+    MAIL_PAUSE_S,
+    MAX_PUSHED,
+    MISSED_AFTER_S,
+    SEEN_AFTER_S,
+)
 from penncloud.services.notifications.choices import BadSettings, SettingsChange, quiet_end
 from penncloud.services.notifications.feature import NotificationsFeature
 from penncloud.store.table import Unavailable
@@ -230,8 +235,6 @@ class PushTests(NotificationCase):
 
     def test_only_what_is_still_new_and_alerts_is_pushed(self):
         self.choose(levels={"flood": "silent"})
-        self.add("seen on a page")
-        self.do(self.feature.announcer.skip_push("berta"))
         self.add("silent", "flood")
         self.add("read")
         self.do(self.notifications.clear_key("berta", "memos/read"))
@@ -239,6 +242,17 @@ class PushTests(NotificationCase):
         self.wait(PUSH.delay_s)
         self.wait(600)
         self.assertEqual(self.pushed, [("berta", "new")])
+
+    def test_an_active_user_gets_only_what_is_recent_after_leaving(self):
+        self.cloud.presence.enter("berta")
+        self.add("seen on a page")
+        self.wait(SEEN_AFTER_S)
+        self.add("recent")
+        self.wait(PUSH.delay_s)
+        self.assertEqual(self.pushed, [])
+        self.cloud.presence.leave("berta")
+        self.wait(60)
+        self.assertEqual(self.pushed, [("berta", "recent")])
 
     def test_quiet_hours_postpone_the_latest(self):
         self.do(self.cloud.people.update("berta", time_zone="Europe/Berlin"))

@@ -162,7 +162,13 @@ class Lists:
         await self._notifications.clear(user, notification_prefix(channel_id))
 
     async def mark_read(self, access: Access, up_to: str = "") -> Listed:
-        """Move the position forward to a message, by default the newest. Raises NoSuchMessage."""
+        """Move the position forward to a message, by default the newest. Raises NoSuchMessage.
+
+        Threads have no position: a reply only clears the notifications of its thread up to it.
+        """
+        if "-" in up_to and is_message_id(up_to):
+            await self._clear_notifications(access, up_to)
+            return await self.get(access)
         if up_to:
             read_id, read_count = up_to, await self._count_after(access.channel, up_to)
         else:
@@ -175,16 +181,20 @@ class Lists:
                 read_count=max(entry.read_count, read_count),
             )
 
-        def is_read(key: str) -> bool:
-            """Replies are read in their threads."""
-            message = key.split("/")[2]
-            return "-" not in message and message <= read_id
-
         listed = await self._change(access, advance)
+        await self._clear_notifications(access, read_id)
+        return listed
+
+    async def _clear_notifications(self, access: Access, up_to: str) -> None:
+        """Clear those of a message, and of the earlier ones in the same thread or outside of threads."""
+
+        def is_read(key: str) -> bool:
+            message = key.split("/")[2]
+            return message <= up_to and message.rpartition("-")[0] == up_to.rpartition("-")[0]
+
         await self._notifications.clear(
             access.user, notification_prefix(access.channel.id), is_read
         )
-        return listed
 
     async def mark_unread(self, access: Access, first: str) -> Listed:
         """Move the position to just before a message. Raises NoSuchMessage."""

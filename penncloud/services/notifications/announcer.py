@@ -24,6 +24,9 @@ from penncloud.store.table import delete_all
 
 # More push messages at the same time would not be read.
 MAX_PUSHED: Final = 5
+# A user who works in a page gets no push message. One who stops within this time still gets it.
+SEEN_AFTER_S: Final = 600.0
+_ACTIVE_PAUSE_S: Final = 60.0
 # A notification is missed if it is still new after this time.
 MISSED_AFTER_S: Final = 3600.0
 # The shortest time between two mails about what was missed.
@@ -75,15 +78,12 @@ class Announcer:
             return None
         if end := await self.quiet_end(user, news):
             return end
-        await notifications.push(user, fresh[:MAX_PUSHED][::-1], news)
+        if not await self._common.presence.is_active(user):
+            await notifications.push(user, fresh[:MAX_PUSHED][::-1], news)
+        elif now < fresh[0].time + SEEN_AFTER_S:
+            return now + _ACTIVE_PAUSE_S
         await self._note(user, _PUSHED, now, news.notifications)
         return None
-
-    async def skip_push(self, user: str) -> None:
-        """Send no push message about what is new now, because the user is looking at a page that shows it."""
-        now, news = self._common.environment.now(), await self._common.notifications.news(user)
-        if news.has_push:
-            await self._note(user, _PUSHED, now, news.notifications)
 
     async def quiet_end(self, user: str, news: News) -> float | None:
         """Return the end of the user's quiet hours, or None if it is not quiet now."""

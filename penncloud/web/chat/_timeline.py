@@ -189,7 +189,8 @@ class _Timeline(Pages):
             await self._cloud.chat.lists.mark_read(access, request.form().text("message"))
             return see_other(request, access.channel.url())
         position = request.json(_Position)
-        if not position.thread:
+        # The first message of a thread is also in the channel, whose position stays.
+        if position.message != position.thread or not position.thread:
             await self._cloud.chat.lists.mark_read(access, position.message)
         return json_response(request, {})
 

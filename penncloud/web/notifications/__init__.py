@@ -21,4 +21,3 @@ def mount(app: Application, context: WebContext) -> None:
     app.route("/notifications/settings")(pages.settings)
     app.route("/notifications/settings", methods=["POST"])(pages.change_settings)
     app.route("/notifications/read", methods=["POST"])(pages.mark_read)
-    app.route("/notifications/seen", methods=["POST"])(pages.skip_push)

@@ -31,11 +31,10 @@ class State(msgspec.Struct, frozen=True):
     urls: Mapping[str, str]
     newest: float
     alerts: Sequence[Notification]
-    has_push: bool
 
 
 def _version(news: News) -> str:
-    shown = news.notifications, news.counts, news.has_push
+    shown = news.notifications, news.counts
     return hashlib.sha256(msgspec.json.encode(shown)).hexdigest()[:16]
 
 
@@ -48,7 +47,6 @@ async def state_of(cloud: Cloud, user: str, news: News) -> State:
         {each.key: each.url for each in news.notifications},
         max((each.time for each in news.notifications), default=0.0),
         alerts[:MAX_PUSHED][::-1],
-        news.has_push,
     )
 
 

@@ -57,10 +57,6 @@ class NotificationPages(Pages):
             return json_response(request, {})
         return see_other(request, "/" if form.text("home", "") else "/notifications")
 
-    async def skip_push(self, request: WebRequest) -> bytes:
-        await self._feature.announcer.skip_push(request.login.name)
-        return json_response(request, {})
-
     async def settings(self, request: WebRequest) -> bytes:
         return await self._settings_page(request)
 

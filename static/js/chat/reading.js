@@ -1,6 +1,7 @@
 // The reader's position in a channel: marks what was seen as read, and places the "new" line.
 
 import { subscribe } from "../events.js";
+import { clearSeen } from "../notifications.js";
 import { ask, channelUrl } from "./requests.js";
 
 // At most one request in this time.
@@ -28,6 +29,7 @@ export class Reading {
     const look = () => (list.root.isConnected ? this.look() : leaving.abort());
     list.addEventListener("move", look);
     document.addEventListener("visibilitychange", look, { signal: leaving.signal });
+    document.addEventListener("news", look, { signal: leaving.signal });
     addEventListener("pagehide", () => this.#seen > this.#stored && this.#store(), { signal: leaving.signal });
     if (!list.thread) {
       this.#keepLine(Number(unread) > 0 ? read : null);
@@ -61,6 +63,10 @@ export class Reading {
     const { visible } = list.position;
     if (this.#isInSight && !this.#isHeld && visible.at(-1)?.dataset.id > this.#seen) {
       this.#seen = visible.at(-1).dataset.id;
+    }
+    // The position is stored later, and a notification can arrive after it.
+    if (this.#isInSight) {
+      clearSeen((key) => visible.some(({ dataset }) => `${key}/`.startsWith(`chat/${this.#channel}/${dataset.id}/`)));
     }
     if (this.#button) {
       this.#hasSeenLine ||= this.#isInSight && visible.includes(list.firstUnread);
