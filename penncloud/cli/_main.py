@@ -35,6 +35,7 @@ _MODULES: Final = (
     "settings",
     "audit",
     "token",
+    "push",
     "folder",
     "share",
     "link",

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from ipaddress import ip_address
+from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
 
 from penncloud.platform.errors import ConfigurationError
+
+# IPv4 addresses behind a NAT64 gateway (RFC 6052).
+_NAT64 = IPv6Network("64:ff9b::/96")
 
 
 def is_loopback(host: str) -> bool:
@@ -15,6 +18,20 @@ def is_loopback(host: str) -> bool:
         return ip_address(host.strip("[]")).is_loopback
     except ValueError:
         return False
+
+
+def is_public(address: str) -> bool:
+    """Return whether an IP address, or the IPv4 address embedded in it, is reachable on the Internet."""
+    found = ip_address(address)
+    if isinstance(found, IPv6Address):
+        embedded = found.ipv4_mapped or found.sixtofour
+        if found in _NAT64:
+            embedded = IPv4Address(found.packed[-4:])
+        if embedded is not None:
+            return is_public(str(embedded))
+        if found.is_site_local:
+            return False
+    return found.is_global and not found.is_multicast and not found.is_reserved
 
 
 def internal_host(host: str, advertise: str) -> str:

@@ -146,6 +146,7 @@ class Http(Role, frozen=True, kw_only=True):
     max_recipients_per_day: int = 500
     host_names: list[str] = msgspec.field(default_factory=list)
     sign_up: Literal["open", "invitation", "closed"] = "open"
+    private_push_networks: list[str] = msgspec.field(default_factory=list)
     admin_name: str = "admin"
     admin_password: str = ""
     oidc_issuer: str = ""

@@ -26,6 +26,7 @@ from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.leaving.feature import LeavingFeature
 from penncloud.services.mail.feature import MailFeature
 from penncloud.services.notifications.feature import NotificationsFeature
+from penncloud.services.push.feature import PushFeature
 from penncloud.store.client.directory import ServerDirectory
 from penncloud.store.table import Table
 
@@ -35,6 +36,7 @@ FEATURES: Final = (
     MailFeature,
     ChatFeature,
     NotificationsFeature,
+    PushFeature,
     ClusterFeature,
     JoiningFeature,
     LeavingFeature,

@@ -14,6 +14,7 @@ from twisted.internet.defer import Deferred, DeferredLock, TimeoutError
 from twisted.logger import Logger
 
 from penncloud.platform import tracing
+from penncloud.platform.addresses import is_public
 from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
@@ -34,7 +35,6 @@ from penncloud.services.mail.summary import HEAD_BYTES, summarize
 from penncloud.smtp.admission import admit, mailbox_full
 from penncloud.smtp.commands import Refusal, qualified
 from penncloud.smtp.dsn import StatusNotifier
-from penncloud.smtp.mx import is_public
 from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd, SpamVerdict
 from penncloud.smtp.sender_check import SenderCheck, SenderVerdict
 

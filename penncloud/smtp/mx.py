@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Any, Final
 
 from twisted.internet.defer import Deferred
 from twisted.mail.relaymanager import MXCalculator
 from twisted.names import dns
 
+from penncloud.platform.addresses import is_public
 from penncloud.platform.config import Smtp
 from penncloud.platform.dns import DnsClient, LookupFailed, NoSuchName
 from penncloud.platform.environment import Environment
@@ -19,9 +20,6 @@ from penncloud.services.base.addresses import BadAddress, ascii_domain
 MAX_HOSTS: Final = 10
 MAX_ADDRESSES: Final = 6
 _MAX_BAD_HOSTS: Final = 1000
-
-# IPv4 addresses behind a NAT64 gateway (RFC 6052).
-_NAT64 = IPv6Network("64:ff9b::/96")
 
 
 class NoRoute(PennCloudError):
@@ -157,17 +155,3 @@ def dns_name(domain: str) -> str:
         return ascii_domain(domain)
     except BadAddress as error:
         raise NoRoute("5.1.2", f"Invalid domain {domain}") from error
-
-
-def is_public(address: str) -> bool:
-    """Return whether an IP address, or the IPv4 address embedded in it, is reachable on the Internet."""
-    found = ip_address(address)
-    if isinstance(found, IPv6Address):
-        embedded = found.ipv4_mapped or found.sixtofour
-        if found in _NAT64:
-            embedded = IPv4Address(found.packed[-4:])
-        if embedded is not None:
-            return is_public(str(embedded))
-        if found.is_site_local:
-            return False
-    return found.is_global and not found.is_multicast and not found.is_reserved

@@ -16,7 +16,6 @@ from penncloud.services.base.job_runner import (
     FIRST_PAUSE_S,
     LEASE_S,
     LONGEST_PAUSE_S,
-    RUNS_PER_KIND,
     JobRunner,
 )
 from penncloud.services.base.jobs import MARGIN_S, MAX_REQUESTS, JobKind, Jobs, NoSuchJob
@@ -294,7 +293,16 @@ class FailureTests(JobsCase):
         self.serve(kinds=[KIND, OTHER])
         self.do(self.jobs.schedule(OTHER, "short"))
         self.advance(100)
-        self.assertEqual((len(self.runs), self.keys()[-1]), (RUNS_PER_KIND + 1, "short"))
+        self.assertEqual((len(self.runs), self.keys()[-1]), (KIND.runs + 1, "short"))
+
+    def test_kind_can_have_more_runs_at_once(self):
+        kind = JobKind("waiting", "Waits.", runs=5)
+        for number in range(10):
+            self.outcomes[f"long{number}"] = [Deferred()]
+            self.do(self.jobs.schedule(kind, f"long{number}"))
+        self.serve(kinds=[kind])
+        self.advance(100)
+        self.assertEqual(len(self.runs), 5)
 
 
 class SeveralServersTests(JobsCase):

@@ -29,7 +29,6 @@ RENEW_S: Final = 4.0
 # Pauses after failures, which double.
 FIRST_PAUSE_S: Final = 5.0
 LONGEST_PAUSE_S: Final = 3600.0
-RUNS_PER_KIND: Final = 2  # at the same time in one server
 MAX_ERROR_CHARACTERS: Final = 500
 # Time between two reads of a row that changes all the time. It also spreads a backlog over time.
 _READ_PAUSE_S: Final = 0.1
@@ -148,7 +147,7 @@ class JobRunner:
                 wait_s = min(
                     wait_s, await self._end_if_expired(kind, entry.key, entry.lease, since)
                 )
-            elif self._running[kind] == RUNS_PER_KIND:
+            elif self._running[kind] == kind.runs:
                 break
             elif (due_in_s := entry.due - self._environment.now()) > 0:
                 return min(wait_s, due_in_s)

@@ -40,6 +40,7 @@ from penncloud.store.table import (
 # A request covers a change if it is this far ahead: the time for the mutation, and for clocks that differ.
 MARGIN_S: Final = 60.0
 MAX_REQUESTS: Final = 8
+RUNS_PER_KIND: Final = 2
 _MAX_REMEMBERED: Final = 20_000
 _MAX_ATTEMPTS: Final = 16
 # A user's change waits so long for the row of its job.
@@ -65,6 +66,7 @@ class JobKind:
     delay_s: longest time from a change to the run, at least twice `MARGIN_S` for `Jobs.expect_change`.
     is_per_owner: the key is an owner, and a run without need is harmless. The sweep runs it for all owners.
     is_standing: each frontend requests a run with the empty key when it starts, for `delay_s` later.
+    runs: how many one server runs at the same time. More suit a kind that mostly waits for other servers.
     """
 
     name: str
@@ -72,6 +74,7 @@ class JobKind:
     delay_s: float = 300.0
     is_per_owner: bool = False
     is_standing: bool = False
+    runs: int = RUNS_PER_KIND
 
     @property
     def row(self) -> bytes:

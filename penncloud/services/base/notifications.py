@@ -45,8 +45,12 @@ NOTIFICATIONS: Final = RowKind(
         "mailed": "what needs no more mail, `Announced` as JSON",
     },
 )
+PUSH_RUNS: Final = 32
 PUSH: Final = JobKind(
-    "notifications-push", "Sends what is new for a user to the user's devices.", delay_s=5.0
+    "notifications-push",
+    "Sends what is new for a user to the user's devices.",
+    delay_s=5.0,
+    runs=PUSH_RUNS,
 )
 FOLLOW_UP: Final = JobKind(
     "notifications",

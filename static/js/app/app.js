@@ -1,4 +1,4 @@
-// What every page does for the installed app: the service worker, and the reminder of shared files.
+// What every page does for the installed app: the service worker, the push subscription, and the reminder of shared files.
 
 import { userName } from "../http.js";
 import { forgotten, SHARED_SEEN } from "./privacy.js";
@@ -19,6 +19,7 @@ async function remindOfShared() {
 
 remindOfShared().catch(() => {});
 if (userName) {
+  forgotten.then(() => localStorage.getItem("push") && import("./push.js")).catch(() => {});
   // After the page is loaded, so that the two do not compete. Private windows can refuse it.
   addEventListener("load", () => navigator.serviceWorker?.register("/service-worker.js").catch(() => {}));
 }

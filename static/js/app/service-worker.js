@@ -98,7 +98,7 @@ async function keepShared(form) {
 
 addEventListener("push", (event) => event.waitUntil(showPushed(event.data.json())));
 
-/** `unread` has the first 32 bits of the SHA-256 of each key that is still new, or null if they are not known. */
+/** `unread` has the first 32 bits of the SHA-256 of each key that is still new. A long message lacks it. */
 async function showPushed({ key, title, text, url, time, total, unread }) {
   const options = { body: text, tag: key, data: { url }, timestamp: time * 1000, icon: "/icons/192.png", badge: "/icons/badge.png" };
   await registration.showNotification(title, options);
@@ -108,6 +108,8 @@ async function showPushed({ key, title, text, url, time, total, unread }) {
         shown.close();
       }
     }
+  }
+  if (total !== undefined) {
     await navigator.setAppBadge?.(total).catch(() => {});
   }
 }

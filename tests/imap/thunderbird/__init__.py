@@ -1,14 +1,9 @@
 """Drives Thunderbird without a screen, through its remote protocol Marionette."""
 
-import json
-import socket
-import subprocess
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.waiting import PATIENCE_S, wait_until
-
-_PORT = 2828
+from tests.marionette import launched
 
 
 def _preferences(user, domain, imap_port, submission_port):
@@ -43,57 +38,18 @@ def _preferences(user, domain, imap_port, submission_port):
 class Thunderbird:
     """`call` runs a function of actions.js."""
 
-    def __init__(self, file):
-        self._file = file
-        self._receive()
-        self._command("WebDriver:NewSession", timeouts={"script": PATIENCE_S * 1000})
-        self._command("Marionette:SetContext", value="chrome")
-
-    def _receive(self):
-        size = b"".join(iter(lambda: self._file.read(1) or b":", b":"))
-        return json.loads(self._file.read(int(size)))
-
-    def _command(self, name, **parameters):
-        message = json.dumps([0, 1, name, parameters]).encode()
-        self._file.write(b"%d:%b" % (len(message), message))
-        self._file.flush()
-        _, _, error, result = self._receive()
-        assert error is None, error
-        return result
+    def __init__(self, marionette):
+        self._marionette = marionette
+        marionette.command("Marionette:SetContext", value="chrome")
 
     def call(self, function, *arguments):
         actions = Path(__file__).with_name("actions.js").read_text()
         script = f"{actions}\nreturn {function}(...arguments);"
-        return self._command("WebDriver:ExecuteScript", script=script, args=arguments)["value"]
+        return self._marionette.run(script, *arguments)
 
 
 @contextmanager
 def thunderbird(home, **account):
     """Start Thunderbird with an account. It contacts its makers, so use a network with only loopback."""
-    profile = Path(home, "profile")
-    profile.mkdir(parents=True)
-    lines = (
-        f"user_pref({json.dumps(name)}, {json.dumps(value)});\n"
-        for name, value in _preferences(**account).items()
-    )
-    (profile / "user.js").write_text("".join(lines))
-    log = Path(home, "log")
-    options = ["--headless", "--marionette", "--remote-allow-system-access", "--profile", profile]
-    with (
-        log.open("wb") as output,
-        subprocess.Popen(
-            ["thunderbird", *options],
-            env={"HOME": str(home), "PATH": "/usr/bin:/bin"},
-            stdout=output,
-            stderr=output,
-        ) as process,
-        socket.socket() as connection,
-    ):
-        try:
-            wait_until(
-                lambda: connection.connect_ex(("127.0.0.1", _PORT)) == 0, log.read_text, PATIENCE_S
-            )
-            with connection.makefile("rwb") as file:
-                yield Thunderbird(file)
-        finally:
-            process.kill()
+    with launched("thunderbird", home, _preferences(**account)) as marionette:
+        yield Thunderbird(marionette)

@@ -1,0 +1,52 @@
+"""`penncloud push`: the devices of a user that get push messages."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any
+
+from penncloud.cli._cloud import change_cloud, with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_user_name
+from penncloud.cli._command import (
+    DONE,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import get_account
+from penncloud.services.push.feature import PushFeature
+
+
+def add_to(commands: Any) -> None:
+    actions = add_group(commands, "push", "manage the devices that get push messages")
+    list_ = add_command(actions, "list", "list the devices of a user, with their problems", _list)
+    remove = add_command(actions, "remove", "send no more push messages to a device", _remove)
+    for parser in (list_, remove):
+        parser.add_argument("name", metavar="USER", help="name or mail address of the account")
+        add_cluster_options(parser)
+    add_json_option(list_)
+    remove.add_argument("id", metavar="ID", help="id in `penncloud push list`")
+
+
+def _list(arguments: argparse.Namespace) -> int:
+    name = get_user_name(arguments, arguments.name)
+
+    async def show(cloud: Cloud) -> int:
+        await get_account(cloud.table, name)
+        devices = await cloud.feature(PushFeature).devices.listed(name)
+        rows = [(each.id, each.name, each.service, each.problem) for each in devices]
+        header = ("ID", "DEVICE", "SERVICE", "PROBLEM")
+        print(format_json(devices=devices) if arguments.json else format_table(header, rows))
+        return DONE
+
+    return with_cloud(arguments, show)
+
+
+def _remove(arguments: argparse.Namespace) -> int:
+    name, id_ = get_user_name(arguments, arguments.name), arguments.id.strip().lower()
+    return change_cloud(
+        arguments, lambda cloud, _: cloud.feature(PushFeature).devices.remove(name, id_)
+    )

@@ -1,0 +1,1 @@
+"""Web Push: brings notifications to devices on which no page is open."""

@@ -1,0 +1,167 @@
+"""The devices of a user that get push messages.
+
+A device belongs to a session, and counts only while that exists. So a logout, a changed password and a
+disabled account end its messages at once, without a write to this row.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.concurrency import both, retry_on_conflict
+from penncloud.services.base.declarations import RowKind
+from penncloud.services.common import Common
+from penncloud.services.identity.sessions import Session
+from penncloud.services.push.protocol import Subscription
+from penncloud.store.table import DeleteCell, IfVersion, PutCell, SubOperation
+
+DEVICES: Final = RowKind(
+    "push/{owner}",
+    "The devices of a user that get push messages.",
+    {"devices": "JSON: a list of `Device`, each with its subscription and what waits for it"},
+)
+MAX_DEVICES: Final = 20
+_LIST: Final = b"devices"
+_ID_CHARS: Final = 16
+
+
+class NoSuchDevice(PennCloudError):
+    """The user has no device with this id that gets push messages."""
+
+
+class Device(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A browser with a subscription. Times are Unix seconds.
+
+    id: the beginning of the id of its session.
+    problem: why the last message was not taken, or "".
+    waiting: the keys of the notifications to send at `retry_at`. failures: attempts for them so far.
+    """
+
+    id: str
+    name: str
+    added: float
+    subscription: Subscription
+    problem: str = ""
+    waiting: tuple[str, ...] = ()
+    retry_at: float = 0.0
+    failures: int = 0
+
+
+class ListedDevice(msgspec.Struct, frozen=True):
+    """A device that gets push messages. `service` is the host of its browser's push service.
+
+    `problem` tells why the last message was not taken, and is empty if it was.
+    """
+
+    id: str
+    name: str
+    service: str
+    added: float
+    problem: str
+
+
+def device_id(session_id: str) -> str:
+    return session_id[:_ID_CHARS]
+
+
+@frozen
+class Devices:
+    """The devices of all users. The methods raise Unavailable."""
+
+    _common: Common
+
+    async def add(self, session: Session, subscription: Subscription) -> None:
+        """Send push messages to the browser of a session. Raises BadSubscription, NoSuchDevice."""
+        subscription.check()
+        user, id_ = session.name, device_id(session.id)
+        names = await self._names(user)
+        if id_ not in names:
+            raise NoSuchDevice("the session has ended")
+        new = Device(id_, names[id_], self._common.environment.now(), subscription)
+
+        def add(devices: list[Device]) -> list[Device]:
+            others = [
+                each
+                for each in devices
+                if each.id != id_ and each.subscription.endpoint != subscription.endpoint
+            ]
+            return [*others, new][-MAX_DEVICES:]
+
+        await self.all(user)
+        await self._change(user, add)
+        await self._common.notifications.set_has_push(user, True)
+
+    async def all(self, user: str) -> list[Device]:
+        """Return the devices, the oldest first. Delete those whose session has ended."""
+        devices, _ = await self._read(user)
+        # Read second, so that it has the session of each device that was just added.
+        names = await self._names(user) if devices else {}
+        if ended := {each.id for each in devices} - names.keys():
+            await self._change(user, lambda found: [x for x in found if x.id not in ended])
+        return [each for each in devices if each.id in names]
+
+    async def listed(self, user: str) -> list[ListedDevice]:
+        """Return the devices without their secrets."""
+        return [
+            ListedDevice(x.id, x.name, x.subscription.host, x.added, x.problem)
+            for x in await self.all(user)
+        ]
+
+    async def get(self, user: str, id_: str) -> Device:
+        """Raises NoSuchDevice."""
+        for device in await self.all(user):
+            if device.id == id_:
+                return device
+        raise NoSuchDevice("this device gets no push messages")
+
+    async def remove(self, user: str, id_: str) -> None:
+        """Send no more push messages to a device. Raises NoSuchDevice."""
+        await self.update(user, await self.get(user, id_), lambda _: None)
+
+    async def update(
+        self, user: str, device: Device, change: Callable[[Device], Device | None]
+    ) -> None:
+        """Replace or delete a device, unless it has another subscription by now."""
+
+        def update(devices: list[Device]) -> list[Device]:
+            changed = (change(x) if x.subscription == device.subscription else x for x in devices)
+            return [each for each in changed if each is not None]
+
+        await self._change(user, update)
+
+    async def note_absence(self, user: str) -> None:
+        """Stop the work for push messages of a user who has no device left."""
+        await self._common.notifications.set_has_push(user, False)
+        # A device may have been added meanwhile.
+        if (await self._read(user))[0]:
+            await self._common.notifications.set_has_push(user, True)
+
+    @retry_on_conflict
+    async def _change(self, user: str, change: Callable[[list[Device]], list[Device]]) -> None:
+        old, version = await self._read(user)
+        if (new := change(old)) == old:
+            return
+        write: SubOperation = PutCell(_LIST, msgspec.json.encode(new)) if new else DeleteCell(_LIST)
+        await self._common.table.mutate(DEVICES.row(user), [IfVersion(_LIST, version), write])
+        if not new:
+            await self.note_absence(user)
+
+    async def _read(self, user: str) -> tuple[list[Device], int]:
+        cell = await self._common.table.get(DEVICES.row(user), _LIST)
+        if cell is None:
+            return [], 0
+        return msgspec.json.decode(cell.value, type=list[Device]), cell.version
+
+    async def _names(self, user: str) -> dict[str, str]:
+        """Return the descriptions of the user's browsers by their ids."""
+        account, sessions = await both(
+            self._common.accounts.get(user), self._common.sessions.all(user)
+        )
+        if account is None or account.disabled:
+            return {}
+        return {device_id(each.id): each.device or "Unknown device" for each in sessions}

@@ -1,0 +1,132 @@
+"""The formats of Web Push: subscriptions, encryption (RFC 8291) and the sender's signature (RFC 8292)."""
+
+from __future__ import annotations
+
+import hmac
+import re
+from typing import Final
+from urllib.parse import urlsplit
+
+import msgspec
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import (
+    Encoding,
+    NoEncryption,
+    PrivateFormat,
+    PublicFormat,
+    load_pem_private_key,
+)
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base import base64url
+from penncloud.services.base.http_dates import parse_http_date
+
+MAX_ENDPOINT_CHARS: Final = 2048
+# RFC 8030, 7.2 allows 4,096 with the encryption, but Firefox's service takes less for Android.
+MAX_PAYLOAD_BYTES: Final = 2600
+_ENDPOINT: Final = re.compile(
+    r"https?://(\[[0-9a-f:.]+\]|[a-z0-9.-]+)(:[1-9][0-9]{0,4})?/[!\"$-~]*", re.I | re.A
+)
+_SECRET_BYTES: Final = 16
+_DEFAULT_PORTS: Final = {"http": 80, "https": 443}
+
+
+class BadSubscription(PennCloudError):
+    """A subscription cannot be used. The message tells why."""
+
+
+class Keys(msgspec.Struct, frozen=True):
+    p256dh: str
+    auth: str
+
+
+class Subscription(msgspec.Struct, frozen=True):
+    """A browser's `PushSubscription`, as its `toJSON` returns it."""
+
+    endpoint: str
+    keys: Keys
+
+    def check(self) -> None:
+        """Raise BadSubscription unless the other methods can be used."""
+        try:
+            if len(self.endpoint) > MAX_ENDPOINT_CHARS or not _ENDPOINT.fullmatch(self.endpoint):
+                raise ValueError(self.endpoint)
+            _ = self.origin
+        except ValueError as error:
+            raise BadSubscription("the address of the push service is invalid") from error
+        try:
+            point = base64url.decode(self.keys.p256dh)
+            ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), point)
+            if len(base64url.decode(self.keys.auth)) != _SECRET_BYTES:
+                raise ValueError(self.keys.auth)
+        except ValueError as error:
+            raise BadSubscription("the keys of the subscription are invalid") from error
+
+    @property
+    def is_encrypted(self) -> bool:
+        return urlsplit(self.endpoint).scheme == "https"
+
+    @property
+    def host(self) -> str:
+        return urlsplit(self.endpoint).hostname or ""
+
+    @property
+    def port(self) -> int:
+        parts = urlsplit(self.endpoint)
+        return parts.port or _DEFAULT_PORTS[parts.scheme]
+
+    @property
+    def origin(self) -> str:
+        """The origin of the endpoint (RFC 6454, 6.1)."""
+        scheme = urlsplit(self.endpoint).scheme
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{scheme}://{host}" + f":{self.port}" * (self.port != _DEFAULT_PORTS[scheme])
+
+    def encrypt(self, payload: bytes, salt: bytes) -> bytes:
+        """Return the body of a message that only the browser can read (RFC 8291, 3)."""
+        import http_ece
+
+        body: bytes = http_ece.encrypt(
+            payload,
+            salt=salt,
+            private_key=ec.generate_private_key(ec.SECP256R1()),
+            dh=base64url.decode(self.keys.p256dh),
+            auth_secret=base64url.decode(self.keys.auth),
+        )
+        return body
+
+    def topic(self, key: str) -> str:
+        """Return the header with which a repeated message replaces a waiting one (RFC 8030, 5.4).
+
+        The push service can read it, so it must not reveal `key`.
+        """
+        return base64url.encode(hmac.digest(self.keys.auth.encode(), key.encode(), "sha256")[:24])
+
+
+def new_signing_key() -> bytes:
+    """Return a key for VAPID as PEM."""
+    key = ec.generate_private_key(ec.SECP256R1())
+    return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+
+
+def public_key(signing_key: bytes) -> str:
+    """Return the key with which browsers subscribe (RFC 8292, 3.2)."""
+    key = load_pem_private_key(signing_key, None).public_key()
+    return base64url.encode(key.public_bytes(Encoding.X962, PublicFormat.UncompressedPoint))
+
+
+def authorization(signing_key: bytes, origin: str, contact: str, expires: int) -> str:
+    """Return the header Authorization for a push service (RFC 8292, 2 and 3). Apple requires `contact`."""
+    from joserfc import jwt
+    from joserfc.jwk import ECKey
+
+    claims = {"aud": origin, "exp": expires, "sub": contact}
+    token = jwt.encode({"alg": "ES256"}, claims, ECKey.import_key(signing_key))
+    return f"vapid t={token}, k={public_key(signing_key)}"
+
+
+def retry_after_s(header: str, now: float) -> float:
+    """Return the seconds of a header Retry-After (RFC 9110, 10.2.3), or 0 if it is invalid."""
+    if re.fullmatch(r"[0-9]{1,12}", header.strip()):
+        return float(header)
+    return max(0.0, (parse_http_date(header) or 0.0) - now)

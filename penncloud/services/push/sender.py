@@ -1,0 +1,207 @@
+"""Sends notifications to the devices of a user, and repeats what a push service has not taken.
+
+Each device has its own pause and its own list of what waits, so one that fails delays no other. The list has
+only keys: a repetition reads the news again, and leaves out what was read or may no longer be seen.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+import msgspec
+from msgspec.structs import replace
+
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.declarations import RowKind
+from penncloud.services.base.jobs import JobKind
+from penncloud.services.base.notifications import PUSH, News, Notification
+from penncloud.services.base.throttle import Limit
+from penncloud.services.common import Common
+from penncloud.services.push.client import PushClient, PushFailed, PushPostponed, SubscriptionEnded
+from penncloud.services.push.devices import Device, Devices
+from penncloud.services.push.protocol import (
+    MAX_PAYLOAD_BYTES,
+    authorization,
+    new_signing_key,
+    public_key,
+)
+from penncloud.store.table import Conflict
+
+SIGNING_KEY: Final = RowKind(
+    "push-key",
+    "The key with which the cloud signs push messages. Every subscription is tied to it.",
+    {"key": "the private key as PEM"},
+)
+RETRY: Final = JobKind(
+    "push-retry", "Repeats push messages that a push service has not taken.", runs=PUSH.runs
+)
+# How long a push service keeps a message for a device that is off.
+LIFETIME_HOURS: Final = 24
+MAX_ATTEMPTS: Final = 6
+MAX_WAITING: Final = 5
+MAX_TESTS_PER_MINUTE: Final = 5
+_LIFETIME_S: Final = LIFETIME_HOURS * 3600
+_FIRST_PAUSE_S: Final = 10.0
+_ACTIVE_PAUSE_S: Final = 60.0
+_TESTS: Final = Limit("push-test", MAX_TESTS_PER_MINUTE, 60.0)
+# Apple asks for at most one new token an hour. RFC 8292, 2 allows 24 hours.
+_TOKEN_PERIOD_S: Final = 6 * 3600
+_MAX_TOKENS: Final = 100
+_KEY: Final = b"key"
+
+
+class Sender:
+    """`quiet_end` returns when a user's quiet hours end, or None. The methods raise Unavailable."""
+
+    def __init__(
+        self,
+        common: Common,
+        devices: Devices,
+        quiet_end: Callable[[str, News], Awaitable[float | None]],
+    ) -> None:
+        self._common = common
+        self._now = common.environment.now
+        self._devices = devices
+        self._quiet_end = quiet_end
+        self.client = PushClient(common.environment, common.http.private_push_networks)
+        self._key = b""
+        self._tokens: dict[tuple[str, int], str] = {}  # by origin and expiry
+
+    async def public_key(self) -> str:
+        """Return the key with which browsers subscribe."""
+        return public_key(await self._signing_key())
+
+    async def send(self, user: str, notifications: Sequence[Notification], news: News) -> None:
+        """Send notifications to all devices of a user, or note them for a repetition."""
+        devices, keys = await self._devices.all(user), [each.key for each in notifications]
+        if not devices:
+            await self._devices.note_absence(user)
+        await gather(self._deliver(user, device, keys, news) for device in devices)
+
+    async def retry(self, user: str) -> float | None:
+        """Run the job `RETRY`."""
+        devices = await self._devices.all(user)
+        if due := [each for each in devices if each.waiting and each.retry_at <= self._now()]:
+            news = await self._common.notifications.news(user)
+            if end := await self._quiet_end(user, news):
+                return end
+            if await self._common.presence.is_active(user):
+                return self._now() + _ACTIVE_PAUSE_S
+            await gather(self._deliver(user, device, [], news) for device in due)
+            devices = await self._devices.all(user)
+        return min((each.retry_at for each in devices if each.waiting), default=None)
+
+    async def send_test(self, user: str, device_id: str) -> None:
+        """Send a message now, also in quiet hours. Raises NoSuchDevice, PushFailed, TooManyAttempts."""
+        device = await self._devices.get(user, device_id)
+        await self._common.throttle.check(_TESTS, user)
+        await self._common.throttle.add(_TESTS, user)
+        text = "Push messages reach this device."
+        test = Notification("test", "", "PennCloud", text, "/account/push", user, self._now())
+        try:
+            await self._post(device, test, None)
+        except PushFailed as error:
+            problem, has_ended = str(error), isinstance(error, SubscriptionEnded)
+            await self._devices.update(
+                user, device, lambda found: None if has_ended else replace(found, problem=problem)
+            )
+            raise
+        await self._devices.update(user, device, lambda found: replace(found, problem=""))
+
+    async def _deliver(self, user: str, device: Device, keys: Sequence[str], news: News) -> None:
+        wanted = {*device.waiting, *keys}
+        left = [
+            each
+            for each in reversed(news.notifications)
+            if each.key in wanted
+            and each.time > self._now() - _LIFETIME_S
+            and news.settings.level(each.kind) == "alert"
+        ][-MAX_WAITING:]
+        problem, failures, retry_at = device.problem, device.failures, device.retry_at
+        while left and retry_at <= self._now():
+            try:
+                await self._post(device, left[0], news)
+                problem, failures, retry_at = "", 0, 0.0
+            except SubscriptionEnded:
+                await self._devices.update(user, device, lambda _: None)
+                return
+            except PushPostponed as error:
+                pause_s = max(_FIRST_PAUSE_S * 4**failures, min(error.wait_s, _LIFETIME_S))
+                problem, failures, retry_at = str(error), failures + 1, self._now() + pause_s
+                if failures == MAX_ATTEMPTS:
+                    left, failures, retry_at = [], 0, self._now() + min(error.wait_s, _LIFETIME_S)
+                break
+            except PushFailed as error:
+                problem, failures = str(error), 0
+            del left[0]
+
+        def note(found: Device) -> Device:
+            # The other job may have added some meanwhile.
+            added = [key for key in found.waiting if key not in wanted]
+            waiting = (*(each.key for each in left), *added)[-MAX_WAITING:]
+            return replace(
+                found, problem=problem, waiting=waiting, retry_at=retry_at, failures=failures
+            )
+
+        if note(device) != device:
+            await self._devices.update(user, device, note)
+        # If the process dies before this, the job that has called it is repeated.
+        if left and keys:
+            await self._common.jobs.schedule(RETRY, user, max(0.0, retry_at - self._now()))
+
+    async def _post(self, device: Device, notification: Notification, news: News | None) -> None:
+        to, age_s = device.subscription, max(0.0, self._now() - notification.time)
+        headers = {
+            "authorization": await self._authorization(to.origin),
+            "content-encoding": "aes128gcm",
+            "content-type": "application/octet-stream",
+            "ttl": str(max(0, int(_LIFETIME_S - age_s))),  # RFC 8030, 5.2
+            # A phone that saves power wakes up only for "high" (5.3). That is for what a person here did.
+            "urgency": "high" if notification.actor else "normal",
+            "topic": to.topic(notification.key),
+        }
+        body = to.encrypt(_payload(notification, news), self._common.environment.entropy(16))
+        await self.client.post(to, headers, body)
+
+    async def _authorization(self, origin: str) -> str:
+        key, expires = await self._signing_key(), int(self._now() // _TOKEN_PERIOD_S + 2)
+        if (origin, expires) not in self._tokens:
+            if len(self._tokens) >= _MAX_TOKENS:
+                del self._tokens[next(iter(self._tokens))]
+            site = urlsplit(self._common.http.lb_url)
+            postmaster = f"mailto:postmaster@{self._common.cluster.domain}"
+            contact = f"https://{site.netloc}" if site.scheme == "https" else postmaster
+            token = authorization(key, origin, contact, expires * _TOKEN_PERIOD_S)
+            self._tokens[origin, expires] = token
+        return self._tokens[origin, expires]
+
+    async def _signing_key(self) -> bytes:
+        """Return the key of the cloud. Of frontends that create one at the same time, all take the first."""
+        table, row = self._common.table, SIGNING_KEY.pattern.encode()
+        while not self._key:
+            if cell := await table.get(row, _KEY):
+                self._key = cell.value
+            else:
+                with contextlib.suppress(Conflict):
+                    await table.put_if_version(row, _KEY, 0, new_signing_key())
+        return self._key
+
+
+def _payload(notification: Notification, news: News | None) -> bytes:
+    """Return what the service worker reads. The last fields are left out if it is too long."""
+    fields: dict[str, Any] = {
+        name: getattr(notification, name) for name in ("key", "url", "time", "title")
+    }
+    if news is not None:
+        fields["total"] = news.total
+    fields["text"] = notification.text
+    if news is not None:
+        digests = (hashlib.sha256(each.key.encode()).digest() for each in news.notifications)
+        fields["unread"] = [int.from_bytes(each[:4]) for each in digests]
+    while len(payload := msgspec.json.encode(fields)) > MAX_PAYLOAD_BYTES:
+        fields.popitem()
+    return payload

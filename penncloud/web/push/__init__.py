@@ -1,0 +1,90 @@
+"""The devices that get push messages: their page in the account, and their endpoints in the API."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from penncloud.services.push.client import PushFailed
+from penncloud.services.push.devices import ListedDevice, NoSuchDevice, device_id
+from penncloud.services.push.feature import PushFeature
+from penncloud.services.push.protocol import BadSubscription, Subscription
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.endpoints import Name, Page, Paging, Refusal
+from penncloud.web.core.request import WebRequest
+
+_DONE: Final = {
+    "removed": "The device gets no more push messages.",
+    "sent": "The push service has taken the test. It should appear in a few seconds.",
+}
+_NO_SUCH_DEVICE: Final = Refusal(404, "no_such_device", NoSuchDevice)
+
+api = Endpoints("push")
+
+
+@api.route("GET", "/push/devices")
+async def list_push_devices(call: Call, paging: Paging) -> Page[ListedDevice]:
+    """List your devices that get push messages. Only a browser can add itself."""
+    devices = await call.cloud.feature(PushFeature).devices.listed(call.user)
+    return paging.cut(sorted(devices, key=lambda each: each.id), lambda each: each.id)
+
+
+@api.route("DELETE", "/push/devices/{id}", _NO_SUCH_DEVICE)
+async def remove_push_device(call: Call, id: Name) -> None:
+    """Send no more push messages to a device."""
+    await call.cloud.feature(PushFeature).devices.remove(call.user, id)
+
+
+@api.route(
+    "POST", "/push/devices/{id}/test", _NO_SUCH_DEVICE, Refusal(409, "push_failed", PushFailed)
+)
+async def test_push_device(call: Call, id: Name) -> None:
+    """Send a test message to a device."""
+    await call.cloud.feature(PushFeature).sender.send_test(call.user, id)
+
+
+def mount(app: Application, context: WebContext) -> None:
+    push = context.cloud.feature(PushFeature)
+    push.sender.client.dns = context.dns
+    api.mount(app, context)
+    post = partial(app.route, methods=["POST"], errors={BadSubscription: 400, NoSuchDevice: 404})
+
+    @app.route("/account/push")
+    async def show(request: WebRequest, problem: str = "") -> bytes:
+        return context.page(
+            request,
+            "push/devices.html",
+            problem,
+            409,
+            done=_DONE.get(request.query.text("done", ""), ""),
+            devices=await push.devices.listed(request.login.name),
+            own_id=device_id(request.login.id),
+        )
+
+    @app.route("/account/push/state")
+    async def state(request: WebRequest) -> bytes:
+        own_id = device_id(request.login.id)
+        devices = await push.devices.all(request.login.name)
+        endpoint = next((x.subscription.endpoint for x in devices if x.id == own_id), None)
+        key = await push.sender.public_key()
+        return json_response(request, {"key": key, "id": own_id, "endpoint": endpoint})
+
+    @post("/account/push")
+    async def add(request: WebRequest) -> bytes:
+        await push.devices.add(request.login, request.json(Subscription))
+        return json_response(request, {})
+
+    @post("/account/push/remove")
+    async def remove(request: WebRequest) -> bytes:
+        await push.devices.remove(request.login.name, request.form().text("id"))
+        return see_other(request, "/account/push?done=removed")
+
+    @post("/account/push/test")
+    async def test(request: WebRequest) -> bytes:
+        try:
+            await push.sender.send_test(request.login.name, request.form().text("id"))
+        except PushFailed as error:
+            return await show(request, f"The test was not sent: {error}.")
+        return see_other(request, "/account/push?done=sent")

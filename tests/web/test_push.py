@@ -1,0 +1,341 @@
+"""Web Push, with a push service on loopback."""
+
+import json
+import os
+from io import BytesIO
+from zipfile import ZipFile
+
+import http_ece
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from joserfc import jwt
+from joserfc.jwk import ECKey
+from twisted.internet import reactor
+from twisted.internet.defer import Deferred, DeferredQueue
+from twisted.web.resource import Resource
+from twisted.web.server import NOT_DONE_YET, Site
+
+from penncloud.platform.config import Http
+from penncloud.platform.dns import DnsClient
+from penncloud.services.base import base64url
+from penncloud.services.base.concurrency import gather
+from penncloud.services.base.http_dates import http_date
+from penncloud.services.base.notifications import Current, Kind, Notification, Source
+from penncloud.services.notifications.choices import SettingsChange
+from penncloud.services.notifications.feature import NotificationsFeature
+from penncloud.services.push import client, devices, sender
+from penncloud.services.push.feature import PushFeature
+from tests.harness.jobs import run_due_jobs
+from tests.services.dns_zone import Zone
+from tests.web.api.case import DAY_S, PASSWORD, ApiCase
+from tests.web.frontend import start_frontend
+
+
+class Memos(Source):
+    name = "memos"
+    kinds = (Kind("memo", "Memos", is_mailed=False),)
+    is_allowed = True
+
+    async def current(self, user, stored, settings):
+        return Current(stored, len(stored)) if self.is_allowed else Current([], 0)
+
+
+class Phone:
+    """A browser's keys, and what its push service has got. A `status` of None gives no answer."""
+
+    def __init__(self):
+        self.key, self.secret = ec.generate_private_key(ec.SECP256R1()), os.urandom(16)
+        self.status, self.answer_headers = 201, {}
+        self.requests, self.messages = [], []
+
+    def subscription(self, endpoint):
+        point = self.key.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
+        keys = {"p256dh": base64url.encode(point), "auth": base64url.encode(self.secret)}
+        return {"endpoint": endpoint, "expirationTime": None, "keys": keys}
+
+    @property
+    def titles(self):
+        return [each["title"] for each in self.messages]
+
+
+class PushService(Resource):
+    isLeaf = True
+
+    def __init__(self):
+        self.phones, self.unanswered = [], DeferredQueue()
+
+    def render(self, request):
+        phone, body = self.phones[int(request.path[1:])], request.content.read()
+        phone.requests.append(request)
+        if phone.status is None:
+            self.unanswered.put(request)
+            return NOT_DONE_YET
+        if phone.status == 201:
+            assert len(body) <= 4096
+            plain = http_ece.decrypt(body, private_key=phone.key, auth_secret=phone.secret)
+            phone.messages.append(json.loads(plain))
+        request.setResponseCode(phone.status)
+        for name, value in phone.answer_headers.items():
+            request.setHeader(name, value)
+        return b""
+
+
+class PushCase(ApiCase):
+    config = Http(id="http-1", port=0, private_push_networks=["127.0.0.1/32"])
+
+    def setUp(self):
+        ready = super().setUp()
+        self.service, self.memos = PushService(), Memos()
+        self.listening = reactor.listenTCP(
+            0, Site(self.service, timeout=None), interface="127.0.0.1"
+        )
+        self.addCleanup(self.listening.stopListening)
+        self.port = self.listening.getHost().port
+        self.cloud.notifications.sources.append(self.memos)
+        self.push = self.cloud.feature(PushFeature)
+        loopback = [{"A": "127.0.0.1"}]
+        self.push.sender.client.dns = DnsClient(
+            Zone({"push.test": loopback, "slow.test": loopback})
+        )
+        return ready
+
+    async def phone(self, user="ada", service="http://push.test"):
+        phone = Phone()
+        phone.browser = self.frontend.browser()
+        await phone.browser.log_in(user)
+        endpoint = f"{service}:{self.port}/{len(self.service.phones)}"
+        self.service.phones.append(phone)
+        answer = await self.subscribe(phone.browser, phone.subscription(endpoint))
+        self.assertEqual(answer.status, 200, answer.text)
+        phone.id = json.loads((await phone.browser.get("/account/push/state")).body)["id"]
+        return phone
+
+    async def subscribe(self, browser, subscription):
+        body, headers = json.dumps(subscription).encode(), {"x-csrf-token": browser.csrf}
+        return await browser.send("POST", "/account/push", body, headers)
+
+    async def notify(self, title, text="text", key=""):
+        memo = Notification(f"memos/{key or title}", "memo", title, text, "/memos", "grace")
+        await self.cloud.notifications.add("ada", memo)
+        await self.wait(6)
+
+    async def wait(self, seconds):
+        self.now += seconds
+        await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+
+    async def listed(self):
+        return (await self.ada.call("GET", "/push/devices"))["devices"]
+
+
+class DeliveryTests(PushCase):
+    async def test_each_device_gets_a_signed_and_encrypted_message(self):
+        phone, laptop, other = await self.phone(), await self.phone(), await self.phone("grace")
+        await self.notify("Freezer <alarm> ❄")
+        self.assertEqual([x.titles for x in (laptop, other)], [["Freezer <alarm> ❄"], []])
+        [message], header = phone.messages, phone.requests[0].getHeader
+        self.assertEqual(
+            (message["url"], message["total"], len(message["unread"])), ("/memos", 1, 1)
+        )
+        self.assertEqual((header("ttl"), header("urgency")), (str(DAY_S - 6), "high"))
+        self.assertEqual(header("host"), f"push.test:{self.port}")
+        self.assertRegex(header("topic"), r"^[\w-]{32}$")
+        key = json.loads((await phone.browser.get("/account/push/state")).body)["key"]
+        token, _, sent_key = header("authorization").removeprefix("vapid t=").partition(", k=")
+        self.assertEqual(sent_key, key)
+        point = base64url.decode(key)
+        x, y = base64url.encode(point[1:33]), base64url.encode(point[33:])
+        claims = jwt.decode(
+            token, ECKey.import_key({"kty": "EC", "crv": "P-256", "x": x, "y": y})
+        ).claims
+        self.assertEqual(claims["aud"], f"http://push.test:{self.port}")
+        self.assertEqual(claims["sub"], "mailto:postmaster@penncloud")
+        self.assertTrue(self.now + 3600 < claims["exp"] <= self.now + DAY_S)
+
+    async def test_longest_message_fits(self):
+        phone = await self.phone()
+        for number in range(99):
+            memo = Notification(f"memos/{number}", "memo", "x", "", "/")
+            await self.cloud.notifications.add("ada", memo)
+        self.now += 1
+        await self.notify("😀" * 500, "😀" * 500, key="k" * 190)
+        self.assertEqual(phone.messages[-1]["text"], "😀" * 199 + "…")
+
+    async def test_frontends_agree_on_one_key(self):
+        other = start_frontend(reactor, table=self.frontend.table)
+        self.addCleanup(lambda: Deferred.fromCoroutine(other.stop()))
+        first, put = other.context.cloud.feature(PushFeature), self.frontend.table.put_if_version
+        keys = []
+
+        async def overtaken(*arguments):
+            self.frontend.table.put_if_version = put
+            keys.append(await first.sender.public_key())
+            return await put(*arguments)
+
+        self.frontend.table.put_if_version = overtaken
+        self.assertEqual([await self.push.sender.public_key()], keys)
+
+    async def test_only_the_failing_device_is_repeated_after_retry_after(self):
+        phone, laptop = await self.phone(), await self.phone()
+        for title, header in (("one", lambda: "100"), ("two", lambda: http_date(self.now + 106))):
+            phone.status, phone.answer_headers = 429, {"retry-after": header()}
+            await self.notify(title)
+            self.assertIn("429", "".join(each["problem"] for each in await self.listed()))
+            phone.status = 201
+            await self.notify(f"after {title}")
+            await self.wait(93)
+            self.assertNotIn(title, phone.titles)
+            await self.wait(2)
+            self.assertEqual(phone.titles[-2:], [title, f"after {title}"])
+        self.assertEqual(laptop.titles, phone.titles)
+        self.assertEqual([each["problem"] for each in await self.listed()], ["", ""])
+
+    async def test_repetitions_end(self):
+        phone = await self.phone()
+        phone.status = 503
+        await self.notify("one")
+        for _ in range(10):
+            await self.wait(3000)
+        self.assertEqual(len(phone.requests), sender.MAX_ATTEMPTS)
+        self.assertIsNone(await self.cloud.jobs.find(sender.RETRY, "ada"))
+
+    async def test_repetition_leaves_out_what_is_read_or_forbidden_by_now(self):
+        phone = await self.phone()
+        for title in ("read", "forbidden"):
+            phone.status = 503
+            await self.notify(title)
+            phone.status = 201
+            await self.cloud.notifications.mark_read("ada", ["memos/read"])
+            self.memos.is_allowed = title == "read"
+            await self.wait(100)
+        self.assertEqual((len(phone.requests), phone.titles), (2, []))
+
+    async def test_repetition_waits_for_the_end_of_quiet_hours(self):
+        phone = await self.phone()
+        phone.status = 503
+        await self.notify("one")
+        phone.status = 201
+        quiet = SettingsChange(quiet_from="22:00", quiet_until="23:00")  # It is 22:13 in UTC.
+        await self.cloud.feature(NotificationsFeature).choices.change("ada", quiet)
+        await self.wait(100)
+        self.assertEqual(phone.titles, [])
+        await self.wait(3600)
+        self.assertEqual(phone.titles, ["one"])
+
+    async def test_refusals_and_redirects_are_not_repeated_or_followed(self):
+        phone, other = await self.phone(), await self.phone("grace")
+        phone.answer_headers = {"location": f"http://127.0.0.1:{self.port}/1"}
+        for phone.status in (307, 403):
+            await self.notify(str(phone.status))
+            await self.wait(100)
+        self.assertEqual((len(phone.requests), other.requests), (2, []))
+
+    async def test_slow_service_gets_few_requests_and_delays_no_other(self):
+        self.patch(client, "MAX_REQUESTS_PER_SERVICE", 1)
+        self.patch(client, "_TURN_TIMEOUT_S", 0)
+        slow = [await self.phone(service="http://slow.test") for _ in range(2)]
+        quick = await self.phone("grace")
+        slow[0].status = slow[1].status = None
+        sending = Deferred.fromCoroutine(self.notify("one"))
+        held = await self.service.unanswered.get()
+        await self.push.sender.send_test("grace", quick.id)
+        self.assertEqual((len(quick.messages), sum(len(each.requests) for each in slow)), (1, 1))
+        held.transport.loseConnection()
+        await sending
+        slow[0].status = slow[1].status = 201
+        self.patch(client, "_TURN_TIMEOUT_S", 3600)
+        await self.wait(11)
+        self.assertEqual([each.titles for each in slow], [["one"], ["one"]])
+
+    async def test_silent_service_is_disconnected(self):
+        phone = await self.phone()
+        phone.status = None
+        sending = Deferred.fromCoroutine(phone.browser.post("/account/push/test", {"id": phone.id}))
+        closed = (await self.service.unanswered.get()).notifyFinish().addErrback(lambda _: None)
+        soon = reactor.seconds() + client.TIMEOUT_S
+        max(
+            (x for x in reactor.getDelayedCalls() if x.getTime() <= soon), key=lambda x: x.getTime()
+        ).reset(0)
+        self.assertIn("push.test does not answer in time", (await sending).text)
+        await closed
+
+
+class DeviceTests(PushCase):
+    async def test_messages_end_with_logout_removal_and_404_or_410(self):
+        phones = [await self.phone() for _ in range(4)]
+        await phones[0].browser.post("/logout")
+        await self.ada.call("DELETE", f"/push/devices/{phones[1].id}")
+        phones[2].status, phones[3].status = 404, 410
+        await self.notify("one")
+        await self.notify("two")
+        self.assertEqual([len(each.requests) for each in phones], [0, 0, 1, 1])
+        self.assertEqual(await self.listed(), [])
+        self.assertFalse(await self.cloud.notifications.has_push("ada"))
+
+    async def test_waiting_messages_end_with_a_disabled_account(self):
+        phone = await self.phone()
+        phone.status = 503
+        await self.notify("one")
+        await self.cloud.accounts.set_enabled("ada", False)
+        await self.wait(100)
+        self.assertEqual(len(phone.requests), 1)
+
+    async def test_oldest_device_gives_way(self):
+        self.patch(devices, "MAX_DEVICES", 2)
+        phones = [await self.phone() for _ in range(3)]
+        self.assertEqual({each["id"] for each in await self.listed()}, {x.id for x in phones[1:]})
+
+    async def test_subscription_moves_to_the_session_of_a_new_password(self):
+        phone, new = await self.phone(), "another horse"
+        await phone.browser.post("/account/password", {"old": PASSWORD, "new": new, "again": new})
+        await phone.browser.get("/")
+        await self.subscribe(phone.browser, phone.subscription(f"http://push.test:{self.port}/0"))
+        await self.notify("one")
+        self.assertEqual(phone.titles, ["one"])
+
+    async def test_devices_of_others_cannot_be_tested_or_removed(self):
+        phone = await self.phone("grace")
+        for method, end in (("POST", "/test"), ("DELETE", "")):
+            refusal = await self.ada.refusal(method, f"/push/devices/{phone.id}{end}")
+            self.assertEqual(refusal, (404, "no_such_device"))
+
+    async def test_tests_are_limited(self):
+        phone = await self.phone()
+        count = sender.MAX_TESTS_PER_MINUTE
+        await gather(self.ada.call("POST", f"/push/devices/{phone.id}/test") for _ in range(count))
+        answer = await phone.browser.post("/account/push/test", {"id": phone.id})
+        self.assertEqual((answer.status, len(phone.messages)), (429, count))
+
+    async def test_invalid_subscriptions_are_refused(self):
+        browser, good = self.frontend.browser(), Phone().subscription("https://push.test/a")
+        await browser.log_in("ada")
+        endpoints = ("", "ftp://push.test/a", "https://a@push.test/", "https://push.test:99999/")
+        for change in (
+            *({"endpoint": each} for each in (*endpoints, "https://push.test/a b", "https://[:]/")),
+            {"endpoint": "https://push.test/" + "a" * 3000},
+            {"keys": good["keys"] | {"auth": "AAAA"}},
+            {"keys": good["keys"] | {"p256dh": "B" + "A" * 86}},
+            {"keys": None},
+        ):
+            self.assertEqual((await self.subscribe(browser, good | change)).status, 400, change)
+
+    async def test_export_has_no_secrets_and_deletion_leaves_nothing(self):
+        phone = await self.phone()
+        pieces = [piece async for piece in self.cloud.exports.zip("ada", actor="admin")]
+        [exported] = json.loads(ZipFile(BytesIO(b"".join(pieces))).read("push/devices.json"))
+        self.assertEqual(set(exported), {"id", "name", "service", "added", "problem"})
+        self.assertEqual(exported["id"], phone.id)
+        await self.cloud.deletions.start("ada", actor="admin")
+        await self.cloud.deletions.complete("ada")
+        self.assertFalse((await self.frontend.table.scan(b"push/ada")).cells)
+
+
+class PrivateAddressTests(PushCase):
+    config = Http(id="http-1", port=0)
+
+    async def test_service_on_this_machine_gets_nothing_by_default(self):
+        for host in ("127.0.0.1", "localhost", "push.test", "[::ffff:127.0.0.1]"):
+            for scheme in ("http", "https"):
+                phone, self.now = await self.phone(service=f"{scheme}://{host}"), self.now + 60
+                refusal = await self.ada.refusal("POST", f"/push/devices/{phone.id}/test")
+                self.assertEqual((refusal, phone.requests), ((409, "push_failed"), []))
+                self.assertIn("private_push_networks", self.ada.message)
