@@ -16,7 +16,6 @@ export class Reading {
   #stored; // the position that the server has
   #request = null; // the last one
   #isPausing = false;
-  #isHeld = false; // The user has marked a message as unread.
   #hasSeenLine = false;
 
   /** `list` is the list of the channel, or of a thread. Only the first has a line. */
@@ -100,9 +99,18 @@ export class Reading {
     this.#setLine(null);
   }
 
+  // The user has marked a message as unread. The list of channels shows the count only then.
+  get #isHeld() {
+    return this.#list.root.matches("[data-held] .message-column *");
+  }
+
+  set #isHeld(isHeld) {
+    this.#list.root.closest(".timeline")?.toggleAttribute("data-held", isHeld);
+  }
+
   // On a phone, a thread covers the channel.
   get #isInSight() {
-    return !document.hidden && getComputedStyle(this.#list.root).visibility === "visible";
+    return !document.hidden && this.#list.root.isConnected && getComputedStyle(this.#list.root).visibility === "visible";
   }
 
   // The list is in the middle of a change, and draws the line afterwards.

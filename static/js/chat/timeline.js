@@ -86,6 +86,9 @@ class Timeline {
   #followFeed() {
     this.#feed.addEventListener("changes", ({ detail: changes }) => {
       this.#lists.forEach((list) => list.apply(changes));
+      for (const { author } of changes.filter((each) => each.is_new)) {
+        document.dispatchEvent(new CustomEvent("chat-message", { detail: { author } }));
+      }
       const concernsPins = ({ id, html }) => this.#panel.element.querySelector(`[data-id="${id}"]`) || html.includes(" data-pinned");
       if (this.#panel.hasPins && changes.some(concernsPins)) {
         attempt(() => this.#panel.refreshPins());
@@ -142,7 +145,8 @@ class Timeline {
     document.addEventListener("click", (event) => {
       const link = event.target.closest("a[href]");
       const isPlain = !(event.defaultPrevented || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey);
-      if (!link || !isPlain || link.origin !== location.origin || link.pathname !== `/chat/c/${this.#channel}`) {
+      const isHere = link?.origin === location.origin && [location.pathname, `/chat/c/${this.#channel}`].includes(link.pathname);
+      if (!isPlain || !(isHere || link?.matches("[data-pins]"))) {
         return;
       }
       const query = Object.fromEntries(new URLSearchParams(link.search));
