@@ -35,6 +35,7 @@ from penncloud.store.table import (
     prefix_stop,
     scan_all,
 )
+from penncloud.store.wire.limits import MAX_MUTATIONS
 
 SEGMENTS: Final = b"2-segment/"
 DOCUMENTS_PER_CELL: Final = 1000
@@ -247,19 +248,24 @@ class SegmentWriter:
         for cell in cells:
             size = sum(len(each.value) for each in self._held)
             if len(self._held) == _CELLS_PER_WRITE or size + len(cell.value) > _BYTES_PER_WRITE:
-                version = (await self._table.mutate(self._row, self._held)).version
-                # Detects that the cleanup has deleted an unfinished segment, beginning with this cell.
-                self._conditions += [
-                    IfVersion(each.col, version)
-                    for each in self._held
-                    if each.col == _documents_column(each.col.split(b"/")[1].decode(), 0)
-                ]
-                self._held = []
+                await self._write_held()
             self._held.append(cell)
 
     async def publish(self, *operations: SubOperation) -> None:
         """Write the remaining cells together with `operations`. Raises Conflict."""
+        if self._held and len(self._conditions) + len(self._held) + len(operations) > MAX_MUTATIONS:
+            await self._write_held()
         await self._table.mutate(self._row, [*self._conditions, *self._held, *operations])
+
+    async def _write_held(self) -> None:
+        version = (await self._table.mutate(self._row, self._held)).version
+        # Detects that the cleanup has deleted an unfinished segment, beginning with this cell.
+        self._conditions += [
+            IfVersion(each.col, version)
+            for each in self._held
+            if each.col == _documents_column(each.col.split(b"/")[1].decode(), 0)
+        ]
+        self._held = []
 
 
 def _documents_column(segment_id: str, start: int) -> bytes:
