@@ -136,8 +136,8 @@ class NameTests(SynchronousTestCase):
         text = "@Ada @nobody #Lab. #1 a#b"
         self.assertEqual(channel_names(text), ["lab", "1"])
         self.assertEqual(
-            html(text, ["ada"], {"lab": "/chat/c/7"}),
-            '<p><bdi class="mention" data-mention="ada">@Ada</bdi> @nobody '
+            html(text, {"ada": "Ada <L>"}, {"lab": "/chat/c/7"}),
+            '<p><bdi class="mention" data-mention="ada" title="ada">@Ada &lt;L&gt;</bdi> @nobody '
             '<a class="mention" href="/chat/c/7">#Lab</a>. #1 a#b</p>',
         )
 

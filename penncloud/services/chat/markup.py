@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from html import escape
 from typing import TYPE_CHECKING, Final
@@ -12,6 +12,8 @@ from penncloud.services.chat._highlighting import Highlighter
 
 if TYPE_CHECKING:
     from markdown_it.token import Token
+
+_Pairs = tuple[tuple[str, str], ...]
 
 # Names that mention all members of a channel. `here` means those who are online.
 EVERYBODY: Final = frozenset({"channel", "here", "all", "everyone"})
@@ -48,15 +50,15 @@ def plain_text(text: str) -> str:
 
 
 def to_html(
-    text: str, mentions: Collection[str] = (), channels: Mapping[str, str] | None = None
+    text: str, mentions: Mapping[str, str] | None = None, channels: Mapping[str, str] | None = None
 ) -> str:
     """Return a message as HTML without scripts, styles and images.
 
-    mentions: the names that are marked. channels: by name, the addresses of the channels that become links.
+    mentions: the labels of the names that are marked. channels: the addresses of those that become links.
     """
     if not _MAYBE_MARKUP.search(text):
         return f'<p dir="auto">{escape(text)}</p>' if text else ""
-    return _render(text, tuple(mentions), tuple((channels or {}).items()))
+    return _render(text, tuple((mentions or {}).items()), tuple((channels or {}).items()))
 
 
 def _parse(text: str) -> list[Token]:
@@ -76,8 +78,8 @@ def _names(text: str, kind: str) -> list[str]:
 
 
 @lru_cache(_CACHED_TEXTS)
-def _render(text: str, mentions: tuple[str, ...], channels: tuple[tuple[str, str], ...]) -> str:
-    highlighter, urls = Highlighter(), dict(channels)
+def _render(text: str, mentions: _Pairs, channels: _Pairs) -> str:
+    highlighter, labels, urls = Highlighter(), dict(mentions), dict(channels)
     parts = []
     for token in _flatten(_parse(text)):
         content = escape(token.content)
@@ -88,8 +90,9 @@ def _render(text: str, mentions: tuple[str, ...], channels: tuple[tuple[str, str
             parts.append(f'<pre class="source"><code>{code}</code></pre>')
         elif token.type == "code_inline":
             parts.append(f"<code>{content}</code>")
-        elif token.type == "mention" and token.info in mentions:
-            parts.append(f'<bdi class="mention" data-mention="{token.info}">{content}</bdi>')
+        elif token.type == "mention" and token.info in labels:
+            attributes = f'class="mention" data-mention="{token.info}" title="{token.info}"'
+            parts.append(f"<bdi {attributes}>@{escape(labels[token.info])}</bdi>")
         elif token.type == "channel" and token.info in urls:
             parts.append(f'<a class="mention" href="{escape(urls[token.info])}">{content}</a>')
         elif token.type == "emoji":

@@ -15,10 +15,10 @@ import msgspec
 from attrs import field, frozen
 
 from penncloud.services.base.blobs import BlobRef, BlobWriter
-from penncloud.services.base.charsets import browser_charset
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.files.aside import mark_aside
 from penncloud.services.files.changes import Change, record
+from penncloud.services.files.contents import Contents
 from penncloud.services.files.entries import (
     MAX_PROPERTIES_BYTES,
     ROOT,
@@ -75,7 +75,6 @@ from penncloud.store.wire.limits import MAX_MUTATIONS
 _OPERATIONS_PER_ITEM: Final = 19
 _OTHER_OPERATIONS: Final = 9
 # The encoding of a text is guessed from its beginning.
-_SAMPLE_BYTES: Final = 64 * 1024
 
 
 @frozen
@@ -251,12 +250,7 @@ class FileTree(SavingTree):
 
     async def charset(self, text: Entry) -> str:
         """Guess the charset of a text file, as it is named in the header Content-Type."""
-        length = min(text.size, _SAMPLE_BYTES)
-        head = b"".join([piece async for piece in self.read(text, 0, length)])
-        # The first guess loads statistical models.
-        return await self.environment.run_in_thread(
-            browser_charset, head, is_cut=length < text.size
-        )
+        return await Contents(self.blobs, self.environment).charset(text)
 
     async def versions(self, file: Entry) -> list[FileVersion]:
         """Return the earlier contents of a file, oldest first. Read one with `read(version.of(file))`."""

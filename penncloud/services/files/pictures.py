@@ -9,14 +9,24 @@ import contextlib
 from typing import Final, Literal
 
 from penncloud.services.base.blobs import PREVIEW_ROWS
+from penncloud.services.files.contents import Reader
 from penncloud.services.files.entries import Entry
-from penncloud.services.files.file_tree import FileTree
-from penncloud.services.files.home import Home
 from penncloud.services.previews.renderer import CannotRender, Renderer
 from penncloud.store.table import PutCell, Table, Unavailable
 
 _MAX_SOURCE_BYTES: Final = 200 * 1024 * 1024
 _PROBLEM: Final = b"-problem"
+
+# A thumbnail is cut to fill a tile. An inline picture shows a whole image within a text.
+PictureKind = Literal["thumbnail", "picture", "inline"]
+
+
+def picture_size(webp: bytes) -> tuple[int, int]:
+    """Return width and height of a picture, which has the lossy or the extended format (RFC 9649, 2)."""
+    if webp[12:16] == b"VP8X":
+        return int.from_bytes(webp[24:27], "little") + 1, int.from_bytes(webp[27:30], "little") + 1
+    size = int.from_bytes(webp[26:30], "little")
+    return size & 0x3FFF, (size >> 16) & 0x3FFF
 
 
 class Pictures:
@@ -27,9 +37,9 @@ class Pictures:
     async def get(
         self,
         client: str,
-        home: Home | FileTree,
+        home: Reader,
         entry: Entry,
-        kind: Literal["thumbnail", "picture"],
+        kind: PictureKind,
     ) -> bytes:
         """Return a picture of a file of `home`. Make it if necessary; `client` is as in `Renderer.render`.
 

@@ -28,6 +28,7 @@ _MODULES: Final = (copy, AvifImagePlugin, MpoImagePlugin, TiffImagePlugin, WebPI
 
 # In pixels. Tiles on the files page are half as large, for screens with high density.
 _THUMBNAIL: Final = (480, 360)
+_INLINE: Final = (800, 600)
 _PICTURE: Final = (2048, 2048)
 _SMALL_PORTRAIT: Final = (128, 128)
 _LARGE_PORTRAIT: Final = (512, 512)
@@ -66,7 +67,7 @@ def load_renderer(
     if b"%PDF-" in head and kind != "portrait":
         import pypdfium2
 
-        return lambda content: _render_page(_open_pdf(pypdfium2, content), kind == "thumbnail")
+        return lambda content: _render_page(_open_pdf(pypdfium2, content), kind != "picture")
     if head[4:8] == b"ftyp":
         import pi_heif
 
@@ -99,10 +100,10 @@ def _render_image(content: bytes, kind: str, allow_more_time: Callable[[], None]
     image = ImageOps.exif_transpose(image)
     if kind == "portrait":
         return _encode_portrait(image, profile)
-    if is_thumbnail:
+    if kind == "thumbnail":
         image = _crop(image, centre_y=0.5)
     else:
-        image.thumbnail(_PICTURE)
+        image.thumbnail(_INLINE if kind == "inline" else _PICTURE)
     return _encode(image, profile)
 
 

@@ -13,7 +13,7 @@ import msgspec
 from penncloud.platform.patterns import portable
 from penncloud.platform.resources import version
 from penncloud.web.core.api import CODES, ROOT, Error
-from penncloud.web.core.endpoints import Download, Endpoint
+from penncloud.web.core.endpoints import Download, Endpoint, FileResponse
 
 _INTRODUCTION: Final = """\
 Send a token as `Authorization: Bearer TOKEN`. Create one at `/account/tokens`, or with
@@ -66,7 +66,7 @@ def _with_portable_patterns(value: Any, key: str = "") -> Any:
 
 def _json_types(endpoint: Endpoint) -> list[Any]:
     kinds = (endpoint.types.get("body", NoneType), endpoint.response_type)
-    return [each for each in kinds if each not in (NoneType, Download)]
+    return [each for each in kinds if each not in (NoneType, Download, FileResponse)]
 
 
 def _operation(endpoint: Endpoint, schemas: Mapping[Any, Any]) -> dict[str, Any]:
@@ -83,6 +83,9 @@ def _operation(endpoint: Endpoint, schemas: Mapping[Any, Any]) -> dict[str, Any]
     if "body" in endpoint.types:
         content = _json_content(schemas[endpoint.types["body"]])
         operation["requestBody"] = {"required": True, "content": content}
+    if "file" in endpoint.types:
+        binary = {"schema": {"type": "string", "format": "binary"}}
+        operation["requestBody"] = {"content": {"application/octet-stream": binary}}
     return operation
 
 
@@ -105,13 +108,20 @@ def _success(endpoint: Endpoint, schemas: Mapping[Any, Any]) -> dict[str, Any]:
     kind = endpoint.response_type
     if kind is NoneType:
         return {"204": {"description": "Done"}}
+    if kind is FileResponse:
+        return {
+            "200": {"description": "The file", "content": {"*/*": {}}},
+            "206": {"description": "The requested range", "content": {"*/*": {}}},
+            "304": {"description": "Not modified"},
+        }
     content = {"application/zip": {}} if kind is Download else _json_content(schemas[kind])
     phrase = HTTPStatus(endpoint.status).phrase
     return {str(endpoint.status): {"description": phrase, "content": content}}
 
 
 def _errors(endpoint: Endpoint, schema: Any) -> dict[str, Any]:
-    statuses = (*_COMMON, *(_WITH_BODY if "body" in endpoint.types else ()))
+    has_body = "body" in endpoint.types or "file" in endpoint.types
+    statuses = (*_COMMON, *(_WITH_BODY if has_body else ()))
     codes = {status: [CODES[status]] for status in statuses}
     codes[403].append("insufficient_scope")
     for refusal in endpoint.refusals:

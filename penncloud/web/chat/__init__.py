@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from penncloud.web.chat import _api_messages, _board, _live, _timeline
+from penncloud.web.chat import _api_messages, _attachments, _board, _composing, _live, _timeline
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 
@@ -10,6 +10,8 @@ from penncloud.web.core.context import WebContext
 def mount(app: Application, context: WebContext) -> None:
     context.navigation.add("Chat", "/chat", icon="chat")
     _api_messages.api.mount(app, context)
+    _attachments.mount(app, context)
     _board.mount(app, context)
+    _composing.mount(app, context)
     _timeline.mount(app, context)
     _live.mount(app, context)

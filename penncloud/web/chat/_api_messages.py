@@ -21,6 +21,7 @@ from penncloud.services.chat.model import (
     NoSuchMessage,
     NotAllowed,
 )
+from penncloud.web.chat._attachments import ChatAttachment, public_attachment
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Page, Paging, Refusal
 
@@ -40,7 +41,7 @@ _REFUSALS: Final = (
 )
 _START: Final = "start"
 
-_Text = Annotated[str, Meta(min_length=1, max_length=MAX_CHARACTERS, description="Markdown")]
+_Text = Annotated[str, Meta(max_length=MAX_CHARACTERS, description="Markdown")]
 _Id = Annotated[str, Meta(max_length=100)]
 _Key = Annotated[str, Meta(max_length=200)]
 
@@ -65,13 +66,18 @@ class ChatMessage(msgspec.Struct):
     pinned: bool
     deleted: bool
     url: str
+    attachments: list[ChatAttachment]
 
 
 class NewChatMessage(Body, frozen=True):
-    """`thread` is the id of the message to which this is a reply."""
+    """`thread` is the id of the message to which this is a reply.
 
-    text: _Text
+    `attachments` are the ids of uploaded files. With one, the text can be empty.
+    """
+
+    text: _Text = ""
     thread: _Id | None = None
+    attachments: list[_Id] = []
 
 
 class ChatMessageChange(Body, frozen=True):
@@ -114,6 +120,7 @@ def _public(channel: Channel, message: model.Message) -> ChatMessage:
         bool(message.pinned_by),
         message.is_deleted,
         channel.url(message.id),
+        [public_attachment(each) for each in message.attachments],
     )
 
 
@@ -159,7 +166,9 @@ async def post_chat_message(
     key = idempotency_key.encode() or call.context.environment.entropy(16)
     client_id = hashlib.sha256(key).hexdigest()[:32]
     messages = call.cloud.chat.messages
-    posted = await messages.post(access, body.text, client_id, thread=body.thread or "")
+    posted = await messages.post(
+        access, body.text, client_id, thread=body.thread or "", attachments=body.attachments
+    )
     return _public(access.channel, posted)
 
 

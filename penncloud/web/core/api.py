@@ -30,7 +30,7 @@ from penncloud.services.identity.sessions import Session
 from penncloud.services.identity.user_names import user_name
 from penncloud.web.core.application import FORM_BYTES, Application, json_response, send_zip_file
 from penncloud.web.core.context import WebContext
-from penncloud.web.core.endpoints import Download, Endpoint, Refusal
+from penncloud.web.core.endpoints import Download, Endpoint, FileBody, FileResponse, Refusal
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
@@ -146,6 +146,7 @@ class Endpoints:
                 ROOT + endpoint.path.replace("{", "<").replace("}", ">"),
                 methods=[endpoint.method],
                 access="program",
+                streamed="file" in endpoint.types,
                 max_body_bytes=limit(context.cluster) if limit else FORM_BYTES,
                 log_in=partial(_log_in, app, context.cloud, endpoint.scope),
             )(_responder(context, endpoint))
@@ -187,6 +188,9 @@ def _responder(context: WebContext, endpoint: Endpoint) -> Callable[..., Awaitab
             if isinstance(result, Download):
                 await send_zip_file(request, result.name, result.pieces)
                 return None
+            if isinstance(result, FileResponse):
+                await result.send(request)
+                return None
         except PennCloudError as error:
             for refusal in endpoint.refusals:
                 if isinstance(error, refusal.errors):
@@ -218,6 +222,8 @@ def _arguments(
     key = request.getHeader("idempotency-key")
     if key is not None and "idempotency_key" in types:
         arguments["idempotency_key"] = _convert("Idempotency-Key", key, types["idempotency_key"])
+    if "file" in types:
+        arguments["file"] = FileBody(request.body, request.body.length or 0)
     if "body" in types:
         kind = (request.getHeader("content-type") or "").partition(";")[0].strip().lower()
         if kind != "application/json":

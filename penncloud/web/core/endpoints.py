@@ -4,6 +4,7 @@ Parameters
     call              the first one, see `api.Call`
     NAME              the variable `{NAME}` in the path
     body              a `Body`, decoded from JSON
+    file              `FileBody`: the body as it is, while it arrives
     paging            `Paging`, from the query parameters `cursor` and `limit`
     idempotency_key   the header Idempotency-Key
     any other         a query parameter
@@ -11,7 +12,8 @@ Parameters
 Results
     a struct          JSON
     Page[T]           {"ITEMS": [...], "next_cursor": ...}; ITEMS is the last word of the path
-    Download          a file
+    Download          a zip file
+    FileResponse      any other file
     None              status 204
 
 Status 400 means that a request does not match the description. Whatever else prevents it is a `Refusal`
@@ -22,7 +24,15 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterable,
+    Awaitable,
+    Callable,
+    Iterable,
+    Mapping,
+    Sequence,
+)
 from functools import cached_property
 from typing import Annotated, Any, Final, Generic, TypeVar, get_args, get_origin, get_type_hints
 
@@ -32,6 +42,7 @@ from msgspec import Meta
 
 from penncloud.platform.config import Cluster
 from penncloud.platform.patterns import explained
+from penncloud.web.core.request import WebRequest
 
 MAX_PAGE_ITEMS: Final = 500
 _DEFAULT_PAGE_ITEMS: Final = 100
@@ -108,6 +119,21 @@ class Download:
     pieces: AsyncGenerator[bytes, None]
 
 
+@frozen
+class FileBody:
+    """The body of a request. `size` is the announced one in bytes, or 0."""
+
+    pieces: AsyncIterable[bytes]
+    size: int
+
+
+@frozen
+class FileResponse:
+    """A file. `send` responds with it, and obeys the headers for conditions and ranges."""
+
+    send: Callable[[WebRequest], Awaitable[None]]
+
+
 @frozen(slots=False)
 class Endpoint:
     """An endpoint. `items` is the key of a page's list, see `api.Endpoints.route` for the rest."""
@@ -138,7 +164,7 @@ class Endpoint:
     @cached_property
     def query_type(self) -> type[msgspec.Struct]:
         """A struct with the query parameters."""
-        others = {"call", "body", "paging", "idempotency_key", *self.variables}
+        others = {"call", "body", "file", "paging", "idempotency_key", *self.variables}
         fields: list[Any] = [
             (name, self.types[name], *(() if each.default is each.empty else (each.default,)))
             for name, each in inspect.signature(self.function).parameters.items()

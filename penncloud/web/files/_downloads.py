@@ -10,9 +10,8 @@ from attrs import frozen
 
 from penncloud.services.base.http_dates import http_date
 from penncloud.services.base.media_types import media_type
+from penncloud.services.files.contents import Reader
 from penncloud.services.files.entries import Entry
-from penncloud.services.files.file_tree import FileTree
-from penncloud.services.files.home import Home
 from penncloud.web.core.conditions import check_conditions, is_cached
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -28,9 +27,7 @@ _ONE_RANGE: Final = re.compile(r"bytes=[ ,]*([0-9]{0,39})-([0-9]{0,39})[ ,]*", r
 _ATTR_CHARS: Final = "!#$&+-.^_`|~"
 
 
-async def send_content(
-    request: WebRequest, home: Home | FileTree, entry: Entry, view: bool
-) -> None:
+async def send_content(request: WebRequest, home: Reader, entry: Entry, view: bool) -> None:
     """Respond to GET or HEAD with a file. `view`: display it if its type is safe."""
     etag = f'"{entry.etag}"'
     check_conditions(request, entry)

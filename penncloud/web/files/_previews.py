@@ -12,10 +12,11 @@ from typing import Any, Final, Literal
 
 from markupsafe import Markup
 
+from penncloud.services.files.contents import Reader
 from penncloud.services.files.entries import Entry
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.files.home import Home
-from penncloud.services.files.pictures import Pictures
+from penncloud.services.files.pictures import PictureKind, Pictures
 from penncloud.services.previews import render_child
 from penncloud.services.previews.renderer import CannotRender
 from penncloud.web.core.context import WebContext
@@ -59,13 +60,17 @@ async def requested_preview(
 async def picture_response(
     context: WebContext,
     request: WebRequest,
-    home: Home | FileTree,
+    home: Reader,
     entry: Entry,
-    kind: Literal["thumbnail", "picture"],
+    kind: PictureKind,
+    *,
+    cache_control: str = "private, max-age=31536000, immutable",
 ) -> bytes:
-    """Respond with a picture of a file, see `Pictures`."""
-    # The address contains the id of the content, so the response never changes.
-    caching = {"cache-control": "private, max-age=31536000, immutable"}
+    """Respond with a picture of a file, see `Pictures`.
+
+    The address has to contain the id of the content, so that the response never changes.
+    """
+    caching = {"cache-control": cache_control}
     pictures = Pictures(context.table, context.renderer)
     try:
         picture = await pictures.get(_client(request), home, entry, kind)

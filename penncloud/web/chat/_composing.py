@@ -1,0 +1,112 @@
+"""What the composer asks while somebody types, and the text of a message in templates."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import Final
+
+import msgspec
+from markupsafe import Markup
+
+from penncloud.services.chat.access import Access, readers_among
+from penncloud.services.chat.attachments import MAX_ATTACHMENT_BYTES, MAX_ATTACHMENTS
+from penncloud.services.chat.emoji_groups import emoji_groups
+from penncloud.services.chat.markup import to_html
+from penncloud.services.chat.mentions import mentioned_outsiders, suggest_channels
+from penncloud.services.chat.messages import MAX_CHARACTERS
+from penncloud.services.chat.model import Message, NoSuchChannel
+from penncloud.services.identity.people import MAX_SUGGESTIONS
+from penncloud.services.identity.profiles import Person, Persons
+from penncloud.web.core.application import Application, ErrorStatuses, json_response
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.request import WebRequest
+
+_EVERYBODY: Final = {"channel": "Everybody in this channel", "here": "Everybody who is online"}
+_MAX_NAMED_OUTSIDERS: Final = 5
+
+
+class _Draft(msgspec.Struct, forbid_unknown_fields=True):
+    text: str
+
+
+def _message_html(message: Message, people: Persons) -> Markup:
+    labels = {name: people[name].label for name in message.mentions}
+    urls = {name: f"/chat/c/{id}" for name, id in message.channels.items()}
+    return Markup(to_html(message.text, labels, urls))
+
+
+class _Composing(Pages):
+    def emoji(self, request: WebRequest) -> bytes:
+        request.setHeader("content-type", "application/json")
+        request.setHeader("cache-control", "private, max-age=86400")
+        return self._emoji
+
+    @cached_property
+    def _emoji(self) -> bytes:
+        return msgspec.json.encode(emoji_groups())
+
+    async def suggestions(self, request: WebRequest, name: str) -> bytes:
+        """Return the options for `q`, which is the beginning of a mention or of `#channel`."""
+        access = await self._open(request, name)
+        query = request.query.text("q")
+        typed, table = query[1:], self._context.table
+        is_channel = query.startswith("#")
+        channels = await suggest_channels(table, access.user, typed) if is_channel else []
+        people, outsiders = ([], set()) if is_channel else await self._people(access, typed)
+        words = {} if is_channel or access.channel.is_direct else _EVERYBODY
+        return self._context.page(
+            request,
+            "chat/suggestions.html",
+            channels=channels[:MAX_SUGGESTIONS],
+            people=people,
+            outsiders=outsiders,
+            words={word: text for word, text in words.items() if word.startswith(typed.lower())},
+        )
+
+    async def _people(self, access: Access, typed: str) -> tuple[list[Person], set[str]]:
+        """Return users and groups, and the users among them who cannot read the channel. These are last."""
+        if not typed:
+            return await self._first_members(access), set()
+        people = await self._cloud.people.suggest(typed, with_groups=True)
+        users = [each.name for each in people if not each.is_group]
+        readers = await readers_among(self._context.table, access.channel, users) if users else []
+        outsiders = set(users) - set(readers)
+        people.sort(key=lambda each: (each.name != typed.lower(), each.name in outsiders))
+        return people, outsiders
+
+    async def _first_members(self, access: Access) -> list[Person]:
+        """Return those who have written last, and the others of a conversation."""
+        latest = await self._cloud.chat.history.latest(access.channel.id, limit=20)
+        names = [*(each.author for each in reversed(latest.messages)), *access.channel.people]
+        people = await self._cloud.people.get_many(each for each in names if each != access.user)
+        return [each for each in people.values() if not each.is_disabled][:MAX_SUGGESTIONS]
+
+    async def outsiders(self, request: WebRequest, name: str) -> bytes:
+        """Return a hint if a draft mentions people who will not see it."""
+        access, text = await self._open(request, name), request.json(_Draft).text[:MAX_CHARACTERS]
+        names = await mentioned_outsiders(self._context.table, access.channel, text)
+        people = await self._cloud.people.get_many(names[:_MAX_NAMED_OUTSIDERS])
+        labels = [each.label for each in people.values()]
+        if len(names) > len(labels):
+            labels.append(f"{len(names) - len(labels)} more")
+        listed = " and ".join(filter(None, (", ".join(labels[:-1]), *labels[-1:])))
+        place = "conversation" if access.channel.is_direct else "channel"
+        hint = f"{listed} cannot see this {place}, and will not be notified." if names else ""
+        return json_response(request, {"hint": hint})
+
+    async def _open(self, request: WebRequest, name: str) -> Access:
+        return await self._cloud.chat.channels.open(request.login.name, name)
+
+
+def mount(app: Application, context: WebContext) -> None:
+    context.templates.filters["message_html"] = _message_html
+    context.templates.globals["chat_limits"] = {
+        "characters": MAX_CHARACTERS,
+        "files": MAX_ATTACHMENTS,
+        "bytes": MAX_ATTACHMENT_BYTES,
+    }
+    pages = _Composing(context)
+    errors: ErrorStatuses = {NoSuchChannel: 404}
+    app.route("/chat/emoji")(pages.emoji)
+    app.route("/chat/c/<name>/suggestions", errors=errors)(pages.suggestions)
+    app.route("/chat/c/<name>/outsiders", methods=["POST"], errors=errors)(pages.outsiders)

@@ -1,0 +1,204 @@
+// The files of a draft: choosing, pasting and dropping them, and their uploads.
+
+import { RequestFailed, csrf, postJson, request } from "../http.js";
+import { sizeText } from "../sizes.js";
+
+// An upload is repeated after these pauses if the server cannot be reached.
+const PAUSES_MS = [1000, 3000, 8000];
+
+/**
+ * The event "change" tells that a file was stored or removed. Before that, "cancel" tells that one will be missing from the message;
+ * its `detail` has the problem, or "" if the user has removed the file.
+ */
+export class AttachedFiles extends EventTarget {
+  #form;
+  #list;
+  #url;
+  #limits;
+  #items = []; // { element, stored, abort }
+  #lastUpload = Promise.resolve();
+
+  constructor(form, url, limits) {
+    super();
+    this.#form = form;
+    this.#list = form.querySelector(".composer-files");
+    this.#url = url;
+    this.#limits = limits;
+    const input = form.querySelector('input[type="file"]');
+    form.querySelector('[data-tool="upload"]').addEventListener("click", () => input.click());
+    form.querySelector('[data-tool="cloud"]').addEventListener("click", () => this.#pickFromCloud());
+    input.addEventListener("change", () => {
+      this.upload([...input.files]);
+      input.value = "";
+    });
+    form.addEventListener("paste", (event) => {
+      const { files, types } = event.clipboardData;
+      // Office programs add a picture of the copied text. File managers add the names of the copied files.
+      if (files.length && !(types.includes("text/html") && event.clipboardData.getData("text/plain").trim())) {
+        event.preventDefault();
+        this.upload([...files]);
+      }
+    });
+    this.#acceptDrops(form.closest(".message-column, .side-panel") ?? form);
+  }
+
+  /** The files that are on the server, as it has described them. */
+  get stored() {
+    return this.#items.flatMap((item) => item.stored ?? []);
+  }
+
+  set stored(files) {
+    this.#items.filter((item) => item.stored).forEach((item) => this.#remove(item));
+    files.forEach((file) => this.#showStored(this.#add(file), file));
+  }
+
+  get isUploading() {
+    return this.#items.some((item) => !item.stored);
+  }
+
+  /** Upload Files. Return those that were stored. */
+  async upload(files) {
+    const results = await Promise.all(files.map((file) => this.#store(file, (item) => this.#send(file, item))));
+    return files.filter((_, index) => results[index]);
+  }
+
+  async #pickFromCloud() {
+    if (!document.getElementById("cloud")) {
+      document.body.append(this.#form.querySelector("template[data-picker]").content.cloneNode(true));
+    }
+    const { pickFiles } = await import("../file-picker.js");
+    for (const file of await pickFiles()) {
+      this.#store(file, () => postJson(`${this.#url}/copy`, { path: file.path }));
+    }
+  }
+
+  #acceptDrops(area) {
+    const onDrag = (event) => {
+      const hasFiles = event.dataTransfer.types.includes("Files");
+      this.#form.classList.toggle("is-dropping", hasFiles && event.type === "dragover");
+      if (hasFiles) {
+        event.preventDefault();
+      }
+    };
+    ["dragover", "dragleave", "drop"].forEach((type) => area.addEventListener(type, onDrag));
+    area.addEventListener("drop", ({ dataTransfer }) => {
+      const items = [...dataTransfer.items].filter((item) => item.kind === "file");
+      const folder = items.map((item) => item.webkitGetAsEntry()).find((entry) => entry?.isDirectory);
+      this.upload(items.filter((item) => !item.webkitGetAsEntry()?.isDirectory).map((item) => item.getAsFile()));
+      if (folder) {
+        this.#cancel(`“${folder.name}” is a folder. Attach its files, or a zip file of it.`);
+      }
+    });
+  }
+
+  /** Store a file with `transfer` after the earlier ones. Return whether it has worked. */
+  async #store(file, transfer) {
+    const { files, bytes } = this.#limits;
+    if (file.size > bytes) {
+      return this.#cancel(`“${file.name}” has more than ${sizeText(bytes)}. Put it into Files, and share it from there.`);
+    }
+    if (this.#items.length >= files) {
+      return this.#cancel(`A message can have at most ${files} files. “${file.name}” was not attached.`);
+    }
+    const item = this.#add(file);
+    const upload = this.#lastUpload.then(() => this.#persist(item, transfer));
+    this.#lastUpload = upload.catch(() => {});
+    this.#form.elements.text.focus();
+    try {
+      const stored = await upload;
+      if (!this.#items.includes(item)) {
+        this.#discard(stored);
+        return false;
+      }
+      this.#showStored(item, stored);
+    } catch (error) {
+      if (this.#items.includes(item)) {
+        this.#remove(item);
+        this.#cancel(`“${file.name}” was not attached. ${error.message}`);
+      }
+    }
+    this.dispatchEvent(new Event("change"));
+    return Boolean(item.stored);
+  }
+
+  async #persist(item, transfer) {
+    for (let attempt = 0; this.#items.includes(item); attempt += 1) {
+      try {
+        return await transfer(item);
+      } catch (error) {
+        if (!error.retryable || attempt === PAUSES_MS.length) {
+          throw error;
+        }
+        await new Promise((resolve) => { setTimeout(resolve, PAUSES_MS[attempt]); });
+      }
+    }
+    return null;
+  }
+
+  /** fetch() tells nothing about the progress of an upload. */
+  #send(file, item) {
+    return new Promise((resolve, reject) => {
+      const xhr = Object.assign(new XMLHttpRequest(), { responseType: "json" });
+      xhr.open("POST", `${this.#url}?${new URLSearchParams({ name: file.name })}`);
+      xhr.setRequestHeader("accept", "application/json");
+      xhr.setRequestHeader("content-type", "application/octet-stream");
+      xhr.setRequestHeader("x-csrf-token", csrf);
+      xhr.upload.onprogress = ({ loaded, total }) => { item.element.querySelector("progress").value = loaded / (total || 1); };
+      xhr.onabort = () => resolve(null);
+      xhr.onerror = () => reject(new RequestFailed(0, "The server cannot be reached."));
+      xhr.onload = () => (xhr.status === 200
+        ? resolve(xhr.response)
+        : reject(new RequestFailed(xhr.status, xhr.response?.error ?? `The server responded with status ${xhr.status}.`)));
+      item.abort = () => xhr.abort();
+      xhr.send(file);
+    });
+  }
+
+  #add({ name, size }) {
+    const element = this.#form.querySelector("template[data-file]").content.firstElementChild.cloneNode(true);
+    const item = { element, stored: null, abort: null };
+    element.querySelector("bdi").textContent = name;
+    element.querySelector("small").textContent = sizeText(size);
+    element.querySelector("button").ariaLabel = `Remove ${name}`;
+    element.querySelector("button").addEventListener("click", () => {
+      this.#remove(item);
+      item.abort?.();
+      this.#discard(item.stored);
+      this.#cancel("");
+      this.dispatchEvent(new Event("change"));
+    });
+    this.#items.push(item);
+    this.#list.append(element);
+    this.#list.hidden = false;
+    return item;
+  }
+
+  #showStored(item, stored) {
+    const symbol = item.element.querySelector(".kind");
+    item.stored = stored;
+    item.element.querySelector("progress").remove();
+    if (stored.inline) {
+      symbol.replaceWith(Object.assign(new Image(), { src: stored.inline, alt: "" }));
+    } else {
+      symbol.classList.add(stored.icon);
+    }
+  }
+
+  #remove(item) {
+    item.element.remove();
+    this.#items = this.#items.filter((each) => each !== item);
+    this.#list.hidden = !this.#items.length;
+  }
+
+  /** If this fails, the file expires. */
+  #discard(stored) {
+    if (stored) {
+      request(`${this.#url}/${stored.id}`, { method: "DELETE" }).catch(() => {});
+    }
+  }
+
+  #cancel(problem) {
+    this.dispatchEvent(new CustomEvent("cancel", { detail: problem }));
+    return false;
+  }
+}
