@@ -17,6 +17,7 @@ _REACHES: Final = {
     "account": "See your quota and used space, change your profile, and find people",
     "files": "Manage your shares and links",
     "mail": "Read, sort and send mail, also in shared mailboxes",
+    "push": "List, test and remove your devices that get push messages",
     "groups": "See your groups, and change the members of those that you manage",
     "forwarding": "Change the forwarding and the filters of your mail",
     "tokens": "Create and revoke your tokens",
