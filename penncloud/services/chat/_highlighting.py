@@ -10,7 +10,7 @@ from typing import Final
 from penncloud.platform.cpu_budget import CpuBudget
 
 # For all code of one message
-MAX_HIGHLIGHTING_S: Final = 0.05
+MAX_HIGHLIGHTING_MS: Final = 50
 # Each language costs memory, and time to compile its expressions. Others are shown without colours.
 _COLOURED: Final = frozenset(
     {"Bash", "Bash Session", "Batchfile", "C", "C#", "C++", "CSS", "Dart", "Diff", "Docker"}
@@ -37,7 +37,7 @@ class Highlighter:
     """Highlights the blocks of one message. When its time is used up, the rest has no colours."""
 
     def __init__(self) -> None:
-        self._budget = CpuBudget(MAX_HIGHLIGHTING_S)
+        self._budget = CpuBudget(MAX_HIGHLIGHTING_MS / 1000)
 
     def to_html(self, code: str, language: str) -> str:
         """Return escaped code, with the classes of Pygments if the language is known."""
