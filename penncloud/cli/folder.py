@@ -1,4 +1,4 @@
-"""`penncloud folder`: the activity in a folder, and the trash of a team folder."""
+"""`penncloud folder`: the activity in a folder, the trash of a team folder, and the search index."""
 
 from __future__ import annotations
 
@@ -27,6 +27,7 @@ from penncloud.services.files.public_forms import (
 )
 from penncloud.services.files.teams import Team
 from penncloud.services.identity.accounts import get_account
+from penncloud.services.identity.groups import find_group
 
 _TIME: Final = "%Y-%m-%d %H:%M"
 
@@ -57,6 +58,28 @@ def add_to(commands: Any) -> None:
         parser.add_argument("id", metavar="ID", help="from `penncloud folder trash`")
     for parser in (activity, trash):
         add_json_option(parser)
+    reindex = add_command(
+        actions,
+        "reindex",
+        "create the index of the words in the files of a user or group again",
+        _reindex,
+        details="The frontends do this in the background. Meanwhile, some files are found only by name.",
+    )
+    reindex.add_argument("owner", metavar="OWNER", help="name of the user or group")
+    add_cluster_options(reindex)
+
+
+def _reindex(arguments: argparse.Namespace) -> int:
+    owner = get_user_name(arguments, arguments.owner)
+
+    async def rebuild(cloud: Cloud) -> int:
+        if await find_group(cloud.table, owner) is None:
+            await get_account(cloud.table, owner)
+        await cloud.files.words(owner).rebuild()
+        print(f"The files of {owner} are being indexed again.")
+        return DONE
+
+    return with_cloud(arguments, rebuild)
 
 
 def _activity(arguments: argparse.Namespace) -> int:

@@ -52,6 +52,7 @@ class Cluster(Section, frozen=True, kw_only=True):
     other_domains: list[str] = msgspec.field(default_factory=list)
     max_message_bytes: int = 35_000_000
     quota_gb: float = 0
+    search_file_contents: bool = True
     tls_dir: str = ""
     acme_names: list[str] = msgspec.field(default_factory=list)
     acme_url: str = "https://acme-v02.api.letsencrypt.org/directory"

@@ -6,6 +6,7 @@ from penncloud.platform.environment import Environment
 from penncloud.services.base.job_runner import JobRunner
 from penncloud.services.base.jobs import Jobs
 from penncloud.store.table import Table
+from tests.harness import documents  # noqa: F401 - for its effect
 
 _MAX_RUNS = 10_000
 

@@ -21,6 +21,7 @@ from penncloud.services.identity.app_logins import AppLogins
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.outbox import Submission
 from penncloud.store.table import Unavailable
+from tests.harness import documents  # noqa: F401 - for its effect
 from tests.harness.chat import say
 from tests.harness.memory_table import MemoryTable
 from tests.web.frontend import QUICK, run_here

@@ -20,9 +20,8 @@ class CleanupJobTests(FilesCase):
         end = world.time + seconds
         while (job := self.run_now(world.cloud.jobs.find(CLEANUP, owner))) and job.due <= end:
             world.time = job.due
-            runs += len(
-                self.run_now(run_due_jobs(world.cloud.jobs, world.table, world.environment))
-            )
+            due = self.run_now(run_due_jobs(world.cloud.jobs, world.table, world.environment))
+            runs += sum(kind == CLEANUP.name for kind, _ in due)
             self.assertLess(runs, 20)
         if seconds != float("inf"):
             world.time = end

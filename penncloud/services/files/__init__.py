@@ -7,10 +7,12 @@ One owner's tree
 - `space`: whether a file fits into the quota, and making room for it
 - `aside`: files that a program has set aside while it saves them
 - `path_hints`, `paths`: reading a path with one request
+- `texts`: the words of files
 - `combined_saves`, `uploads`, `saving`: storing files, also when a program saves one in several steps
 - `file_tree`: all other changes
 - `copying`, `favourites`, `name_search`, `links`, `shares`, `shared_entries`
 - `restored_folders`: joining a restored folder with the entries that were restored before it
+- `word_index`: the index of these words
 - `trees`: all of this for any owner
 - `team_folders`: the folder of a group, and its mounts
 
@@ -25,7 +27,7 @@ What a user sees of several trees
 
 The whole
 - `service`: the object that leads to everything above, and the cleanup
-- `finding`: the searches of apps
+- `finding`, `word_search`: the searches of apps, and of the search field
 - `sharing`, `link_administration`: who may share what, for pages, apps and the API; the links of all owners
 - `public_forms`: shares, trash and activity as the API and the commands show them
 - `migrations`, `references`: conversions of old data; the blobs that a backup needs

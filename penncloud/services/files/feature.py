@@ -8,8 +8,11 @@ from typing import Final
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, RowKind
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
+from penncloud.services.base.search_results import Found, ResultKind
+from penncloud.services.base.text_index.index import INDEX_COLUMNS
+from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.common import Common
-from penncloud.services.files import inheritance, team_folders
+from penncloud.services.files import inheritance, team_folders, word_index, word_search
 from penncloud.services.files.deletion import delete_owner
 from penncloud.services.files.export import export_files
 from penncloud.services.files.index import INDEX
@@ -19,7 +22,9 @@ from penncloud.services.files.notifications import ShareNotifications
 from penncloud.services.files.references import FileReferences
 from penncloud.services.files.service import Files
 from penncloud.services.files.sharing import NOTICE_LIMIT
-from penncloud.services.files.tree import CLEANUP
+from penncloud.services.files.tree import CLEANUP, INDEXING
+from penncloud.services.previews.renderer import Renderer
+from penncloud.store.table import delete_all
 
 _TREE: Final = RowKind(
     "files/{owner}",
@@ -66,6 +71,15 @@ _TREE: Final = RowKind(
     },
     is_counted=True,
 )
+_WORDS: Final = RowKind(
+    word_index.ROWS,
+    "The index of the words in an owner's files. It can be created again.",
+    {
+        **INDEX_COLUMNS,
+        "file/ID": "digest of the name and content with which a file is in the index",
+        "deleted": "counter: deleted contents whose words may still be in the index",
+    },
+)
 _ROWS: Final = (
     _TREE,
     RowKind(
@@ -78,6 +92,7 @@ _ROWS: Final = (
             "NUMBER/PART": "version 0.3: like `v2/NUMBER/PART`",
         },
     ),
+    _WORDS,
     RowKind(
         "link/{token}",
         "Where to find a public link.",
@@ -86,11 +101,12 @@ _ROWS: Final = (
     RowKind(LINK_INDEX.decode(), "The public links of all owners.", {"OWNER TOKEN": "empty"}),
     RowKind(
         "preview/{blob}",
-        "Pictures of the content of a file. They are deleted with it.",
+        "Pictures and words of the content of a file. They are deleted with it.",
         {
             "thumbnail": "WebP that fills a tile of 240 by 180 pixels on a screen with high density",
             "picture": "WebP with at most 2048 by 2048 pixels",
-            "KIND-problem": "why there is no thumbnail or picture. The cell KIND is then empty",
+            "text": "the words in one line, compressed with zlib",
+            "KIND-problem": "why there is no thumbnail, picture or text",
         },
     ),
 )
@@ -108,22 +124,33 @@ class FilesFeature(Feature):
     group_switch = "has_folder"
     has_pages = True
     references = FileReferences
+    result_kinds = (word_search.RESULTS,)
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
         self._common = common
         self.files = Files(common)
+        # Not that of the pages, so that thumbnails never wait for the index.
+        self._renderer = Renderer(common.environment.reactor)
         common.notifications.sources.append(ShareNotifications(self.files))
 
     def jobs(self) -> Mapping[JobKind, Handler]:
-        return {CLEANUP: self._clean_up}
+        return {
+            CLEANUP: self._clean_up,
+            INDEXING: self._index,
+        }
 
     def migrations(self) -> Mapping[Migration, Conversion]:
         return {
             **self._counters(),
-            INDEX: lambda owner: build_index(self.files.tree(owner)),
+            INDEX: self._build_indexes,
             INDEX_LINKS: lambda owner: self.files.shares(owner).index_links(),
         }
+
+    async def search(
+        self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
+    ) -> Found:
+        return await word_search.find_results(self.files, user, query, limit)
 
     async def group_changed(self, group: str) -> None:
         await team_folders.follow_group(self.files, group)
@@ -156,10 +183,25 @@ class FilesFeature(Feature):
 
     async def hand_over(self, owner: str, heir: str) -> None:
         await inheritance.hand_over(self.files, owner, heir)
+        if await inheritance.find_heir(self.files.tree(owner)) is not None:
+            await self.files.words(heir).scan_again()
 
     async def delete(self, owner: str) -> None:
         await delete_owner(self.files, owner)
+        await self.files.words(owner).delete()
         await self._common.throttle.forget(NOTICE_LIMIT, owner)
+
+    async def repair_restored(self, row: bytes) -> None:
+        # It was saved at another moment than the files. The migrations start over, and request a new one.
+        if _WORDS.matches(row):
+            await delete_all(self._table, row, b"", b"")
+
+    async def _index(self, owner: str) -> float | None:
+        return await self.files.words(owner).update(self._renderer)
+
+    async def _build_indexes(self, owner: str) -> None:
+        await build_index(self.files.tree(owner))
+        await self.files.words(owner).scan_again()
 
     def _counters(self) -> Mapping[Migration, Conversion]:
         return {

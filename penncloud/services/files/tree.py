@@ -28,6 +28,7 @@ from penncloud.services.base.blobs import Blobs, BlobWriter
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.jobs import JobKind
 from penncloud.services.common import Common
+from penncloud.services.files.changes import CHANGES
 from penncloud.services.files.entries import (
     ROOT,
     BadName,
@@ -54,6 +55,7 @@ from penncloud.services.files.folder_sizes import (
 from penncloud.services.files.index import INDEX, index_columns
 from penncloud.services.identity.accounts import find_account
 from penncloud.store.table import (
+    AppendCell,
     Cell,
     DeleteCell,
     IfVersion,
@@ -69,6 +71,12 @@ from penncloud.store.table import (
 CLEANUP: Final = JobKind(
     "files-cleanup",
     "Deletes expired trash, abandoned uploads and unused contents of an owner's files.",
+    is_per_owner=True,
+)
+INDEXING: Final = JobKind(
+    "files-indexing",
+    "Reads the words of an owner's new and changed files for the search.",
+    delay_s=10.0,
     is_per_owner=True,
 )
 
@@ -372,6 +380,7 @@ class WritableTree(Tree):
         self.blobs = blobs
         self._jobs = common.jobs
         self._migrations = common.migrations
+        self._has_word_index = common.cluster.search_file_contents
 
     async def is_indexed(self) -> bool:
         """Return whether the `index` is complete, and all entries can be found by their ids."""
@@ -380,7 +389,15 @@ class WritableTree(Tree):
     async def mutate(self, operations: Sequence[SubOperation]) -> MutationResult:
         """Change the owner's row, see `Table.mutate`."""
         await self.expect_change()
-        return await self.table.mutate(self.row, operations)
+        result = await self.table.mutate(self.row, operations)
+        if any(isinstance(op, AppendCell) and op.prefix in (RECENT, CHANGES) for op in operations):
+            await self.index_soon()
+        return result
+
+    async def index_soon(self) -> None:
+        """Have the words of the latest changes indexed. Otherwise that waits for the cleanup."""
+        if self._has_word_index:
+            await self._jobs.report_change(INDEXING, self.user)
 
     async def expect_change(self) -> None:
         await self._jobs.expect_change(CLEANUP, self.user)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -29,6 +29,7 @@ from penncloud.services.files.folder_sizes import add_to_sizes
 from penncloud.services.files.lookups import Locator
 from penncloud.services.files.paths import UPLOAD, PathReader
 from penncloud.services.files.space import FILES, Space
+from penncloud.services.files.texts import has_words
 from penncloud.services.files.trash import Trash
 from penncloud.services.files.tree import (
     RECENT,
@@ -221,12 +222,18 @@ class UploadTree(WritableTree):
             return await find((await self._recent(KEPT_RECORDS)).cells)
         return found
 
-    async def forget_old_uploads(self) -> float | None:
-        """Delete the records of old uploads and changes. Return when the next expires, if any does."""
+    async def forget_old_uploads(self, last_read: Mapping[bytes, bytes]) -> float | None:
+        """Delete the records of old uploads and changes. Return when the next expires, if any does.
+
+        `last_read` is from `WordIndex`, which needs the records after these columns.
+        """
         for prefix in (RECENT, CHANGES):
             latest = await self._recent(KEPT_RECORDS, prefix)
             if latest.more:
-                await delete_all(self.table, self.row, prefix, latest.cells[-1].col)
+                oldest = latest.cells[-1].col
+                stop = min(oldest, last_read.get(prefix, oldest))
+                if stop > prefix:
+                    await delete_all(self.table, self.row, prefix, stop)
         await self._uploads.delete_expired()
         return await self._uploads.next_expiry()
 
@@ -338,6 +345,8 @@ class UploadTree(WritableTree):
         except LimitExceeded as error:
             # Another write has taken the space since the usage was read.
             raise Conflict(0, None) from error
+        if has_words(entry):
+            await self.index_soon()
         return msgspec.structs.replace(entry, version=version)
 
     async def _replace_operations(self, replaced: Entry, keeps_version: bool) -> list[SubOperation]:

@@ -1,10 +1,10 @@
-"""Child process that renders one file: `render_child thumbnail|picture|portrait|text PATH`.
+"""Child process that renders one file: `render_child thumbnail|picture|portrait|text|words PATH`.
 
 It reads the content from stdin and writes the result to stdout. If the file cannot be rendered, it exits with
 one of the codes below, or is ended by a signal other than SIGKILL.
 
 Files can exploit errors in the libraries that decode them. So the process has little memory and processor
-time, and before it decodes an image or a PDF file, it gives up opening files and connections.
+time, and before it decodes an image or a document, it gives up opening files and connections.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ MAX_TEXT_BYTES: Final = 1_000_000
 _LEAST_MEMORY_BYTES: Final = 768 * 1024 * 1024
 _MOST_MEMORY_BYTES: Final = 1536 * 1024 * 1024
 _MAX_CPU_S: Final = 5
-_MAX_PHOTO_CPU_S: Final = 20
+_MAX_LONG_CPU_S: Final = 20
 # prctl(2): set the signal that this process receives when its parent ends.
 _PR_SET_PDEATHSIG: Final = 1
 
@@ -47,13 +47,18 @@ def main() -> None:
         from penncloud.services.previews import texts
 
         render = partial(texts.render, path, is_cut=len(content) >= MAX_TEXT_BYTES)
+    elif kind == "words":
+        from penncloud.services.previews import documents
+
+        _limit_time(_MAX_LONG_CPU_S)
+        render = documents.load_reader(content, _forbid_new_descriptors)
     else:
         from penncloud.services.previews import images
 
         render = images.load_renderer(
             content[:1024],
             kind=kind,
-            allow_more_time=partial(_limit_time, _MAX_PHOTO_CPU_S),
+            allow_more_time=partial(_limit_time, _MAX_LONG_CPU_S),
         )
         codes |= {images.TooLarge: TOO_LARGE, images.HasPassword: HAS_PASSWORD}
         _forbid_new_descriptors()
@@ -84,7 +89,7 @@ def _limit_resources() -> None:
 
 def _limit_time(cpu_s: int) -> None:
     # SIGXCPU at the soft limit tells that the file is the reason. SIGKILL can have others.
-    resource.setrlimit(resource.RLIMIT_CPU, (cpu_s, _MAX_PHOTO_CPU_S + 1))
+    resource.setrlimit(resource.RLIMIT_CPU, (cpu_s, _MAX_LONG_CPU_S + 1))
 
 
 def _forbid_new_descriptors() -> None:

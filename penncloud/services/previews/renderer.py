@@ -35,7 +35,7 @@ _PROBLEMS: Final = {
     HAS_PASSWORD: "this file has a password",
 }
 
-Kind = Literal["thumbnail", "picture", "portrait", "text"]
+Kind = Literal["thumbnail", "picture", "inline", "portrait", "text", "words"]
 
 
 class CannotRender(PennCloudError):
@@ -59,7 +59,7 @@ class Renderer:
     async def render(
         self, client: str, kind: Kind, path: str, content: AsyncGenerator[bytes, None]
     ) -> bytes:
-        """Return a picture as WebP, a text as HTML, or a portrait as `images` describes it.
+        """Return a picture as WebP, a text as HTML, or what `images` and `documents` describe.
 
         client: for whom it is rendered. All clients get the same share of the processes.
         path: address of the file.
@@ -85,6 +85,7 @@ class Renderer:
         except BaseException:
             child.kill()
             child.result.addErrback(lambda _: None)
+            await child.ended
             raise
         finally:
             if timeout.active():
@@ -98,6 +99,7 @@ class _ChildProtocol(ProcessProtocol):
 
     def __init__(self) -> None:
         self.result: Deferred[bytes] = Deferred()
+        self.ended: Deferred[None] = Deferred()
         self._flow_control = FlowControl()
         self._output = bytearray()
         self._errors = b""
@@ -127,6 +129,10 @@ class _ChildProtocol(ProcessProtocol):
         self._errors = (self._errors + data)[-_MAX_ERROR_BYTES:]
 
     def processEnded(self, reason: Failure) -> None:
+        self._end(reason)
+        self.ended.callback(None)
+
+    def _end(self, reason: Failure) -> None:
         status: Any = reason.value
         is_too_large = len(self._output) > _MAX_RESULT_BYTES
         if status.exitCode == 0 and not is_too_large:

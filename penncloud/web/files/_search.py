@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from penncloud.services.base.text_index.highlights import highlight
+from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_search
 from penncloud.services.files.entries import Entry, Folder
+from penncloud.services.files.word_search import STILL_INDEXING, search_files
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import FilePages, describe, url_of
 
@@ -17,19 +20,28 @@ class SearchPages(FilePages):
     """Routes `/file/search` and `/file/recent`."""
 
     async def search(self, request: WebRequest) -> bytes:
-        """Return the page with the files whose names contain the words of `q`.
-
-        Scripts show a part of this page while the user types.
-        """
-        query = request.query.text("q", "")[:_MAX_QUERY_CHARS]
-        found = await self._home(request).search(query, _MAX_RESULTS)
+        """Return the page with the files whose names or contents have the words of `q`."""
+        text = request.query.text("q", "")[:_MAX_QUERY_CHARS]
+        try:
+            query = parse_search(text)
+        except BadQuery:
+            query = SearchQuery(text)  # Names can still match.
+        found = await search_files(
+            self._context.cloud.files, request.login.name, query, _MAX_RESULTS
+        )
+        entries = [
+            _with_folder(each.folder, each.entry) | {"snippet": highlight(each.snippet, query)}
+            for each in found.hits
+        ]
         return self._context.page(
             request,
             "files/search.html",
             path="/files",
-            query=query,
-            entries=[_with_folder(*each) for each in found],
-            has_more=len(found) >= _MAX_RESULTS,
+            query=text,
+            entries=entries,
+            has_more=found.has_more,
+            note=STILL_INDEXING if found.is_indexing else "",
+            has_contents=self._context.cloud.cluster.search_file_contents,
         )
 
     async def recent(self, request: WebRequest) -> bytes:

@@ -54,6 +54,11 @@ RTF = [
     rb"{\rtf1\ansi\ansicpg1252{\fonttbl{\f0\fcharset128 A;}}\uc1\u-10179?\u-8704?\f0\'82\'a0\par\bin1 x}",
     rb"{\rtf1\fromhtml1{\*\htmltag1 <p>}\htmlrtf a\htmlrtf0 b\{\tab}",
 ]
+DOCUMENTS = [
+    b"<w:d><w:p><w:t>cen</w:t><w:tab/><w:t>&#252;</w:t></w:p><mc:Fallback><w:t>a</w:t></mc:Fallback></w:d>",
+    b'<s><si><t>a_x000D_b</t></si><c t="s"><v>0</v></c><c><v>47</v></c><text:p>b<text:s/>c</text:p></s>',
+    b'<meta charset="koi8-r"><script>a</script><p>\xf0<b>&auml;</b><!-- b -->',
+]
 TNEF = [
     forms.tnef(
         forms.rtf_body(RTF[1]), forms.tnef_file(b"a.txt", b"a", {0x3707: "ä", 0x370E: "a/b"})

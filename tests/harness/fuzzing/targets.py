@@ -5,7 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from io import BytesIO
 from types import SimpleNamespace
+from zipfile import ZipFile
 
 from attrs import frozen
 
@@ -13,7 +15,7 @@ from penncloud.imap import append, binary, fetch, listing, search, sorting, stru
 from penncloud.imap.command import parse_command
 from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
-from penncloud.services.base import addresses, csv_tables
+from penncloud.services.base import addresses, csv_tables, rtf
 from penncloud.services.base.sources import Unreadable
 from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery
 from penncloud.services.files.text_formats import NotEditable, StoredText
@@ -26,7 +28,6 @@ from penncloud.services.mail import (
     invitation,
     mime,
     plain_text,
-    rtf,
     smime,
     srs,
     summary,
@@ -37,6 +38,7 @@ from penncloud.services.mail.folders import default_folders
 from penncloud.services.mail.imports.mbox import read_mbox
 from penncloud.services.mail.line_ends import with_crlf
 from penncloud.services.mail.search import query, texts
+from penncloud.services.previews import documents
 from penncloud.services.previews.tables import render_table
 from penncloud.smtp import commands, conversion, data
 from penncloud.web.core import conditions, forms
@@ -306,6 +308,21 @@ def text_file(given):
         render_table(given)
 
 
+def document(given):
+    """The input is a whole file, and also the XML in documents, whose checksums no mutation would pass."""
+    contents = [("txt", given), ("html", given), ("fodt", given)]
+    for parts in (["word/document.xml"], ["xl/sharedStrings.xml", "xl/worksheets/sheet1.xml"]):
+        packed = BytesIO()
+        with ZipFile(packed, "w") as archive:
+            for name in parts:
+                archive.writestr(name, given)
+        contents.append(("docx", packed.getvalue()))
+    for extension, content in contents:
+        text, problem = documents.read_text(extension, content)
+        assert bool(text) != bool(problem)
+        assert b"\n" not in text
+
+
 _KIB = 1024
 TARGETS = {
     each.run.__name__: each
@@ -331,6 +348,7 @@ TARGETS = {
         Target(form, samples.FORMS, 256 * _KIB),
         Target(bulk_upload, samples.BULK_UPLOADS, 256 * _KIB),
         Target(text_file, samples.TEXT_FILES, 64 * _KIB),
+        Target(document, samples.DOCUMENTS, 32 * _KIB),
         Target(mbox, samples.MBOXES, 64 * _KIB),
     )
 }

@@ -6,6 +6,7 @@ from twisted.internet.defer import Deferred
 from penncloud.services.files import path_hints
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.file_tree import Item
+from penncloud.services.files.tree import INDEXING
 from penncloud.web.dav.core.changes import SMALL_BYTES
 from tests.harness.clouds import cloud_on
 from tests.services.unreliable_table import UnreliableTable
@@ -288,6 +289,8 @@ class OvertakenPutTests(DavCase):
 
     def delayed(self, method):
         async def call(*arguments, **options):
+            if arguments[1] == INDEXING.row:  # It follows the write.
+                return await method(*arguments, **options)
             self.steps -= 1
             if self.change is not None and self.steps < 0:
                 change, self.change = self.change, None

@@ -1,0 +1,203 @@
+"""Finding the files that a user sees by their names and by their words.
+
+The index of an owner has all of the owner's files, also deleted ones and those that are not shared. So the
+place of each hit is checked before anything else of it is used, and what remains tells nothing of the others.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import AsyncIterator, Mapping, Sequence
+from typing import Final, TypeVar
+from urllib.parse import quote
+
+from attrs import frozen
+from twisted.internet.defer import Deferred
+
+from penncloud.services.base.concurrency import both, gather, retry_on_conflict
+from penncloud.services.base.search_results import Found, Result, ResultKind
+from penncloud.services.base.text_index.highlights import snippet
+from penncloud.services.base.text_index.index import State
+from penncloud.services.base.text_index.query import SearchQuery
+from penncloud.services.files.entries import ROOT, Entry, Folder
+from penncloud.services.files.lookups import Locator, read_entries
+from penncloud.services.files.places import Place
+from penncloud.services.files.service import Files
+from penncloud.services.files.texts import stored_text
+from penncloud.services.files.word_index import document_id, is_complete
+
+RESULTS: Final = ResultKind("file", "Files", "files", page="/file/search")
+STILL_INDEXING: Final = "Some of your files have not been read yet, and are found only by name."
+# Hits in the index of one owner whose places are checked.
+MAX_CANDIDATES: Final = 10_000
+# Texts that a search reads for phrases and snippets, and their total length.
+MAX_TEXTS: Final = 500
+MAX_TEXT_CHARS: Final = 10_000_000
+_MIN_PAGE: Final = 16
+_MAX_PAGE: Final = 250
+_TEXTS_AT_ONCE: Final = 8
+
+_T = TypeVar("_T")
+# What an owner shares with the user, by id, as the user sees it in the root.
+_Mounts = Mapping[str, tuple[Place, Entry]]
+
+
+@frozen
+class Hit:
+    """A file or folder as the user sees it. `snippet` is "" if it was found by its name."""
+
+    folder: Folder
+    entry: Entry
+    snippet: str = ""
+
+
+@frozen
+class Hits:
+    """`is_indexing`: the words of the user's own files are still being read."""
+
+    hits: Sequence[Hit]
+    has_more: bool = False
+    is_indexing: bool = False
+
+
+async def search_files(files: Files, user: str, query: SearchQuery, limit: int) -> Hits:
+    """Return entries whose names match, and then the newest files whose words and name together do."""
+    # The first search by name reads all names. If it were cancelled, the next one would begin again.
+    names: Deferred[Sequence[tuple[Folder, Entry]]] = Deferred()
+    Deferred.fromCoroutine(files.home(user).search(query.text, limit + 1)).chainDeferred(names)
+    named = [Hit(*each) for each in await names]
+    # One letter is the beginning of a word in nearly all files.
+    is_letter = len(query.text.strip()) < 2 and query.text.isascii()
+    has_contents = files.words(user).is_enabled and query.phrases and not query.filters
+    if len(named) > limit or is_letter or not has_contents:
+        return Hits(named[:limit], len(named) > limit)
+    return await _search_words(files, user, query, limit, named)
+
+
+async def find_results(files: Files, user: str, query: SearchQuery, limit: int) -> Found:
+    """Return the hits for the search in all features."""
+    if query.filters:
+        return Found()
+    found = await search_files(files, user, query, limit)
+    note = STILL_INDEXING if found.is_indexing else ""
+    return Found([_result(each) for each in found.hits], found.has_more, note=note)
+
+
+def _result(hit: Hit) -> Result:
+    entry, names = hit.entry, hit.folder.names
+    url = quote("/".join(("/files", *names, entry.name))) + (
+        "" if entry.is_folder else "?preview=1"
+    )
+    place = " / ".join(("Files", *names))
+    return Result(RESULTS.name, entry.name, url, hit.snippet, place, entry.modified)
+
+
+@retry_on_conflict
+async def _search_words(
+    files: Files, user: str, query: SearchQuery, limit: int, named: Sequence[Hit]
+) -> Hits:
+    mounted, own_state = await both(files.home(user).places.mounted(), _read_state(files, user))
+    mounts: dict[str, dict[str, tuple[Place, Entry]]] = defaultdict(dict)
+    for place, entry in mounted:
+        mounts[place.tree.user][place.shared] = place, entry
+    states = await gather(_read_state(files, owner) for owner in mounts)
+    streams = [_visible(files, user, own_state, query, None)] + [
+        _visible(files, owner, state, query, mounts[owner])
+        for owner, state in zip(mounts, states, strict=True)
+    ]
+    candidates = _newest_first(streams, {each.entry.id for each in named})
+    hits, texts, chars = list(named), 0, 0
+    while len(hits) <= limit and texts < MAX_TEXTS and chars < MAX_TEXT_CHARS:
+        some = await _take(candidates, min(_TEXTS_AT_ONCE, limit + 1 - len(hits)))
+        if not some:
+            is_indexing = not is_complete(own_state) and await files.tree(user).exists()
+            return Hits(hits, is_indexing=is_indexing)
+        read = [
+            each or "" for each in await gather(stored_text(files.table, e.entry) for e in some)
+        ]
+        hits += await files.environment.run_in_thread(_matching, some, read, query)
+        texts, chars = texts + len(read), chars + sum(map(len, read))
+    return Hits(hits[:limit], has_more=True)
+
+
+async def _read_state(files: Files, owner: str) -> State:
+    words = files.words(owner)
+    state = await words.index.read_state()
+    # The search has been switched on, and the sweep has not come to this owner yet.
+    if not state.version and await files.tree(owner).exists():
+        await words.request_run()
+    return state
+
+
+async def _visible(
+    files: Files, owner: str, state: State, query: SearchQuery, mounts: _Mounts | None
+) -> AsyncIterator[Hit]:
+    """Yield the files of an owner that may match, newest first. `mounts` is None for the user's own."""
+    tree = files.tree(owner)
+    locator = Locator(tree)
+    documents = files.words(owner).index.find(state, query.ranges)
+    count, checked = _MIN_PAGE, 0
+    while checked < MAX_CANDIDATES and (page := await _take(documents, count)):
+        ids = [document for _, document in page]
+        locations = await locator.locations([each.partition("/")[0] for each in ids])
+        folders = await locator.folders(each.folder_id for each in locations.values())
+        wanted = [
+            each
+            for file_id, each in locations.items()
+            if each.folder_id in folders
+            and (mounts is None or _share_with(mounts, folders[each.folder_id], file_id))
+        ]
+        for file in await read_entries(tree, wanted):
+            if file is not None and document_id(file) in ids:
+                yield _as_seen(mounts, folders[file.folder], file)
+        count, checked = min(2 * count, _MAX_PAGE), checked + count
+
+
+def _share_with(mounts: _Mounts, folder: Folder, file_id: str) -> str:
+    """Return the id of the outermost share that contains a file, or "" if there is none."""
+    path = (*(folder_id for folder_id, _ in folder.path), file_id)
+    return next((each for each in path if each in mounts), "")
+
+
+def _as_seen(mounts: _Mounts | None, folder: Folder, file: Entry) -> Hit:
+    if mounts is None:
+        return Hit(folder, file)
+    place, mount = mounts[_share_with(mounts, folder, file.id)]
+    if place.shared == file.id:
+        return Hit(Folder(ROOT, ()), place.seen_in_root(file, mount.name))
+    return Hit(place.seen_folder(folder, mount.name), place.seen(file))
+
+
+async def _newest_first(
+    streams: Sequence[AsyncIterator[Hit]], known: set[str]
+) -> AsyncIterator[Hit]:
+    """Merge the hits of all owners. Leave out the ids in `known`, and add the others to it."""
+
+    async def first(stream: AsyncIterator[Hit]) -> Hit | None:
+        return await anext(stream, None)
+
+    firsts = await gather(map(first, streams))
+    heads = {stream: hit for stream, hit in zip(streams, firsts, strict=True) if hit}
+    while heads:
+        stream = max(heads, key=lambda each: heads[each].entry.modified)
+        hit = heads.pop(stream)
+        if hit.entry.id not in known:
+            known.add(hit.entry.id)
+            yield hit
+        if following := await first(stream):
+            heads[stream] = following
+
+
+async def _take(items: AsyncIterator[_T], count: int) -> list[_T]:
+    taken: list[_T] = []
+    while len(taken) < count and (item := await anext(items, None)) is not None:
+        taken.append(item)
+    return taken
+
+
+def _matching(candidates: Sequence[Hit], texts: Sequence[str], query: SearchQuery) -> list[Hit]:
+    return [
+        Hit(each.folder, each.entry, snippet(text, query))
+        for each, text in zip(candidates, texts, strict=True)
+        if query.is_in(f"{each.entry.name} {text}")
+    ]
