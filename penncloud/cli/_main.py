@@ -43,6 +43,7 @@ _MODULES: Final = (
     "note",
     "notification",
     "mail",
+    "webhook",
     "import_mail",
     "job",
     "backup",

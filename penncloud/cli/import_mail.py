@@ -1,36 +1,31 @@
-"""`penncloud import`: move existing mail into a mailbox."""
+"""`penncloud import`: move existing mail into a mailbox. `_import_slack` adds chat."""
 
 from __future__ import annotations
 
 import argparse
 import getpass
-import re
 import sys
 from contextlib import closing
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, FAILED, add_command, add_group
+from penncloud.cli._import_progress import ImportProgress, printable
+from penncloud.cli._import_slack import add_slack_command
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.typed_text import read_stdin_line
-from penncloud.services.base.sources import Skipped
 from penncloud.services.cloud import Cloud
 from penncloud.services.mail.imports.files import MailFiles
 from penncloud.services.mail.imports.imap import ImapAccount
 from penncloud.services.mail.imports.importer import Counts
 from penncloud.services.mail.imports.source import Source, SourceFolder
 
-# Lines about files that are not mail. A directory can have thousands of them.
-_MAX_NOTES: Final = 100
-
 
 def add_to(commands: Any) -> None:
-    sources = add_group(
-        commands, "import", "move existing mail into the mailbox of a user or group"
-    )
+    sources = add_group(commands, "import", "move existing mail into a mailbox, or Slack into chat")
     repeat = (
         "Run the command again after an interruption, or to import new messages:"
         " no message is added twice."
@@ -73,6 +68,7 @@ def add_to(commands: Any) -> None:
     )
     for parser in (mbox, maildir, imap):
         add_cluster_options(parser)
+    add_slack_command(sources)
 
 
 def _import_files(arguments: argparse.Namespace) -> int:
@@ -112,7 +108,7 @@ def _import(arguments: argparse.Namespace, source: Source, path: Path | None = N
         await cloud.mail.shared.check_owner(user)
         counts = await cloud.mail.importer(user, _Progress()).run(source)
         if path is not None and counts == Counts():
-            print(_printable(f"{path} contains no messages"))
+            print(printable(f"{path} contains no messages"))
             return FAILED
         failed = f", failed: {counts.failed:,}" if counts.failed else ""
         print(f"Imported messages: {counts.added:,}{failed}")
@@ -121,43 +117,15 @@ def _import(arguments: argparse.Namespace, source: Source, path: Path | None = N
     return with_cloud(arguments, run)
 
 
-class _Progress:
-    """Prints one line per folder, which on a terminal shows the progress, and one per problem."""
-
-    def __init__(self) -> None:
-        self._is_terminal = sys.stdout.isatty()
-        self._notes = 0
-
+class _Progress(ImportProgress):
     def progress(self, folder: SourceFolder, counts: Counts, part: float) -> None:
-        if self._is_terminal:
-            line = _printable(_describe(folder, counts))
-            print(f"\r{line} ({part:.0%})\x1b[K", end="", flush=True)
+        self.show_progress(_describe(folder, counts), part)
 
     def finished(self, folder: SourceFolder, counts: Counts) -> None:
-        self._print(_describe(folder, counts))
-
-    def problem(self, skipped: Skipped) -> None:
-        if skipped.is_failure:
-            self._print(f"{skipped.position}: {skipped.problem}")
-            return
-        self._notes += 1
-        if self._notes <= _MAX_NOTES:
-            self._print(f"{skipped.position}: left out: {skipped.problem}")
-        elif self._notes == _MAX_NOTES + 1:
-            self._print("More is left out, but only failures are listed from here on.")
-
-    def _print(self, text: str) -> None:
-        line = _printable(text)
-        print(f"\r{line}\x1b[K" if self._is_terminal else line, flush=True)
+        self.print(_describe(folder, counts))
 
 
 def _describe(folder: SourceFolder, counts: Counts) -> str:
     text = f"{folder.target}: {counts.added:,} imported"
     text += f", {counts.present:,} imported before" if counts.present else ""
     return f"{text}, {counts.failed:,} failed" if counts.failed else text
-
-
-def _printable(text: str) -> str:
-    """Replace control characters and invalid bytes, which the names of files can contain."""
-    encoding = sys.stdout.encoding or "utf-8"
-    return re.sub(r"[\x00-\x1f\x7f-\x9f]", "?", text).encode(encoding, "replace").decode(encoding)

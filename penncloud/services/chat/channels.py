@@ -128,7 +128,7 @@ class Channels:
             await self._find_id(channel.name)
             raise _taken(channel.name)
         claims = [NAME + channel.name.encode(), *([GROUP + group.encode()] if group else [])]
-        if not await self._store_new(channel, claims, [user] if user else []):
+        if not await self.store_new(channel, claims, [user] if user else []):
             raise _taken(channel.name)
         return Access(channel, user, is_member=True)
 
@@ -147,12 +147,12 @@ class Channels:
         while (cell := await self._table.get(DIRECTORY, column)) is None:
             now = self._environment.now()
             channel = Channel(self._new_id("D"), is_private=True, people=people, created=now)
-            await self._store_new(channel, [column], people)
+            await self.store_new(channel, [column], people)
         access = await open_channel(self._table, user, cell.value.decode())
         await self._lists.set_closed(access, False)
         return access
 
-    async def _store_new(
+    async def store_new(
         self, channel: Channel, claims: list[bytes], members: Collection[str]
     ) -> bool:
         """Write a channel and claim its cells in the directory. Return False if one of them exists."""

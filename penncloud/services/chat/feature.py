@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping
 from functools import partial
 
-from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
+from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.chat.attachments import (
     COLLECTION,
@@ -23,8 +23,10 @@ from penncloud.services.chat.messages import Messages
 from penncloud.services.chat.model import CHANNEL_ROWS, DIRECTORY_ROW, GENERAL_ID
 from penncloud.services.chat.notifications import ChatNotifications
 from penncloud.services.chat.notifier import NOTIFYING, Notifier
+from penncloud.services.chat.slack.records import IMPORTS_ROW, Records
 from penncloud.services.chat.typists import TYPING_ROWS, Typing
 from penncloud.services.chat.unread import UnreadCounts
+from penncloud.services.chat.webhooks import Webhooks
 from penncloud.services.common import Common
 
 
@@ -35,6 +37,7 @@ class ChatFeature(Feature):
     rows = (
         CHANNEL_ROWS,
         DIRECTORY_ROW,
+        IMPORTS_ROW,
         LIST_ROWS,
         TYPING_ROWS,
         UPLOAD_ROWS,
@@ -54,6 +57,7 @@ class ChatFeature(Feature):
             ChatNotifications(common.table, self.lists, self.history)
         )
         self.messages = Messages(common, self.channels, self._notifier, self.attachments)
+        self.webhooks = Webhooks(common, self.channels, self.lists, self.messages)
         self.typing = Typing(common.table, common.environment)
         self.unread = UnreadCounts(common.table, common.environment, self.lists)
         self._authorship = Authorship(
@@ -69,6 +73,9 @@ class ChatFeature(Feature):
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         yield ExportedFile("messages.json", self._authorship.as_json(owner))
+        created = self.webhooks.created_by(owner)
+        if webhooks := [{"channel": x.name, "webhook": each} async for x, each in created]:
+            yield json_file("webhooks.json", webhooks)
         async for file in self.attachments.export(owner):
             yield file
 
@@ -77,6 +84,8 @@ class ChatFeature(Feature):
 
     async def delete(self, owner: str) -> None:
         await self.attachments.delete_unsent(owner)
+        await self.webhooks.end_all(owner)
+        await Records(self._table).forget(owner)
         await self._authorship.forget(owner)
         await set_following(self._table, GENERAL_ID, owner, is_on=False)
         await super().delete(owner)

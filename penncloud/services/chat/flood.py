@@ -41,3 +41,7 @@ class FloodLimit:
         self._full_at[sender] = full_at
         if len(self._full_at) > _MAX_REMEMBERED:
             del self._full_at[next(iter(self._full_at))]
+
+    def add(self, sender: str) -> None:
+        """Count a further part of the message that was just taken, even beyond the limit."""
+        self._full_at[sender] += 1 / PER_SECOND

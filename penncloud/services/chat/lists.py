@@ -33,6 +33,7 @@ from penncloud.services.chat.model import (
     message_id,
     notification_prefix,
 )
+from penncloud.services.chat.webhook_cells import end_webhooks
 from penncloud.store.table import (
     Cell,
     DeleteCell,
@@ -154,11 +155,16 @@ class Lists:
         put = PutCell(column, msgspec.json.encode(entry))
         await self._table.mutate(LIST_ROWS.row(user), [IfVersion(column, 0), put])
 
+    async def note_author(self, user: str, channel_id: str) -> None:
+        """Remember that a channel has messages of a user who need not be a member."""
+        await self._table.put(LIST_ROWS.row(user), _WAS + channel_id.encode(), b"")
+
     async def remove(self, user: str, channel_id: str) -> None:
         """Take a channel out of a list, and remember that the user can have written in it."""
         changes = DeleteCell(_column(channel_id)), PutCell(_WAS + channel_id.encode(), b"")
         await self._table.mutate(LIST_ROWS.row(user), changes)
         await set_following(self._table, channel_id, user, is_on=False)
+        await end_webhooks(self._table, channel_id, user)
         await self._notifications.clear(user, notification_prefix(channel_id))
 
     async def mark_read(self, access: Access, up_to: str = "") -> Listed:

@@ -106,7 +106,7 @@ class Messages:
         text = _checked_text(text, may_be_empty=bool(attachments))
         if not _CLIENT_ID.fullmatch(client_id):
             raise BadMessage("The message has no valid id.")
-        await self._begin(access)
+        await self._begin(access, is_limited=not shown_as)  # A webhook has its own limit.
         names = await resolve_names(self._table, access.user, text)
         message = Message(
             access.user,
@@ -267,9 +267,10 @@ class Messages:
         operations = [unchanged, *_pin_operations(message_id, is_pinned=is_on)]
         return await self._store(access.channel, changed, operations)
 
-    async def _begin(self, access: Access) -> None:
+    async def _begin(self, access: Access, *, is_limited: bool = True) -> None:
         check_not_archived(access.channel)
-        self._flood.take(access.user)
+        if is_limited:
+            self._flood.take(access.user)
         await self._channels.join(access)
 
     async def _read(

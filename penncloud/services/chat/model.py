@@ -46,6 +46,9 @@ CHANNEL_ROWS: Final = RowKind(
         "notify/VERSION": "`Mark` as JSON: the notifications about a message are not complete yet",
         "follower/USER": "empty; this member has chosen to be notified of all messages",
         "followers": "counter: the cells `follower/`",
+        "webhook/ID": "`StoredWebhook` as JSON",
+        "imported/SOURCE/": "empty; each batch of an import rewrites it",
+        "imported/SOURCE/TIME": "JSON: the id of an imported message, and how it was imported",
         "checkpoint": "a Unix time; a week later, the cells `c/` and `sent/` before this one expire",
     },
 )
@@ -70,6 +73,7 @@ CHANGE: Final = b"c/"
 FLOOR: Final = b"floor"
 PIN: Final = b"pin/"
 SENT: Final = b"sent/"
+IMPORTED: Final = b"imported/"
 # The entry of the change log after which readers have to start over.
 ANY_CHANGES: Final = b"*"
 

@@ -19,15 +19,15 @@ class JoiningFeature(Feature):
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
-        self._addresses = InvitedAddresses(common.table)
+        self.addresses = InvitedAddresses(common.table)
         self.imports = Imports(common, common.feature(MailFeature).notices.send)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
-        if address := await self._addresses.address_of(owner):
+        if address := await self.addresses.address_of(owner):
             yield json_file("invitation.json", {"address": address})
 
     def inheritance(self) -> Inheritance:
         return Inheritance()
 
     async def delete(self, owner: str) -> None:
-        await self._addresses.set(owner, "")
+        await self.addresses.set(owner, "")

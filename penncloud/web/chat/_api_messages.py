@@ -49,8 +49,9 @@ _Key = Annotated[str, Meta(max_length=200)]
 class ChatMessage(msgspec.Struct):
     """`thread` is the id of the message to which this is a reply. `reactions` has the users by emoji.
 
-    A webhook, or an imported person without an account, is `shown_as` a name. The `author` is then the
-    creator of the webhook, or "". A `deleted` message is listed as long as it has replies.
+    A webhook, or an imported person without an account, is `shown_as` a name. The `author` is then
+    "NAME (bot)" or "NAME (imported)", which is no username. A `deleted` message is listed as long as it has
+    replies.
     """
 
     id: str
@@ -106,9 +107,10 @@ class NewReadPosition(Body, frozen=True):
 
 
 def _public(channel: Channel, message: model.Message) -> ChatMessage:
+    kind = "bot" if message.author else "imported"
     return ChatMessage(
         message.id,
-        message.author,
+        f"{message.shown_as} ({kind})" if message.shown_as else message.author,
         message.text,
         utc_time(message.sent),
         utc_time(message.edited) if message.edited else None,

@@ -1,0 +1,75 @@
+"""`penncloud webhook`: manage the incoming webhooks of channels."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any
+
+from penncloud.cli._cloud import actor, change_cloud, with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_user_name
+from penncloud.cli._command import (
+    DONE,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
+from penncloud.cli._joining import add_url_option, cloud_url
+from penncloud.services.chat.webhooks import webhook_url
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.accounts import get_account
+
+
+def add_to(commands: Any) -> None:
+    actions = add_group(commands, "webhook", "let programs write in a channel, as in Slack")
+    create = add_command(
+        actions,
+        "create",
+        "create an incoming webhook",
+        _create,
+        details="Its address is printed once. It ends when the user leaves the channel.",
+        example="penncloud webhook create general Monitoring --user admin",
+    )
+    list_ = add_command(actions, "list", "list the webhooks of a channel", _list)
+    revoke = add_command(actions, "revoke", "revoke a webhook", _revoke)
+    for parser in (create, list_, revoke):
+        parser.add_argument("channel", metavar="CHANNEL", help="name of the channel")
+        add_cluster_options(parser)
+    create.add_argument("name", metavar="NAME", help="name of the sender")
+    create.add_argument("--user", required=True, help="the member for whom it acts")
+    add_url_option(create)
+    add_json_option(list_)
+    revoke.add_argument("id", metavar="ID", help="id in `penncloud webhook list`")
+
+
+def _create(arguments: argparse.Namespace) -> int:
+    user, url = get_user_name(arguments, arguments.user), cloud_url(arguments)
+
+    async def run(cloud: Cloud) -> int:
+        await get_account(cloud.table, user)
+        access = await cloud.chat.channels.open(user, arguments.channel)
+        _, token = await cloud.chat.webhooks.create(access, arguments.name, actor=actor())
+        print(webhook_url(url, token))
+        return DONE
+
+    return with_cloud(arguments, run, needs_directory=True)
+
+
+def _list(arguments: argparse.Namespace) -> int:
+    async def show(cloud: Cloud) -> int:
+        found = await cloud.chat.webhooks.all(await cloud.chat.channels.open("", arguments.channel))
+        rows = [(x.id, x.creator, f"{x.created:%Y-%m-%dT%H:%M:%SZ}", x.name) for x in found]
+        header = ("ID", "USER", "CREATED", "NAME")
+        print(format_json(webhooks=found) if arguments.json else format_table(header, rows))
+        return DONE
+
+    return with_cloud(arguments, show)
+
+
+def _revoke(arguments: argparse.Namespace) -> int:
+    async def revoke(cloud: Cloud, by: str) -> None:
+        access = await cloud.chat.channels.open("", arguments.channel)
+        await cloud.chat.webhooks.revoke(access, arguments.id.strip().lower(), actor=by)
+
+    return change_cloud(arguments, revoke)

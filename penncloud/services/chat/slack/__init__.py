@@ -1,0 +1,14 @@
+"""Slack's formats: messages, which imports and webhooks convert to Markdown, and exports.
+
+lines       formatted text, and how it is written as Markdown
+mrkdwn      Slack's markup
+content     the text, blocks, attachments and files of a message
+payloads    what programs send to a webhook
+export      reads an export
+people      matches the people of an export with accounts
+posts       the messages of an export, as they would be stored
+records     what earlier imports have done
+targets     finds or creates the channel for a conversation, and adds its members
+writer      merges messages into a channel
+importer    moves an export into the channels
+"""

@@ -1,0 +1,274 @@
+"""Reads an export of Slack, as a zip file or unpacked.
+
+    users.json
+    channels.json, groups.json    public and private channels
+    dms.json, mpims.json          direct conversations of two and of more
+    NAME_OR_ID/YYYY-MM-DD.json    the messages of one day
+    teams/NAME/...                the same for each workspace of an organization
+
+Each file is a JSON array. It is read item by item, so that its size does not decide the memory.
+"""
+
+from __future__ import annotations
+
+import codecs
+import json
+import re
+import unicodedata
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, Literal
+
+from attrs import frozen
+
+from penncloud.services.base.charsets import guess_codec
+from penncloud.services.base.compression import peek
+from penncloud.services.base.file_tree import Directory, File, Trees
+from penncloud.services.base.sources import PIECE_BYTES, Skipped, SourceError, Unreadable
+from penncloud.services.chat.slack.content import Json, object_at, objects_at, text_at, texts_at
+
+MAX_FILE_BYTES: Final = 1024**3
+MAX_ITEM_CHARS: Final = 4 * 1024**2
+MAX_LISTED: Final = 500_000  # people, and conversations
+
+Kind = Literal["public", "private", "direct"]
+# If two conversations claim one folder, the first gets it. So private messages stay private.
+_LISTS: Final[dict[str, Kind]] = {
+    "dms.json": "direct",
+    "mpims.json": "direct",
+    "groups.json": "private",
+    "channels.json": "public",
+}
+_USER_LISTS: Final = ("users.json", "org_users.json")
+_MAX_OUTER_FOLDERS: Final = 3
+_SPACE: Final = re.compile(r"\s*")
+_TIMESTAMP: Final = re.compile(r"([0-9]{1,10})(?:\.([0-9]{1,6})[0-9]*)?")
+# A float would round a timestamp.
+_DECODER: Final = json.JSONDecoder(strict=False, parse_float=str)
+
+
+@frozen
+class SlackUser:
+    id: str
+    handle: str
+    name: str
+    address: str
+    is_bot: bool
+
+
+@frozen
+class Conversation:
+    """A channel or direct conversation. `pins` has who pinned each message, by its `microseconds`."""
+
+    id: str
+    created: str
+    name: str
+    kind: Kind
+    topic: str
+    creator: str
+    members: tuple[str, ...]
+    is_archived: bool
+    pins: Mapping[int, str]
+    days: tuple[File, ...]
+
+
+def microseconds(timestamp: str) -> int:
+    """Return the Unix time in a `ts`, which is also the id of a message in its channel. 0: it is invalid."""
+    found = _TIMESTAMP.fullmatch(timestamp.strip())
+    return int(found[1] + (found[2] or "").ljust(6, "0")) if found else 0
+
+
+class Export:
+    """The people and conversations of an export. `skipped` lists what belongs to neither.
+
+    Raises SourceError if a list cannot be read: without it, messages would get the wrong readers.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self.name = path.name
+        self._trees = Trees()
+        self.users: dict[str, SlackUser] = {}
+        self.conversations: list[Conversation] = []
+        self.skipped = self._trees.skipped
+        try:
+            root = _find_root(self._open(path))
+            teams = root.directories.get("teams", Directory("")).directories.values()
+            for workspace in [root, *filter(_has_lists, teams)]:
+                self._read_workspace(workspace)
+        except BaseException:
+            self.close()
+            raise
+
+    def close(self) -> None:
+        self._trees.close()
+
+    def _open(self, path: Path) -> Directory:
+        try:
+            found = self._trees.open(path)
+            if isinstance(found, Directory):
+                return found
+            if not peek(found.read(), 2)[0].startswith(b"PK"):
+                raise SourceError(f"{path}: this is not a zip file or a directory")
+        except OSError as error:
+            raise SourceError(f"{path}: {error.strerror}") from error
+        root = self._trees.open_zip(found)
+        if self.skipped:
+            raise SourceError(f"{path}: {self.skipped[0].problem}")
+        return root
+
+    def _read_workspace(self, root: Directory) -> None:
+        for name in _USER_LISTS:
+            users = map(_user, _read_list(root, name))
+            self.users |= {user.id: user for user in users if user.id}
+        folders = {_folder_key(name): each for name, each in root.directories.items()}
+        for name, kind in _LISTS.items():
+            for item in _read_list(root, name):
+                keys = (_folder_key(text_at(item, key)) for key in ("id", "name"))
+                folder = next((folders.pop(key) for key in keys if key in folders), None)
+                self.conversations.append(_conversation(item, kind, _days(folder)))
+        for folder in folders.values():
+            if _days(folder):
+                problem = "no list of the export has this channel"
+                self.skipped.append(Skipped(folder.position, problem, is_failure=False))
+
+
+def _has_lists(directory: Directory) -> bool:
+    return any(name in directory.files for name in _LISTS)
+
+
+def _find_root(top: Directory) -> Directory:
+    """Return the directory with the lists. An export that was packed again has folders around it."""
+    level = [top]
+    for _ in range(_MAX_OUTER_FOLDERS + 1):
+        found = list(filter(_has_lists, level))
+        if len(found) > 1:
+            raise SourceError(f"{top.position} has several exports; import one after the other")
+        if found:
+            return found[0]
+        level = [inner for each in level for inner in each.directories.values()]
+    raise SourceError(f"{top.position} is not an export of Slack: it has no channels.json")
+
+
+def _folder_key(name: str) -> str:
+    """Return a name without what programs that unpack zip files do to it."""
+    with suppress(UnicodeError):
+        name = name.encode("cp437").decode()
+    return unicodedata.normalize("NFC", name).lower()
+
+
+def _days(folder: Directory | None) -> tuple[File, ...]:
+    files = sorted(folder.files.values(), key=lambda file: file.name) if folder else ()
+    return tuple(file for file in files if re.fullmatch(r"[0-9].*\.json", file.name))
+
+
+def _user(item: Json) -> SlackUser:
+    profile, handle = object_at(item, "profile"), text_at(item, "name")
+    name = text_at(profile, "real_name") or text_at(item, "real_name")
+    user_id = text_at(item, "id")
+    return SlackUser(
+        user_id,
+        handle,
+        name or text_at(profile, "display_name") or handle or user_id,
+        text_at(profile, "email"),
+        item.get("is_bot") is True or user_id == "USLACKBOT",
+    )
+
+
+def _conversation(item: Json, kind: Kind, days: tuple[File, ...]) -> Conversation:
+    # Other programs that export Slack put all conversations into one list.
+    if item.get("is_im") or item.get("is_mpim"):
+        kind = "direct"
+    elif kind == "public" and item.get("is_private"):
+        kind = "private"
+    topic, purpose = (text_at(object_at(item, key), "value") for key in ("topic", "purpose"))
+    return Conversation(
+        text_at(item, "id", "name"),
+        text_at(item, "created"),
+        text_at(item, "name", "id"),
+        kind,
+        topic or purpose,
+        text_at(item, "creator"),
+        tuple(texts_at(item, "members")),
+        item.get("is_archived") is True,
+        {microseconds(text_at(x, "id")): text_at(x, "user") for x in objects_at(item, "pins")},
+        days,
+    )
+
+
+def _read_list(root: Directory, name: str) -> Iterator[Json]:
+    if file := root.files.get(name):
+        try:
+            for count, item in enumerate(read_items(file), 1):
+                if count > MAX_LISTED:
+                    raise Unreadable(f"it has more than {MAX_LISTED:,} entries")
+                yield item
+        except Unreadable as error:
+            raise SourceError(f"{file.position}: {error}") from error
+
+
+def read_items(file: File) -> Iterator[Json]:
+    """Yield the objects in the array of a file. Raises Unreadable where it is damaged."""
+    if file.size > MAX_FILE_BYTES:
+        raise Unreadable(f"the file has more than {MAX_FILE_BYTES // 1024**3} GiB")
+    start, pieces = peek(file.read(), PIECE_BYTES)
+    text = _Text(codecs.iterdecode(pieces, guess_codec(start, is_cut=True), "replace"))
+    if text.take("null") and text.is_at_end():
+        return
+    if not text.take("["):
+        raise text.damaged("a list in JSON does not begin")
+    while not text.take("]"):
+        yield text.take_object()
+        text.take(",")
+    if not text.is_at_end():
+        raise text.damaged("more text follows the list")
+
+
+class _Text:
+    """A text of which only a part is in memory."""
+
+    def __init__(self, pieces: Iterator[str]) -> None:
+        self._pieces = pieces
+        self._buffer = ""
+        self._position = 0
+        self._line = 1  # at the start of the buffer
+
+    def _read_more(self) -> bool:
+        piece = next(self._pieces, "")
+        self._line += self._buffer.count("\n", 0, self._position)
+        self._buffer, self._position = self._buffer[self._position :] + piece, 0
+        return bool(piece)
+
+    def is_at_end(self) -> bool:
+        """Skip spaces, and return whether nothing follows."""
+        while True:
+            self._position = _SPACE.match(self._buffer, self._position).end()  # type: ignore[union-attr]
+            if self._position < len(self._buffer):
+                return False
+            if not self._read_more():
+                return True
+
+    def take(self, expected: str) -> bool:
+        is_next = not self.is_at_end() and self._buffer.startswith(expected, self._position)
+        self._position += len(expected) * is_next
+        return is_next
+
+    def take_object(self) -> Json:
+        if self.is_at_end():
+            raise self.damaged("the file ends within the list")
+        if self._buffer[self._position] != "{":
+            raise self.damaged("an entry is not an object")
+        while True:
+            try:
+                item: Json
+                item, self._position = _DECODER.raw_decode(self._buffer, self._position)
+                return item
+            except (ValueError, RecursionError) as error:
+                is_too_long = len(self._buffer) - self._position > MAX_ITEM_CHARS
+                if is_too_long or not self._read_more():
+                    problem = "damaged or too large" if is_too_long else "not valid JSON"
+                    raise self.damaged(f"an entry is {problem}") from error
+
+    def damaged(self, problem: str) -> Unreadable:
+        line = self._line + self._buffer.count("\n", 0, self._position)
+        return Unreadable(f"line {line}: {problem}")

@@ -1,0 +1,196 @@
+"""Formatted text as lines of spans, and the Markdown of chat that shows this text."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Iterable, Sequence
+from itertools import groupby
+from typing import Final, Literal
+from urllib.parse import quote
+
+from attrs import define, evolve, frozen
+
+BOLD: Final = "**"
+ITALIC: Final = "*"
+STRIKE: Final = "~~"
+# Without the punctuation of the sentence around it.
+BARE_URL: Final = r"""\bhttps?://[^\s<>`]{0,2000}[^\s<>`.,;:!?*_~'")\]]"""
+
+_STYLES: Final = (BOLD, STRIKE, ITALIC)
+_SCHEME: Final = re.compile(r"https?://[^/]|mailto:.", re.IGNORECASE)
+# The first group stays as it is: an address, or a word such as a path, in which nothing can be escaped.
+_MARKS: Final = rf"""({BARE_URL} | (?<!\S)(?=\S*?\\[0-9A-Za-z\\])\S+ | ¯\\_\S+)
+    | \\(?=[^\w\s]|_|$) | ` | (?<!\s)\* | \*(?!\s) | (?<![^\W_])_ | _(?![^\W_])
+    | ~(?=~|$) | (?<![^~])~ | (?<![0-9A-Za-z])@(?=[A-Za-z])"""
+_IN_TEXT: Final = re.compile(rf"{_MARKS} | \](?=\()", re.VERBOSE)
+_IN_LABEL: Final = re.compile(rf"{_MARKS} | [\[\]]", re.VERBOSE)
+# Where a heading, quote, list or the second row of a table would begin.
+_BLOCK_START: Final = re.compile(
+    r" *+(?:(?=##+ |>|[-*] |(?=.*\|)[-|:][-|:\s]*$)|\d{1,3}(?=[.)] ))",
+)
+# The characters around a style or a bare address.
+_BEFORE: Final = re.compile(r"""[\s(\[{"'“„«—]|$""")
+_AFTER: Final = re.compile(r"""[\s)\]}"'”»—,;:!?…-]|\.(?!\w)|$""")
+_ZERO_WIDTH_SPACE: Final = "\u200b"
+
+
+@frozen
+class Span:
+    """Text in one format. `markdown` is written as it is. `styles` has BOLD, ITALIC and STRIKE."""
+
+    text: str
+    kind: Literal["text", "code", "markdown"] = "text"
+    styles: frozenset[str] = frozenset()
+    url: str = ""
+
+
+@define
+class Line:
+    """A line, or with `is_code` a whole block of code. `bullet` is "-" or a number with a dot."""
+
+    spans: list[Span]
+    is_quote: bool = False
+    is_code: bool = False
+    bullet: str = ""
+    depth: int = 0
+
+
+def write_lines(lines: Iterable[Line]) -> str:
+    """Return Markdown in which a single newline is a line break."""
+    parts = (
+        quoted(_blocks(group)) if is_quote else _blocks(group)
+        for is_quote, group in groupby(lines, lambda line: line.is_quote)
+    )
+    return paragraphs(parts)
+
+
+def paragraphs(parts: Iterable[str]) -> str:
+    return "\n\n".join(filter(None, parts))
+
+
+def quoted(markdown: str) -> str:
+    return "\n".join(f"> {line}" if line else ">" for line in markdown.split("\n") if markdown)
+
+
+def _blocks(lines: Iterable[Line]) -> str:
+    parts: list[str] = []
+    for (is_code, is_list), group in groupby(lines, lambda line: (line.is_code, bool(line.bullet))):
+        if is_code:
+            parts += (_fenced("".join(span.text for span in line.spans)) for line in group)
+        elif is_list:
+            parts.append(_list(group))
+        else:
+            parts.append("\n".join(write_spans(line.spans) for line in group).strip("\n"))
+    return paragraphs(parts)
+
+
+def _list(items: Iterable[Line]) -> str:
+    lines, depth = [], -1
+    for item in items:
+        depth = min(item.depth, depth + 1)  # Indented further, the item would be code.
+        lines.append(f"{'    ' * depth}{item.bullet} {write_spans(item.spans)}".rstrip())
+    return "\n".join(lines)
+
+
+def _fenced(code: str) -> str:
+    fence = _backticks(code, 3)
+    code = code.strip("\n")
+    return f"{fence}\n{code}\n{fence}" if code.strip() else ""
+
+
+def _backticks(code: str, least: int) -> str:
+    return "`" * max([least, *(len(run) + 1 for run in re.findall("`+", code))])
+
+
+def write_spans(spans: Sequence[Span]) -> str:
+    """Return one line of Markdown, which begins no list or other block."""
+    merged = [
+        Span("".join(span.text for span in group).replace("\n", " "), *key)
+        for key, group in groupby(spans, lambda span: (span.kind, span.styles, span.url))
+    ]
+    merged = [span for span in merged if span.text or span.url]
+    texts = ["", *(span.text or span.url for span in merged), ""]
+    parts = [
+        Span(_unstyled(span, before, after), "markdown", span.styles)
+        for before, span, after in zip(texts, merged, texts[2:], strict=False)
+    ]
+    for style in _STYLES:
+        parts = _around_words(parts, style)
+    line = _styled(parts, _STYLES).rstrip()
+    start = _BLOCK_START.match(line)
+    return f"{start[0]}\\{line[start.end() :]}" if start else line
+
+
+def _around_words(spans: Sequence[Span], style: str) -> list[Span]:
+    """Remove a style where its marks would be shown as they are, such as within a word."""
+    runs = [list(run) for _, run in groupby(spans, lambda span: style in span.styles)]
+    texts = ["", *("".join(span.text for span in run) for run in runs), ""]
+    kept: list[Span] = []
+    for before, text, after, run in zip(texts, texts[1:], texts[2:], runs, strict=False):
+        if style in run[0].styles and not _can_have_style(before, text, after):
+            kept += (evolve(span, styles=span.styles - {style}) for span in run)
+        else:
+            kept += run
+    return kept
+
+
+def _can_have_style(before: str, text: str, after: str) -> bool:
+    inner = text.strip()
+    if not inner or inner[0] in "./,)" or inner[-1] in "/(":
+        return False
+    can_open = text[0].isspace() or _BEFORE.match(before[-1:]) or _is_wide(before[-1], inner[0])
+    can_close = text[-1].isspace() or _AFTER.match(after) or _is_wide(after[0], inner[-1])
+    return bool(can_open and can_close)
+
+
+def _is_wide(outside: str, inside: str) -> bool:
+    """Return whether a mark works between these characters of a script without spaces."""
+    is_flanked = inside.isalnum() or not outside.isalnum()  # CommonMark 6.2
+    return is_flanked and unicodedata.east_asian_width(outside) in "WF"
+
+
+def _styled(spans: Sequence[Span], styles: Sequence[str]) -> str:
+    if not styles:
+        return "".join(span.text for span in spans)
+    line = []
+    for is_on, run in groupby(spans, lambda span: styles[0] in span.styles):
+        text = _styled(list(run), styles[1:])
+        if is_on and (inner := text.strip()):
+            text = text.replace(inner, f"{styles[0]}{inner}{styles[0]}", 1)
+        line.append(text)
+    return "".join(line)
+
+
+def _unstyled(span: Span, before: str, after: str) -> str:
+    if span.url and _SCHEME.match(span.url):
+        return _link(span, before, after)
+    text = f"{span.text} ({span.url})" if span.text and span.url else span.text or span.url
+    if span.kind == "code" and text.strip():
+        return _code(text)
+    return text if span.kind == "markdown" else _IN_TEXT.sub(_escape, text)
+
+
+def _code(text: str) -> str:
+    ticks = _backticks(text, 1)
+    space = " " if len(ticks) > 1 else ""
+    return f"{ticks}{space}{text}{space}{ticks}"
+
+
+def _link(span: Span, before: str, after: str) -> str:
+    label = span.text if span.text.strip() else span.url
+    is_alone = _BEFORE.match(before[-1:]) and re.match(r"[.,;:!?)]*(?:\s|$)", after)
+    if label == span.url and is_alone and re.fullmatch(rf'(?!.*["(\[{{}}]){BARE_URL}', label):
+        return label
+    url = re.sub(r"[\s<>\\`()]", lambda found: quote(found[0]), span.url)
+    if span.kind == "code":
+        return f"[{_code(label)}]({url})"
+    # Within an address, the parser would not see a bracket or backslash.
+    label = re.sub(BARE_URL, lambda x: re.sub(r"[\[\]]", lambda y: quote(y[0]), x[0]), label)
+    return f"[{_IN_LABEL.sub(_escape, label)}]({url})"
+
+
+def _escape(found: re.Match[str]) -> str:
+    if found[0] == "\\":  # It cannot be escaped, so it is kept apart from the mark that follows.
+        return "\\" + _ZERO_WIDTH_SPACE
+    return found[1] or "\\" + found[0]

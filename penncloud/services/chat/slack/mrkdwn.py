@@ -1,0 +1,138 @@
+"""Reads "mrkdwn", the markup of Slack's texts: `*bold*`, `_italic_`, `<url|label>`, `<@U123>` and so on."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from attrs import Factory, evolve, frozen
+
+from penncloud.services.chat.slack.lines import BARE_URL, BOLD, ITALIC, STRIKE, Line, Span
+
+# Slack knows `**` and `~~` only in Markdown blocks, but programs for Mattermost send them.
+_STYLES: Final = {"*": BOLD, "**": BOLD, "_": ITALIC, "~": STRIKE, "~~": STRIKE}
+_TOKEN: Final = re.compile(
+    rf"""`(?P<code>[^`]+)`
+    | <(?P<control>(?:[@\#!]|[a-zA-Z]{{2,20}}:)[^\s<>][^<>]*)>
+    | \[(?P<label>[^\[\]]+)\]\(<?(?P<url>https?://[^\s<>()\[]+)>?\)
+    | (?<![\w/])@(?P<name>[a-zA-Z](?:[\w.-]{{0,30}}[^\W_])?)
+    | {BARE_URL}
+    | (?P<marker>\*+|_+|~+)""",
+    re.VERBOSE,
+)
+_LINK: Final = re.compile(r"<((?:https?|mailto|tel):[^<>|]+)(?:\|([^<>]*))?>")
+_QUOTE: Final = re.compile(r"((?:>|&gt;){3}|>|&gt;) ?")
+_BULLET: Final = re.compile(r"([ \t]*+)(?:[-*•◦▪‣]\ufe0e?|(\d{1,9})\.) +(?=\S)")
+_ENTITY: Final = re.compile("&(amp|lt|gt);")
+_CHARACTERS: Final = {"amp": "&", "lt": "<", "gt": ">"}
+
+
+@frozen
+class Names:
+    """What Slack's ids stand for.
+
+    accounts: usernames here.
+    people: the names of people without an account.
+    are_usernames: `@ada` and `<@ada>` mention the user ada. In an export, that could be somebody else.
+    """
+
+    accounts: Mapping[str, str] = Factory(dict)
+    people: Mapping[str, str] = Factory(dict)
+    channels: Mapping[str, str] = Factory(dict)
+    are_usernames: bool = False
+
+    def person(self, slack_id: str, label: str = "") -> Span:
+        if slack_id in self.accounts:
+            return Span(f"@{self.accounts[slack_id]}", "markdown")
+        if self.are_usernames and re.fullmatch(r"[a-z][a-z0-9._-]{0,31}", slack_id):
+            return Span(f"@{slack_id}", "markdown")
+        return Span(f"@{self.people.get(slack_id) or label or slack_id}")
+
+    def channel(self, slack_id: str, label: str = "") -> Span:
+        return Span(f"#{self.channels.get(slack_id) or label or slack_id}")
+
+
+def broadcast(audience: str) -> Span:
+    """Return the mention of `here`, `channel` or `everyone`."""
+    return Span("@here" if audience == "here" else "@channel", "markdown")
+
+
+def unescape(text: str) -> str:
+    """Return a text without the three entities that Slack uses."""
+    return _ENTITY.sub(lambda found: _CHARACTERS[found[1]], text)
+
+
+def read_lines(text: str, names: Names) -> Iterator[Line]:
+    parts = text.split("```")
+    if len(parts) % 2 == 0:
+        parts[-2:] = ["```".join(parts[-2:])]
+    is_rest_quoted = is_quote = False
+    for index, part in enumerate(parts):
+        if index % 2:
+            yield Line([Span(_code(part))], is_quote, is_code=True)
+            continue
+        for line in part.split("\n"):
+            quote = None if is_rest_quoted else _QUOTE.match(line)
+            is_rest_quoted |= quote is not None and len(unescape(quote[1])) == 3
+            is_quote = is_rest_quoted or quote is not None
+            rest = line[quote.end() :] if quote else line
+            if item := _BULLET.match(rest):
+                bullet = f"{item[2]}." if item[2] else "-"
+                depth = (len(item[1].expandtabs(4)) + 2) // 4
+                yield Line(read_spans(rest[item.end() :], names), is_quote, False, bullet, depth)
+            else:
+                yield Line(read_spans(rest, names), is_quote)
+
+
+def read_spans(line: str, names: Names) -> list[Span]:
+    """Return the spans of one line. A style ends in its line, and not within a word."""
+    spans: list[Span] = []
+    opened: dict[str, int] = {}
+    position = 0
+    for found in _TOKEN.finditer(line):
+        spans.append(Span(unescape(line[position : found.start()])))
+        position = found.end()
+        marker = found["marker"]
+        if marker in _STYLES:
+            before, after = line[found.start() - 1 : found.start()], line[position : position + 1]
+            if marker in opened and not before.isspace() and not after.isalnum():
+                start, style = opened.pop(marker), {_STYLES[marker]}
+                spans[start:] = [Span(""), *(_with(each, style) for each in spans[start + 1 :])]
+                continue
+            if not before.isalnum() and before != "\\" and after.strip():
+                opened[marker] = len(spans)
+        spans.append(_span(found, names))
+    spans.append(Span(unescape(line[position:])))
+    return [span for span in spans if span.text or span.url]
+
+
+def _with(span: Span, styles: set[str]) -> Span:
+    return evolve(span, styles=span.styles | styles)
+
+
+def _span(found: re.Match[str], names: Names) -> Span:
+    if found["code"]:
+        return Span(_code(found["code"]), "code")
+    if found["url"]:
+        return Span(unescape(found["label"]), url=unescape(found["url"]))
+    if found["name"] and names.are_usernames:
+        return Span(found[0], "markdown")
+    if not found["control"]:
+        return Span(unescape(found[0]))
+    target, _, label = unescape(found["control"]).partition("|")
+    match target[0], target[1:]:
+        case "@", slack_id:
+            return names.person(slack_id, label)
+        case "#", slack_id:
+            return names.channel(slack_id, label)
+        case "!", "here" | "channel" | "everyone" as audience:
+            return broadcast(audience)
+        case "!", command:  # a group or a date
+            return Span(label or f"@{command.rpartition('^')[2]}")
+    return Span(label, url=target)
+
+
+def _code(text: str) -> str:
+    """Return code as it was typed. Slack marks up the addresses in it, too."""
+    return unescape(_LINK.sub(lambda link: link[2] or link[1], text))

@@ -1,0 +1,128 @@
+"""What programs send to an incoming webhook."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import islice
+from typing import Any, Final
+from urllib.parse import unquote_to_bytes
+
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.charsets import decode_unlabelled
+from penncloud.services.chat.emojis import emoji_for
+from penncloud.services.chat.messages import MAX_CHARACTERS, clean_text
+from penncloud.services.chat.model import is_message_id
+from penncloud.services.chat.slack.content import MAX_TEXT_CHARACTERS, Json, text_at, to_markdown
+from penncloud.services.chat.slack.mrkdwn import Names
+
+MAX_PAYLOAD_BYTES: Final = 256 * 1024
+MAX_SHOWN_CHARACTERS: Final = 80
+MAX_PARTS: Final = MAX_TEXT_CHARACTERS // MAX_CHARACTERS + 1
+MAX_ATTACHMENTS: Final = 100  # as in Slack
+MAX_BLOCKS: Final = 50  # as in Slack
+_NAMES: Final = Names(are_usernames=True)
+_STRING: Final = re.compile(r"""("(?:[^"\\]|\\.)*+"?)|'((?:[^'\\]|\\.)*+)'?""", re.DOTALL)
+_FENCE: Final = re.compile(r"^((?:> )*)(`{3,20})", re.MULTILINE)
+# For the fences of code that continues, and for an ellipsis.
+_RESERVED_CHARACTERS: Final = 60
+
+
+class BadPayload(PennCloudError):
+    """The request has no message. The text is Slack's code for the cause."""
+
+
+@frozen
+class BotMessage:
+    """A long text has several `parts`, each of which fits into a message."""
+
+    parts: list[str]
+    shown_as: str
+    thread: str
+
+
+def shown_name(name: str) -> str:
+    """Return a name from outside as one short line."""
+    return " ".join(clean_text(name[:1000]).split())[:MAX_SHOWN_CHARACTERS]
+
+
+def read_payload(body: bytes) -> Json:
+    """Return the object in a body, or in its form field `payload`. Raises BadPayload.
+
+    The header Content-Type does not count: `curl --data` calls everything a form.
+    """
+    candidates = [body]
+    if field := re.search(rb"(?:^|&)payload=", body):
+        # Scripts often do not encode the field, so that it can contain `+`, `&` and `%`.
+        rest = body[field.end() :]
+        candidates += [rest, unquote_to_bytes(rest.partition(b"&")[0].replace(b"+", b" "))]
+    for candidate in candidates:
+        if isinstance(payload := _decode(decode_unlabelled(candidate)), dict):
+            return payload
+    raise BadPayload("invalid_payload")
+
+
+def _decode(text: str) -> Any:
+    """Return None for invalid JSON. Like Slack, accept line breaks in strings, and single quotes."""
+    with suppress(ValueError, RecursionError):
+        return json.loads(text, strict=False)
+    with suppress(ValueError, RecursionError):
+        return json.loads(_STRING.sub(_in_double_quotes, text), strict=False)
+    return None
+
+
+def _in_double_quotes(found: re.Match[str]) -> str:
+    replacements = {"\\'": "'", '"': '\\"'}
+    return (
+        found[1] or '"' + re.sub(r'\\.|"', lambda x: replacements.get(x[0], x[0]), found[2]) + '"'
+    )
+
+
+def read_message(payload: Json, default_name: str) -> BotMessage:
+    """Raises BadPayload."""
+    message = dict(payload)
+    message["blocks"] = _list(payload.get("blocks"), MAX_BLOCKS, "invalid_blocks", "invalid_blocks")
+    message["attachments"] = _list(
+        payload.get("attachments"), MAX_ATTACHMENTS, "invalid_attachments", "too_many_attachments"
+    )
+    if "text" not in payload and (text := text_at(payload, "message")):  # Apprise's `json://`
+        title = " ".join(text_at(payload, "title").split())
+        message["text"] = f"*{title}*\n{text}" if title else text
+    parts = list(islice(_split(clean_text(to_markdown(message, _NAMES))), MAX_PARTS + 1))
+    if not parts:
+        raise BadPayload("no_text")
+    if parts[MAX_PARTS:]:
+        parts[MAX_PARTS - 1 :] = [parts[MAX_PARTS - 1] + "\n…"]
+    name = shown_name(text_at(payload, "username")) or default_name
+    icon = emoji_for(text_at(payload, "icon_emoji")[:100])
+    thread = text_at(payload, "thread_ts")
+    return BotMessage(parts, f"{icon} {name}" if icon else name, thread * is_message_id(thread))
+
+
+def _list(value: object, limit: int, if_invalid: str, if_long: str) -> list[Any]:
+    items = _decode(value) if isinstance(value, str) and value else value or []
+    if not isinstance(items, list):
+        raise BadPayload(if_invalid)
+    if len(items) > limit:
+        raise BadPayload(if_long)
+    return items
+
+
+def _split(text: str) -> Iterator[str]:
+    """Yield the parts of a text. They end with a line if possible, and code stays code."""
+    room = MAX_CHARACTERS - _RESERVED_CHARACTERS
+    while len(text) > MAX_CHARACTERS:
+        ends = (text.rfind(each, room // 2, room) for each in "\n ")
+        end = next((each for each in ends if each > 0), room)
+        part, text = text[:end], text[end + text[end].isspace() :]
+        if len(fences := _FENCE.findall(part)) % 2:
+            fence = "".join(fences[-1])[-_RESERVED_CHARACTERS // 2 :]
+            part, text = f"{part}\n{fence}", f"{fence}\n{text}"
+        if part.strip():
+            yield part
+    if text.strip():
+        yield text

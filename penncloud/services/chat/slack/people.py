@@ -1,0 +1,95 @@
+"""Matches the people of an export with accounts. An account gets its person's private conversations.
+
+So a match needs a mapping, an account's own address, or the address at which an administrator has invited it.
+Names and recovery addresses do not count, because users choose them. Aliases do not count, because an heir
+has the address of a deleted user as an alias.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable, Mapping
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.csv_tables import decode_table, read_rows, unguarded
+from penncloud.services.chat.slack.export import SlackUser
+from penncloud.services.common import Common
+from penncloud.services.identity.user_names import bare_address, user_name
+
+# Returns the user who was invited at an address, or "".
+FindInvited = Callable[[str], Awaitable[str]]
+
+
+class BadMapping(PennCloudError):
+    """The table of people cannot be used. The text names the line and the cause."""
+
+
+async def match_people(
+    common: Common,
+    users: Mapping[str, SlackUser],
+    find_invited: FindInvited,
+    mapping: bytes,
+    earlier: Mapping[str, str],
+) -> dict[str, str]:
+    """Return usernames by Slack's ids. Raises BadMapping, NotATable.
+
+    `mapping` is a CSV file. `earlier` has the matches of earlier imports, which cannot change.
+    """
+    accounts = await _read_mapping(common, users, mapping)
+    for slack_id, name in earlier.items():
+        if accounts.setdefault(slack_id, name) != name:
+            person = users[slack_id].name if slack_id in users else slack_id
+            raise BadMapping(f"an earlier import has matched {person} with {name}, which stays so")
+    for user in users.values():
+        if user.id not in accounts and not user.is_bot and re.fullmatch(r".+@.+", user.address):
+            name = user_name(user.address, common.cluster.domains)
+            name = await find_invited(name) if "@" in name else name
+            if await _is_account(common, name):
+                accounts[user.id] = name
+    return {slack_id: name for slack_id, name in accounts.items() if name}
+
+
+async def _read_mapping(
+    common: Common, users: Mapping[str, SlackUser], data: bytes
+) -> dict[str, str]:
+    """Return the usernames in the second column, or "" for nobody, by the people in the first."""
+    ids: dict[str, list[str]] = {}
+    for user in users.values():
+        for key in {user.id.lower(), user.handle.lower(), bare_address(user.address)} - {""}:
+            ids.setdefault(key, []).append(user.id)
+    accounts: dict[str, str] = {}
+    for row in read_rows(decode_table(data)):
+        person, typed, *_ = (unguarded(cell).strip() for cell in [*row.cells, ""])
+        if person.startswith("#"):
+            continue
+        found = ids.get(bare_address(person).removeprefix("@")) or _outsider(person)
+        name = user_name(typed, common.cluster.domains)
+        is_account = await _is_account(common, name)
+        where = f"line {row.line} of the mapping"
+        if not found and not is_account and not accounts:
+            continue  # a title or the header
+        if not found:
+            raise BadMapping(
+                f"{where}: nobody in the export has the id, name or address “{person}”"
+            )
+        if name and not is_account:
+            raise BadMapping(f"{where}: there is no account “{typed}”")
+        for slack_id in found:
+            if accounts.setdefault(slack_id, name) != name:
+                raise BadMapping(f"{where}: an earlier line gives “{person}” another account")
+    if data.strip() and not any(accounts.values()):
+        raise BadMapping(
+            "the mapping matches nobody. Each line needs an id, name or address in Slack, a comma, and a"
+            " username here"
+        )
+    return accounts
+
+
+def _outsider(person: str) -> list[str]:
+    """Return a text that is an id. People of other organizations are not in `users.json`."""
+    return [person] if re.fullmatch(r"[UW](?=.*[0-9])[A-Z0-9]{6,20}", person) else []
+
+
+async def _is_account(common: Common, name: str) -> bool:
+    account = await common.accounts.get(name)
+    return account is not None and not account.is_leaving

@@ -1,0 +1,130 @@
+"""The messages of an export, as they would be stored."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.chat.authorship import former_member
+from penncloud.services.chat.emojis import emoji_for
+from penncloud.services.chat.markup import EVERYBODY, channel_names, mentioned_names
+from penncloud.services.chat.messages import MAX_REACTIONS, clean_text
+from penncloud.services.chat.model import Message
+from penncloud.services.chat.slack.content import (
+    MAX_TEXT_CHARACTERS,
+    Json,
+    files_of,
+    object_at,
+    objects_at,
+    text_at,
+    texts_at,
+    to_markdown,
+)
+from penncloud.services.chat.slack.export import Conversation, SlackUser, microseconds
+from penncloud.services.chat.slack.mrkdwn import Names
+from penncloud.services.chat.slack.payloads import shown_name
+
+_MAX_REACTORS: Final = 200
+_NOTICES: Final = "Notices that somebody joined, left or changed a channel"
+_NOTICE_KINDS: Final = ("channel_", "group_", "bot_add", "bot_remove", "pinned_", "unpinned_")
+_HISTORY_KINDS: Final = ("message_changed", "message_deleted", "message_replied", "tombstone")
+
+
+@frozen
+class Post:
+    """A message without an id. `time` and that of its thread's root, or 0, identify it in Slack."""
+
+    time: int
+    root_time: int
+    message: Message
+
+
+class PostReader:
+    """Converts messages. `left_out` counts what is lost, and `unmatched` has the authors without account."""
+
+    def __init__(self, users: Mapping[str, SlackUser], names: Names) -> None:
+        self.channel_ids: dict[str, str] = {}  # by name, for links
+        self._users = users
+        self._names = names
+        self._mentionable: Collection[str] = EVERYBODY | set(names.accounts.values())
+        self.left_out: Counter[str] = Counter()
+        self.unmatched: dict[str, SlackUser] = {}
+
+    def person(self, slack_id: str) -> str:
+        """Return a username, or else a name that no account can have."""
+        name = self._names.people.get(slack_id) or slack_id or "Somebody"
+        return self._names.accounts.get(slack_id) or former_member(shown_name(name))
+
+    def read(self, item: Json, conversation: Conversation) -> Post | None:
+        """Return a message, or None if it is left out."""
+        time, kind = microseconds(text_at(item, "ts")), text_at(item, "subtype")
+        if kind.startswith(_NOTICE_KINDS):
+            return self._leave_out(_NOTICES)
+        if kind in _HISTORY_KINDS or item.get("hidden") is True:
+            return self._leave_out("Deleted messages, and earlier versions of edited ones")
+        if not time:
+            return self._leave_out("Entries without a valid time")
+        text = self._text(item, kind)
+        if not text:
+            return self._leave_out("Messages without text, such as calls")
+        author, shown_as = self._author(item)
+        pinned_by = conversation.pins.get(time)
+        if pinned_by is None and conversation.id in texts_at(item, "pinned_to"):
+            pinned_by = text_at(object_at(item, "pinned_info"), "pinned_by")
+        message = Message(
+            author,
+            text,
+            time / 1e6,
+            edited=microseconds(text_at(object_at(item, "edited"), "ts")) / 1e6,
+            shown_as=shown_as,
+            mentions=tuple(each for each in mentioned_names(text) if each in self._mentionable),
+            channels={x: self.channel_ids[x] for x in channel_names(text) if x in self.channel_ids},
+            reactions=self._reactions(item),
+            pinned_by="" if pinned_by is None else self.person(pinned_by),
+        )
+        root_time = microseconds(text_at(item, "thread_ts"))
+        return Post(time, 0 if root_time == time else root_time, message)
+
+    def _leave_out(self, what: str) -> None:
+        self.left_out[what] += 1
+
+    def _text(self, item: Json, kind: str) -> str:
+        text = clean_text(to_markdown(item, self._names))
+        if files := files_of(item):
+            self.left_out["Files, of which an export has only links to Slack"] += len(files)
+        if len(text) > MAX_TEXT_CHARACTERS:
+            self._leave_out(f"Ends of messages with more than {MAX_TEXT_CHARACTERS:,} characters")
+            return text[: MAX_TEXT_CHARACTERS - 1] + "…"
+        return "*A huddle took place.*" if kind == "huddle_thread" and not text else text
+
+    def _author(self, item: Json) -> tuple[str, str]:
+        """Return `author` and `shown_as`."""
+        parts = (item, object_at(item, "comment"), object_at(item, "file"))
+        slack_id = next(filter(None, (text_at(each, "user") for each in parts)), "")
+        user = self._users.get(slack_id)
+        bot = text_at(item, "username") or text_at(object_at(item, "bot_profile"), "name")
+        is_bot = not slack_id or item.get("subtype") == "bot_message" or (user and user.is_bot)
+        if slack_id in self._names.accounts and not (is_bot and bot):
+            return self._names.accounts[slack_id], ""
+        if is_bot:
+            return "", shown_name(bot or (user.name if user else "")) or "Bot"
+        if user is None:  # somebody of another organization
+            name = text_at(object_at(item, "user_profile"), "real_name", "display_name", "name")
+            user = SlackUser(slack_id, "", name or slack_id, "", is_bot=False)
+        self.unmatched.setdefault(slack_id, user)
+        return "", shown_name(user.name) or "Somebody"
+
+    def _reactions(self, item: Json) -> dict[str, tuple[str, ...]]:
+        reactions: dict[str, tuple[str, ...]] = {}
+        for reaction in objects_at(item, "reactions")[:MAX_REACTIONS]:
+            users = texts_at(reaction, "users")[:_MAX_REACTORS]
+            emoji = emoji_for(text_at(reaction, "name")[:100])
+            if emoji is None:
+                self.left_out["Reactions with custom emoji"] += len(users)
+            elif users:
+                people = [*reactions.get(emoji, ()), *map(self.person, users)]
+                reactions[emoji] = tuple(dict.fromkeys(people))
+        return reactions

@@ -1,0 +1,227 @@
+"""Finds or creates the channel for a conversation of Slack, and adds its members.
+
+A public channel joins the public channel with its name, and a direct conversation that of the same accounts.
+Everything else gets a channel of its own. The id of that channel follows from Slack's id, so it is found
+again after a crash, and cannot be mistaken for one that a user has created.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from itertools import count
+
+import msgspec
+from attrs import frozen
+
+from penncloud.services.chat.access import Access, find_access
+from penncloud.services.chat.authorship import former_member
+from penncloud.services.chat.channels import (
+    MAX_NAME_CHARACTERS,
+    MAX_TOPIC_CHARACTERS,
+    NAME,
+    Channels,
+    direct_column,
+)
+from penncloud.services.chat.lists import Lists
+from penncloud.services.chat.model import (
+    DIRECTORY,
+    INFO,
+    BadChannel,
+    Channel,
+    NoSuchChannel,
+    NotAllowed,
+)
+from penncloud.services.chat.slack.export import Conversation
+from penncloud.services.chat.slack.mrkdwn import unescape
+from penncloud.services.chat.slack.records import Record, Records, conversation_key
+from penncloud.services.common import Common
+from penncloud.store.table import Conflict
+
+
+@frozen
+class Target:
+    """The channel of a conversation. If it `is_new`, it is not stored yet."""
+
+    conversation: Conversation
+    channel: Channel
+    record: Record | None
+    is_new: bool = False
+
+    @property
+    def is_own(self) -> bool:
+        return self.channel.id == _own_id(self.conversation)
+
+
+class Targets:
+    """`person` returns the username for an id of Slack, or a name that no account can have."""
+
+    def __init__(
+        self,
+        common: Common,
+        channels: Channels,
+        lists: Lists,
+        accounts: Mapping[str, str],
+        person: Callable[[str], str],
+    ) -> None:
+        self._table = common.table
+        self._now = common.environment.now
+        self._records = Records(common.table)
+        self._channels = channels
+        self._lists = lists
+        self._accounts = accounts
+        self._person = person
+
+    async def find(self, conversation: Conversation) -> Target:
+        """Return where a conversation belongs, without writing. Raises NotAllowed if that is nowhere."""
+        record = await self._records.get(conversation)
+        if record is None and conversation.kind == "direct":
+            return await self._find_direct(conversation)
+        if record is None:
+            return await self._find_by_name(conversation)
+        access = await find_access(self._table, "", record.channel_id)
+        if access is None:
+            raise NotAllowed("it was imported before, and has been deleted here")
+        _check_privacy(conversation, access.channel)
+        return Target(conversation, access.channel, record)
+
+    async def _find_direct(self, conversation: Conversation) -> Target:
+        people = self._people(conversation)
+        if not any(map(_is_username, people)):
+            raise NotAllowed("none of its people has an account here")
+        cell = await self._table.get(DIRECTORY, _direct_claim(conversation, people))
+        if cell and (access := await find_access(self._table, "", cell.value.decode())):
+            return Target(conversation, access.channel, None)
+        channel = Channel(
+            _own_id(conversation), is_private=True, people=people, created=self._now()
+        )
+        return Target(conversation, channel, None, is_new=True)
+
+    async def _find_by_name(self, conversation: Conversation) -> Target:
+        is_private = conversation.kind == "private"
+        names = _names(conversation.name)
+        while True:
+            name = next(names)
+            try:
+                channel = (await self._channels.open("", name)).channel
+            except NoSuchChannel:
+                new = Channel(
+                    _own_id(conversation), name, is_private=is_private, created=self._now()
+                )
+                return Target(conversation, new, None, is_new=True)
+            target = Target(conversation, channel, None)
+            if target.is_own or not (is_private or channel.is_private):
+                _check_privacy(conversation, channel)
+                return target
+
+    async def prepare(self, target: Target) -> tuple[Target, list[str]]:
+        """Store a channel with its members and settings. Return it, and the problems with members.
+
+        Raises BadChannel if the channel cannot be stored.
+        """
+        conversation, channel = target.conversation, target.channel
+        if target.is_new:
+            claim = NAME + channel.name.encode()
+            claim = _direct_claim(conversation, channel.people) if channel.is_direct else claim
+            if not await self._channels.store_new(channel, [claim], []):
+                raise BadChannel("somebody has just created this channel; run the import again")
+        old = target.record or Record(channel.id)
+        # Users may have written to a member who was deleted since, so nobody takes that place.
+        is_intact = all(self._accounts.get(each) in channel.people for each in old.members)
+        if channel.is_direct and target.is_own and is_intact:
+            channel = await self._complete_people(conversation, channel)
+        added, problems = await self._add_members(target, channel, old)
+        topic = " ".join(_unlinked(conversation.topic).split())[:MAX_TOPIC_CHARACTERS].strip()
+        new = Record(channel.id, old.members | added, topic, conversation.is_archived)
+        if not channel.is_direct:
+            await self._apply_settings(target, old, new)
+        if new != target.record:
+            await self._records.put(conversation, new)
+        return Target(conversation, channel, new), problems
+
+    async def _add_members(
+        self, target: Target, channel: Channel, old: Record
+    ) -> tuple[set[str], list[str]]:
+        """Add those who were never added. If users have made a public channel private, they choose."""
+        is_closed = channel.is_private and target.conversation.kind == "public"
+        added, problems = set(), []
+        for slack_id in target.conversation.members:
+            name = self._accounts.get(slack_id)
+            if name is None or slack_id in old.members or is_closed:
+                continue
+            try:
+                if channel.has_own_members:
+                    await self._channels.add(Access(channel, "", is_member=True), [name])
+                elif name in channel.people:
+                    await self._lists.add(name, channel)
+                    await self._lists.set_closed(Access(channel, name, is_member=True), False)
+                added.add(slack_id)
+            except BadChannel as error:
+                problems.append(str(error))
+        return added, problems
+
+    async def _apply_settings(self, target: Target, old: Record, new: Record) -> None:
+        """Follow the settings in Slack, except those that were changed here."""
+        channel = target.channel
+        access = Access(channel, "", is_member=True)
+        if channel.topic == old.topic:
+            await self._channels.update(access, topic=new.topic)
+        if target.is_own and channel.is_archived == old.is_archived:
+            await self._channels.update(access, is_archived=new.is_archived)
+        creator = target.conversation.creator
+        if target.is_own and target.record is None and creator in new.members:
+            await self._channels.update(access, managers=(self._accounts[creator],))
+
+    async def _complete_people(self, conversation: Conversation, channel: Channel) -> Channel:
+        """Let those into a conversation who had no account at an earlier import."""
+        people = self._people(conversation)
+        if not set(filter(_is_username, people)) > set(filter(_is_username, channel.people)):
+            return channel
+        channel = msgspec.structs.replace(channel, people=people)
+        # If they have begun another conversation meanwhile, they have both.
+        if all(map(_is_username, people)):
+            with suppress(Conflict):
+                column = direct_column(people)
+                await self._table.put_if_version(DIRECTORY, column, 0, channel.id.encode())
+        await self._table.put(channel.row, INFO, msgspec.json.encode(channel))
+        return channel
+
+    def _people(self, conversation: Conversation) -> tuple[str, ...]:
+        return tuple(sorted(set(map(self._person, conversation.members))))
+
+
+def _own_id(conversation: Conversation) -> str:
+    return ("D" if conversation.kind == "direct" else "C") + conversation_key(conversation).upper()
+
+
+def _is_username(person: str) -> bool:
+    return not person.endswith(former_member(""))
+
+
+def _direct_claim(conversation: Conversation, people: tuple[str, ...]) -> bytes:
+    """Return the column in the directory. Two people without accounts can have the same name."""
+    is_complete = all(map(_is_username, people))
+    return direct_column(people if is_complete else (_own_id(conversation),))
+
+
+def _check_privacy(conversation: Conversation, channel: Channel) -> None:
+    if conversation.kind != "public" and not channel.is_private:
+        raise NotAllowed(f"it is private in Slack, but #{channel.name} is public here")
+
+
+def _names(slack_name: str) -> Iterator[str]:
+    """Yield a valid name for a channel, and then others in case it is taken."""
+    text = unicodedata.normalize("NFKC", slack_name).lower()
+    name = "".join(x if x in "-_." or unicodedata.category(x)[0] in "LMN" else "-" for x in text)
+    name = name if any(map(str.isalnum, name[: MAX_NAME_CHARACTERS - 12])) else "channel"
+    yield name[:MAX_NAME_CHARACTERS]
+    stem = f"{name[: MAX_NAME_CHARACTERS - 12]}-slack"
+    yield stem
+    yield from (f"{stem}-{number}" for number in count(2))
+
+
+def _unlinked(topic: str) -> str:
+    """Return a topic, which is plain text here."""
+    return unescape(re.sub(r"<([^<>|]+)(?:\|([^<>]*))?>", lambda x: x[2] or x[1], topic))

@@ -1,0 +1,325 @@
+"""Merges imported messages into a channel, in batches of one mutation each.
+
+Each message has a mark, which tells where it is and how it was imported. The mark outlives the message, so
+that a later import does not revive it. A later import changes only what users have left as it was imported.
+
+The counter of the channel does not change, so nothing is unread, and nobody is notified.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+import msgspec
+from attrs import Factory, define
+from msgspec.structs import replace
+
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.chat.authorship import former_member
+from penncloud.services.chat.expiry import EXPIRY
+from penncloud.services.chat.lists import Lists
+from penncloud.services.chat.markup import EVERYBODY
+from penncloud.services.chat.messages import MAX_PINS, MAX_REACTIONS, MAX_REPLIERS, PINS
+from penncloud.services.chat.model import (
+    ANY_CHANGES,
+    CHANGE,
+    IMPORTED,
+    NO_ID,
+    PIN,
+    Channel,
+    Message,
+    counter_value,
+    decode_message,
+    message_column,
+    put_message,
+    thread_prefix,
+)
+from penncloud.services.chat.slack.posts import Post
+from penncloud.services.chat.slack.records import digest
+from penncloud.services.common import Common
+from penncloud.services.identity.accounts import is_valid_name
+from penncloud.store.table import (
+    PAGE_CELLS,
+    AddToCell,
+    AppendCell,
+    IfVersion,
+    PutCell,
+    SubOperation,
+    Table,
+    prefix_stop,
+)
+from penncloud.store.wire.limits import MAX_MUTATION_BYTES, MAX_MUTATIONS
+
+BATCH_POSTS: Final = 100
+_MISSING_ROOT: Final = "*The first message of this thread is not in the export.*"
+
+
+class _Mark(msgspec.Struct, frozen=True, omit_defaults=True):
+    id: str
+    text: str  # a digest
+    reactions: tuple[tuple[str, str], ...] = ()  # emoji and person
+    was_pinned: bool = False
+
+
+@define
+class Counts:
+    """Messages that are new, that a later export or a better mapping has changed, and others."""
+
+    added: int = 0
+    updated: int = 0
+    present: int = 0
+
+    def add(self, other: Counts) -> None:
+        self.added += other.added
+        self.updated += other.updated
+        self.present += other.present
+
+
+@define
+class _Anchors:
+    """The places of the messages in a channel or thread: from each time on, the anchor for an id."""
+
+    times: list[float] = Factory(list)
+    ids: list[str] = Factory(list)
+
+    def at(self, time: float) -> str:
+        index = bisect_right(self.times, time)
+        return self.ids[index - 1] if index else NO_ID
+
+
+async def _read_anchors(table: Table, channel: Channel, thread: str) -> _Anchors:
+    """Imported messages count, too, because their anchor may have been deleted."""
+    anchors, prefix, last = _Anchors(), thread_prefix(thread), NO_ID
+    while True:
+        start = prefix + b"%016x" % (int(last, 16) + 1)
+        page = await table.scan(channel.row, start, prefix_stop(prefix), limit=PAGE_CELLS)
+        for cell in page.cells:
+            anchor = cell.col.removeprefix(prefix).decode().partition(".")[0]
+            if anchor != last:
+                anchors.times.append(max([decode_message(cell).sent, *anchors.times[-1:]]))
+                anchors.ids.append(last := anchor)
+        if not page.more:
+            return anchors
+
+
+@define
+class _Batch:
+    """Marks by the times of messages, and messages by their ids: as they were read, and as they will be."""
+
+    old_marks: dict[int, _Mark]
+    old_messages: dict[str, Message]
+    versions: dict[bytes, int]
+    pins: int
+    marks: dict[int, _Mark]
+    messages: dict[str, Message]
+    thread_anchors: dict[str, _Anchors] = Factory(dict)
+    counts: Counts = Factory(Counts)
+
+
+class Writer:
+    """Writes the messages of one conversation, which has the id `source` in Slack."""
+
+    def __init__(
+        self, common: Common, lists: Lists, channel: Channel, source: str, *, is_dry: bool
+    ) -> None:
+        self._table = common.table
+        self._jobs = common.jobs
+        self._lists = lists
+        self._channel = channel
+        self._prefix = IMPORTED + digest(source).encode() + b"/"
+        self._is_dry = is_dry
+        self._anchors: _Anchors | None = None
+        self._shift = 0  # microseconds
+        self._noted: set[str] = set()
+        self.counts = Counts()
+
+    @retry_on_conflict
+    async def write(self, posts: Sequence[Post]) -> None:
+        """Merge up to BATCH_POSTS messages. Raises Unavailable."""
+        batch = await self._plan(posts)
+        operations = self._operations(batch)
+        size = sum(len(each.value) for each in operations if isinstance(each, PutCell))
+        if len(posts) > 1 and (len(operations) > MAX_MUTATIONS or size > MAX_MUTATION_BYTES // 4):
+            await self.write(posts[: len(posts) // 2])
+            await self.write(posts[len(posts) // 2 :])
+            return
+        if operations and not self._is_dry:
+            await self._note_people(batch.messages.values())
+            await self._jobs.mutate(self._channel.row, operations, EXPIRY, self._channel.id)
+        self.counts.add(batch.counts)
+
+    async def _plan(self, posts: Sequence[Post]) -> _Batch:
+        while True:
+            batch = await self._read(posts)
+            for post in posts:
+                await self._merge(batch, post)
+            if not await self._has_taken_ids(batch):
+                return batch
+            self._shift += 1
+
+    async def _read(self, posts: Sequence[Post]) -> _Batch:
+        row = self._channel.row
+        times = list({time for post in posts for time in (post.time, post.root_time) if time})
+        columns = [self._prefix, PINS, *map(self._mark_column, times)]
+        lock, pins, *cells = await self._table.get_many(row, columns)
+        marks = {
+            time: msgspec.json.decode(cell.value, type=_Mark)
+            for time, cell in zip(times, cells, strict=True)
+            if cell is not None
+        }
+        ids = {each for x in marks.values() for each in (x.id, x.id.partition("-")[0])}
+        found = await self._table.get_many(row, list(map(message_column, ids))) if ids else []
+        stored = [cell for cell in found if cell is not None]
+        messages = {each.id: each for each in map(decode_message, stored)}
+        versions = {cell.col: cell.version for cell in [*stored, lock] if cell is not None}
+        return _Batch(marks, messages, versions, counter_value(pins), dict(marks), dict(messages))
+
+    async def _merge(self, batch: _Batch, post: Post) -> None:
+        mark = batch.marks.get(post.time)
+        if mark is None:
+            await self._add(batch, post)
+            batch.counts.added += 1
+            return
+        stored = batch.messages.get(mark.id)
+        if stored is None or stored.is_deleted:
+            batch.counts.present += 1
+            return
+        self._store(batch, post, _merged(stored, mark, post.message), mark)
+        if mark.text == digest(_MISSING_ROOT):
+            batch.counts.added += 1
+        elif batch.messages[mark.id] != stored:
+            batch.counts.updated += 1
+        else:
+            batch.counts.present += 1
+
+    async def _add(self, batch: _Batch, post: Post) -> None:
+        message, thread = post.message, ""
+        if post.root_time:
+            root = await self._root(batch, post.root_time)
+            thread, author = root.id, message.author
+            others = [each for each in root.repliers if each != author]
+            batch.messages[thread] = replace(
+                root,
+                replies=root.replies + 1,
+                repliers=(*others, author)[-MAX_REPLIERS:] if author else root.repliers,
+                last_reply=max(root.last_reply, message.sent),
+            )
+        anchor = (await self._anchors_of(batch, thread)).at(message.sent)
+        new_id = f"{thread}-" * bool(thread) + f"{anchor}.{post.time + self._shift:014x}"
+        self._store(batch, post, replace(message, id=new_id, pinned_by=""), _Mark(new_id, ""))
+
+    async def _root(self, batch: _Batch, time: int) -> Message:
+        """Return the first message of a thread. A missing one gets a stand-in until it is imported."""
+        if time not in batch.marks:
+            await self._add(
+                batch, Post(time, 0, Message("", _MISSING_ROOT, time / 1e6, shown_as="Slack"))
+            )
+        root_id = batch.marks[time].id.partition("-")[0]
+        return batch.messages.get(root_id) or Message(
+            "", "", time / 1e6, id=root_id, is_deleted=True
+        )
+
+    async def _anchors_of(self, batch: _Batch, thread: str) -> _Anchors:
+        if not thread:
+            self._anchors = self._anchors or await _read_anchors(self._table, self._channel, "")
+            return self._anchors
+        if thread not in batch.thread_anchors:
+            root = batch.old_messages.get(thread)
+            has_replies = root is not None and root.replies > 0
+            batch.thread_anchors[thread] = (
+                await _read_anchors(self._table, self._channel, thread)
+                if has_replies
+                else _Anchors()
+            )
+        return batch.thread_anchors[thread]
+
+    async def _has_taken_ids(self, batch: _Batch) -> bool:
+        """Return whether another conversation in this channel has a message in the same microsecond."""
+        new = [
+            message_column(x.id) for time, x in batch.marks.items() if time not in batch.old_marks
+        ]
+        return bool(new) and any(await self._table.get_many(self._channel.row, new, max_value=0))
+
+    def _store(self, batch: _Batch, post: Post, message: Message, mark: _Mark) -> None:
+        imported = post.message
+        pins = bool(imported.pinned_by) and not mark.was_pinned
+        if pins and not message.pinned_by and batch.pins < MAX_PINS:
+            message = replace(message, pinned_by=imported.pinned_by)
+            batch.pins += 1
+        batch.messages[message.id] = message
+        batch.marks[post.time] = _Mark(
+            message.id,
+            digest(imported.text) if message.text == imported.text else mark.text,
+            tuple(dict.fromkeys([*mark.reactions, *_pairs(imported)])),
+            mark.was_pinned or pins,
+        )
+
+    def _operations(self, batch: _Batch) -> list[SubOperation]:
+        operations: list[SubOperation] = []
+        for message_id, message in batch.messages.items():
+            old = batch.old_messages.get(message_id)
+            if message != old:
+                operations.append(put_message(message))
+                column = message_column(message_id)
+                if column in batch.versions:
+                    operations.append(IfVersion(column, batch.versions[column]))
+                if message.pinned_by and not (old and old.pinned_by):
+                    operations += [PutCell(PIN + message_id.encode(), b""), AddToCell(PINS, 1)]
+        if operations:
+            operations.append(AppendCell(CHANGE, ANY_CHANGES))
+        for time, mark in batch.marks.items():
+            if mark != batch.old_marks.get(time):
+                operations.append(PutCell(self._mark_column(time), msgspec.json.encode(mark)))
+        if operations:  # One condition stands for all marks, in case that two imports run at once.
+            unchanged = IfVersion(self._prefix, batch.versions.get(self._prefix, 0))
+            operations += [unchanged, PutCell(self._prefix, b"")]
+        return operations
+
+    async def _note_people(self, messages: Iterable[Message]) -> None:
+        """Let the export and the deletion of an account find its name here, also if it is no member."""
+        people = set()
+        for message in messages:
+            people |= {message.author, message.pinned_by, *message.mentions}
+            people |= {person for _, person in _pairs(message)}
+        for person in sorted(people - self._noted):
+            if is_valid_name(person) and person not in EVERYBODY:
+                await self._lists.note_author(person, self._channel.id)
+            self._noted.add(person)
+
+    def _mark_column(self, time: int) -> bytes:
+        return self._prefix + b"%014x" % time
+
+
+def _pairs(message: Message) -> list[tuple[str, str]]:
+    return [(emoji, person) for emoji, people in message.reactions.items() for person in people]
+
+
+def _merged(stored: Message, mark: _Mark, imported: Message) -> Message:
+    """Return a stored message with what is new in an export. That can also be an older export."""
+    merged = stored
+    if digest(stored.text) == mark.text and imported.edited >= stored.edited:
+        merged = replace(
+            merged,
+            text=imported.text,
+            edited=imported.edited,
+            mentions=imported.mentions,
+            channels=imported.channels,
+        )
+    if not stored.author:
+        merged = replace(merged, author=imported.author, shown_as=imported.shown_as)
+    known, new = set(mark.reactions), _pairs(imported)
+    additions = [each for each in new if each not in known]
+    # The name of a person who now has an account gives way to the username.
+    replaced = {emoji for emoji, _ in additions}
+    outdated = {
+        x for x in known - set(new) if x[0] in replaced and x[1].endswith(former_member(""))
+    }
+    reactions: dict[str, tuple[str, ...]] = {}
+    for emoji, person in dict.fromkeys([*_pairs(stored), *additions]):
+        if (emoji, person) not in outdated and (
+            emoji in reactions or len(reactions) < MAX_REACTIONS
+        ):
+            reactions[emoji] = (*reactions.get(emoji, ()), person)
+    return replace(merged, reactions=reactions)

@@ -1,0 +1,183 @@
+"""Incoming webhooks: secret addresses through which programs write in one channel.
+
+A webhook acts for the member who has created it, and works only as long as that member could write. Its
+messages have this `author`, and are `shown_as` a bot. A token is the id of the channel, the id of the webhook
+and a secret, of which only a hash is stored.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import re
+from collections.abc import AsyncIterator
+from datetime import datetime
+from typing import Final
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.concurrency import both
+from penncloud.services.base.times import utc_time
+from penncloud.services.chat.access import Access, find_access
+from penncloud.services.chat.channels import Channels, check_not_archived
+from penncloud.services.chat.flood import FloodLimit
+from penncloud.services.chat.lists import Lists
+from penncloud.services.chat.messages import Messages, clean_text
+from penncloud.services.chat.model import Channel, NotAllowed, channel_row
+from penncloud.services.chat.slack.content import Json
+from penncloud.services.chat.slack.payloads import MAX_SHOWN_CHARACTERS, read_message
+from penncloud.services.chat.webhook_cells import (
+    WEBHOOK,
+    StoredWebhook,
+    end_webhooks,
+    read_webhooks,
+)
+from penncloud.services.common import Common
+
+MAX_WEBHOOKS: Final = 50
+_TOKEN: Final = re.compile(r"(C[0-9A-F]{12})([0-9a-f]{8})([0-9a-f]{32})")
+
+
+class NoSuchWebhook(PennCloudError):
+    """The webhook never existed, was revoked, or has ended with the access of its creator."""
+
+    def __init__(self) -> None:
+        super().__init__("There is no such webhook.")
+
+
+class BadWebhook(PennCloudError):
+    """The webhook cannot be created. The text gives the reason."""
+
+
+class Webhook(msgspec.Struct, frozen=True):
+    """`name` is shown as the sender, unless a message has a `username`."""
+
+    id: str
+    name: str
+    creator: str
+    created: datetime
+
+
+@frozen
+class Sender:
+    """A webhook whose token has been checked, with the access of its creator."""
+
+    webhook: Webhook
+    access: Access
+
+
+def webhook_url(cloud_url: str, token: str) -> str:
+    return f"{cloud_url.rstrip('/')}/hooks/{token}"
+
+
+class Webhooks:
+    """The methods raise Unavailable."""
+
+    def __init__(
+        self, common: Common, channels: Channels, lists: Lists, messages: Messages
+    ) -> None:
+        self._common = common
+        self._table = common.table
+        self._environment = common.environment
+        self._channels = channels
+        self._lists = lists
+        self._messages = messages
+        self._flood = FloodLimit(common.environment.reactor.seconds)
+
+    async def create(self, access: Access, name: str, *, actor: str) -> tuple[Webhook, str]:
+        """Return a new webhook and its token. The user joins a public channel.
+
+        Raises BadWebhook, BadChannel, NotAllowed, UpgradePending.
+        """
+        channel, name = access.channel, " ".join(clean_text(name).split())
+        if channel.is_direct:
+            raise BadWebhook("Only channels have webhooks. Create a private one for yourself.")
+        if not 0 < len(name) <= MAX_SHOWN_CHARACTERS:
+            raise BadWebhook(f"The name of a webhook has 1 to {MAX_SHOWN_CHARACTERS} characters.")
+        check_not_archived(channel)
+        if len(await self.all(access)) >= MAX_WEBHOOKS:
+            raise BadWebhook(f"A channel can have at most {MAX_WEBHOOKS} webhooks.")
+        await self._common.migrations.require_upgrade("webhooks")
+        await self._channels.join(access)
+        webhook_id, secret = (self._environment.entropy(size).hex() for size in (4, 16))
+        stored = StoredWebhook(
+            webhook_id, name, access.user, self._environment.now(), _hash(secret)
+        )
+        await self._table.put(channel.row, stored.column, msgspec.json.encode(stored))
+        await self._common.audit.record(actor, "create webhook", f"{channel.id} {webhook_id}")
+        return _public(stored), channel.id + webhook_id + secret
+
+    async def all(self, access: Access) -> list[Webhook]:
+        """Return the webhooks of a channel, the oldest first."""
+        stored = await read_webhooks(self._table, access.channel.id)
+        return [_public(each) for each in sorted(stored, key=lambda each: each.created)]
+
+    async def revoke(self, access: Access, webhook_id: str, *, actor: str) -> None:
+        """Revoke an own webhook, or any as a manager. Raises NoSuchWebhook, NotAllowed."""
+        channel = access.channel
+        stored = await self._get(channel.id, webhook_id[:100])
+        if stored.creator != access.user and not await self._channels.may_manage(access):
+            raise NotAllowed(
+                "Only its creator and the managers of the channel can revoke a webhook."
+            )
+        await self._table.delete(channel.row, stored.column)
+        await self._common.audit.record(actor, "revoke webhook", f"{channel.id} {webhook_id}")
+
+    async def verify(self, token: str) -> Sender:
+        """Raises NoSuchWebhook, and NotAllowed while the account of its creator is disabled."""
+        parts = _TOKEN.fullmatch(token)
+        if parts is None:
+            raise NoSuchWebhook
+        channel_id, webhook_id, secret = parts.groups()
+        stored = await self._get(channel_id, webhook_id)
+        if not hmac.compare_digest(stored.secret_hash, _hash(secret)):
+            raise NoSuchWebhook
+        account, access = await both(
+            self._common.accounts.get(stored.creator),
+            find_access(self._table, stored.creator, channel_id),
+        )
+        if account is None or access is None or not access.is_member:
+            raise NoSuchWebhook
+        if account.disabled or account.has_lapsed(self._environment.now()):
+            raise NotAllowed("The account that has created this webhook is disabled.")
+        return Sender(_public(stored), access)
+
+    async def post(self, sender: Sender, payload: Json) -> None:
+        """Write a message. Raises BadPayload, NoSuchMessage, NotAllowed, TooManyMessages."""
+        check_not_archived(sender.access.channel)
+        self._flood.take(sender.webhook.id)
+        message = read_message(payload, sender.webhook.name)
+        for _ in message.parts[1:]:
+            self._flood.add(sender.webhook.id)
+        for text in message.parts:
+            client_id = self._environment.entropy(16).hex()
+            await self._messages.post(
+                sender.access, text, client_id, thread=message.thread, shown_as=message.shown_as
+            )
+
+    async def created_by(self, user: str) -> AsyncIterator[tuple[Channel, Webhook]]:
+        async for channel_id in self._lists.all_ever(user):
+            own = [x for x in await read_webhooks(self._table, channel_id) if x.creator == user]
+            if own and (access := await find_access(self._table, user, channel_id)):
+                for each in own:
+                    yield access.channel, _public(each)
+
+    async def end_all(self, user: str) -> None:
+        async for channel_id in self._lists.all_ever(user):
+            await end_webhooks(self._table, channel_id, user)
+
+    async def _get(self, channel_id: str, webhook_id: str) -> StoredWebhook:
+        cell = await self._table.get(channel_row(channel_id), WEBHOOK + webhook_id.encode())
+        if cell is None:
+            raise NoSuchWebhook
+        return msgspec.json.decode(cell.value, type=StoredWebhook)
+
+
+def _public(stored: StoredWebhook) -> Webhook:
+    return Webhook(stored.id, stored.name, stored.creator, utc_time(stored.created))
+
+
+def _hash(secret: str) -> str:
+    return hashlib.sha256(secret.encode()).hexdigest()
