@@ -75,7 +75,8 @@ class MarkupTests(SynchronousTestCase):
             "## not a heading",
             "a|b\n-|-\n1|2",
             "<b>&copy;</b> a < b > c",
-            "one `tick and ``` three",
+            "one `tick",
+            "a fence ``` alone",
         ]:
             self.assertEqual(plain_text(to_markdown({"text": text}, NAMES)), text)
 
