@@ -117,6 +117,7 @@ class Common:
                 self.invitations,
                 self.grants,
                 self.people,
+                cluster.domains,
             ),
         ]
 

@@ -38,6 +38,7 @@ from penncloud.web import (
     nextcloud,
     old_routes,
     people,
+    search,
 )
 from penncloud.web.app import mount as mount_app
 from penncloud.web.core.application import Application
@@ -55,6 +56,7 @@ _PACKAGES: Final = (
     nextcloud,
     account,
     people,
+    search,
     admin,
     api,
     old_routes,

@@ -67,7 +67,6 @@ const actions = {
   r: () => open('#message a[href$="/reply"]'),
   f: () => open('#message a[href$="/forward"]'),
   u: goBack,
-  "/": () => document.querySelector('input[type="search"]')?.focus(),
   "?": () => help.showModal(),
 };
 

@@ -396,7 +396,7 @@ class EquivalenceTests(CostCase):
             self.assertEqual(
                 await self.send(client, f"SEARCH TEXT {text}"), [f"* SEARCH {expected}"]
             )
-        found = await self.world.mail.mail.search(self.box).search(parse_query("-nothing"))
+        found = await self.world.mail.mail.searcher(self.box).search(parse_query("-nothing"))
         self.assertEqual(len(found.messages), 3)
 
     async def test_address_is_found_without_its_quotes_and_comments(self):

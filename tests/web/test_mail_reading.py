@@ -8,9 +8,9 @@ from zipfile import ZipFile
 
 from penncloud.services.mail import mime
 from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.forged_senders import claimed_local_sender
 from penncloud.services.mail.mailbox_cells import Entry
 from penncloud.services.mail.summary import summarize
-from penncloud.web.mail._template_filters import claimed_local_sender
 from tests.services.mail_forms import (
     PDF,
     PNG,

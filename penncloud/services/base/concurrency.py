@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 from collections.abc import Callable, Coroutine, Iterable
+from itertools import islice
 from typing import Any, Final, ParamSpec, TypeVar
 
 from twisted.internet.defer import Deferred, DeferredList, DeferredSemaphore
@@ -54,6 +55,15 @@ async def gather(coroutines: Iterable[Coroutine[Any, Any, _T]]) -> list[_T]:
         if isinstance(outcome, Failure):
             outcome.raiseException()
     return [outcome for _, outcome in outcomes]
+
+
+async def gather_limited(limit: int, coroutines: Iterable[Coroutine[Any, Any, _T]]) -> list[_T]:
+    """Like `gather`, but in groups of `limit`. Pass a generator, so that none is made after a failure."""
+    results: list[_T] = []
+    waiting = iter(coroutines)
+    while group := list(islice(waiting, limit)):
+        results += await gather(group)
+    return results
 
 
 async def both(first: Coroutine[Any, Any, _T], second: Coroutine[Any, Any, _U]) -> tuple[_T, _U]:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Coroutine, Sequence
+from datetime import datetime
 from typing import Any, Final
 
+import msgspec
 from attrs import frozen
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
@@ -15,6 +17,7 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.declarations import Feature
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery
+from penncloud.services.base.times import utc_time
 
 MAX_RESULTS: Final = 100
 WAIT_S: Final = 4.0
@@ -29,6 +32,52 @@ class Section:
     kind: ResultKind
     found: Found
     has_failed: bool = False
+
+
+class Match(msgspec.Struct):
+    """Something that was found. `url` is the path of its page. Texts that it lacks are empty."""
+
+    kind: str
+    title: str
+    url: str
+    snippet: str
+    place: str
+    time: datetime | None
+
+
+class SearchedKind(msgspec.Struct):
+    """A kind of results that was searched. `note` tells people why some may be missing."""
+
+    kind: str
+    has_more: bool
+    next_cursor: str | None
+    has_failed: bool
+    note: str
+
+
+class Report(msgspec.Struct):
+    """The results of a search, kind by kind."""
+
+    results: list[Match]
+    kinds: list[SearchedKind]
+
+
+def report(sections: Sequence[Section]) -> Report:
+    """Return results as the API and the command show them."""
+    results = [
+        Match(
+            x.kind, x.title, x.url, x.snippet, x.place, None if x.time is None else utc_time(x.time)
+        )
+        for section in sections
+        for x in section.found.results
+    ]
+    kinds = [
+        SearchedKind(
+            x.kind.name, x.found.has_more, x.found.next or None, x.has_failed, x.found.note
+        )
+        for x in sections
+    ]
+    return Report(results, kinds)
 
 
 class Search:
@@ -55,7 +104,12 @@ class Search:
         after: str = "",
         scopes: Collection[str] | None = None,
     ) -> list[Section]:
-        """Return up to `limit` results of each kind, or only of `kind`. `after` is a `Found.next`."""
+        """Return up to `limit` results of each kind, or only of `kind`. `after` is a `Found.next`.
+
+        Raises BadQuery if there is no such kind.
+        """
+        if kind not in (names := ["", *(each.name for each in self.kinds())]):
+            raise BadQuery(f"The kinds of results are {', '.join(names[1:])}.")
         if not query.phrases and not query.filters:
             return []
         limit = min(limit, MAX_RESULTS)

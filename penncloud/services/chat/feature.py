@@ -7,6 +7,8 @@ from functools import partial
 
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, json_file
 from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.base.search_results import Found, ResultKind
+from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.chat.attachments import (
     COLLECTION,
     UPLOAD_ROWS,
@@ -18,11 +20,13 @@ from penncloud.services.chat.channels import Channels
 from penncloud.services.chat.expiry import EXPIRY, expire
 from penncloud.services.chat.followers import set_following
 from penncloud.services.chat.history import History
+from penncloud.services.chat.indexing import INDEX_ROWS, INDEXING, Indexer
 from penncloud.services.chat.lists import LIST_ROWS, Lists
 from penncloud.services.chat.messages import Messages
 from penncloud.services.chat.model import CHANNEL_ROWS, DIRECTORY_ROW, GENERAL_ID
 from penncloud.services.chat.notifications import ChatNotifications
 from penncloud.services.chat.notifier import NOTIFYING, Notifier
+from penncloud.services.chat.search import CHANNEL, MESSAGE, ChatSearch
 from penncloud.services.chat.slack.records import IMPORTS_ROW, Records
 from penncloud.services.chat.typists import TYPING_ROWS, Typing
 from penncloud.services.chat.unread import UnreadCounts
@@ -38,12 +42,14 @@ class ChatFeature(Feature):
         CHANNEL_ROWS,
         DIRECTORY_ROW,
         IMPORTS_ROW,
+        INDEX_ROWS,
         LIST_ROWS,
         TYPING_ROWS,
         UPLOAD_ROWS,
     )
     references = AttachmentReferences
     has_pages = True
+    result_kinds = (CHANNEL, MESSAGE)
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
@@ -63,13 +69,23 @@ class ChatFeature(Feature):
         self._authorship = Authorship(
             common.table, self.channels, self.lists, self.history, self.attachments
         )
+        self._search = ChatSearch(common, self.channels, self.lists, self.history)
+        self._indexer = Indexer(common, self.history)
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {
             COLLECTION: self.attachments.collect,
             NOTIFYING: self._notifier.handle_marks,
+            INDEXING: self._indexer.run,
             EXPIRY: partial(expire, self._table, self._environment),
         }
+
+    async def search(
+        self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
+    ) -> Found:
+        if kind == CHANNEL:
+            return await self._search.channels(user, query, limit)
+        return await self._search.messages(user, query, limit, after)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         yield ExportedFile("messages.json", self._authorship.as_json(owner))
@@ -88,4 +104,5 @@ class ChatFeature(Feature):
         await Records(self._table).forget(owner)
         await self._authorship.forget(owner)
         await set_following(self._table, GENERAL_ID, owner, is_on=False)
+        await self._indexer.request(self.lists.all_ever(owner))
         await super().delete(owner)

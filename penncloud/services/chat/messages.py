@@ -21,6 +21,7 @@ from penncloud.services.chat.channels import Channels, check_not_archived
 from penncloud.services.chat.emojis import emoji_for, one_emoji
 from penncloud.services.chat.expiry import EXPIRY
 from penncloud.services.chat.flood import FloodLimit
+from penncloud.services.chat.indexing import INDEXING
 from penncloud.services.chat.mentions import resolve_names
 from penncloud.services.chat.model import (
     CHANGE,
@@ -298,7 +299,9 @@ class Messages:
         self, channel: Channel, operations: Sequence[SubOperation], mark: Mark | None
     ) -> MutationResult:
         await self._jobs.expect_change(EXPIRY, channel.id)
-        return await self._notifier.mutate(channel, operations, mark)
+        result = await self._notifier.mutate(channel, operations, mark)
+        await self._jobs.report_change(INDEXING, channel.id)
+        return result
 
 
 def _checked_text(typed: str, *, may_be_empty: bool) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 
 from attrs import define
 
@@ -16,6 +16,8 @@ from penncloud.services.base.declarations import (
 )
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
+from penncloud.services.base.search_results import Found, ResultKind
+from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.base.times import utc_time
 from penncloud.services.identity.accounts import Account, Accounts
 from penncloud.services.identity.app_logins import delete_app_logins
@@ -32,6 +34,7 @@ from penncloud.services.identity.groups import (
 from penncloud.services.identity.invitations import Invitations
 from penncloud.services.identity.oidc_links import LINK_ROWS, forget_link, public_link
 from penncloud.services.identity.people import DIRECTORY_ROWS, FOLLOW_PROFILE, INDEX_PEOPLE, People
+from penncloud.services.identity.people_results import PERSON, find_people
 from penncloud.services.identity.presence import PRESENCE_ROW
 from penncloud.store.table import Table
 
@@ -41,6 +44,7 @@ class IdentityFeature(Feature):
     """Accounts, logins, groups and invitations."""
 
     name = "identity"
+    result_kinds = (PERSON,)
     rows = (
         RowKind(
             "user/{owner}",
@@ -87,12 +91,18 @@ class IdentityFeature(Feature):
     _invitations: Invitations
     _grants: Grants
     _people: People
+    _domains: Sequence[str]
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {FOLLOW_MEMBERS: self._groups.follow, FOLLOW_PROFILE: self._people.follow}
 
     def migrations(self) -> Mapping[Migration, Conversion]:
         return {INDEX_MEMBERSHIPS: self._index, INDEX_PEOPLE: self._people.follow}
+
+    async def search(
+        self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
+    ) -> Found:
+        return await find_people(self._people, self._domains, query, limit)
 
     async def _index(self, owner: str) -> None:
         await self._groups.follow(owner)

@@ -14,6 +14,8 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, RowKind
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
+from penncloud.services.base.search_results import Found, ResultKind
+from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.common import Common
 from penncloud.services.identity.groups import find_group
 from penncloud.services.identity.names import is_reserved
@@ -45,6 +47,7 @@ from penncloud.services.mail.references import MailReferences
 from penncloud.services.mail.rules import Rules
 from penncloud.services.mail.search.bursts import QUIET_S, is_in_burst
 from penncloud.services.mail.search.index import MailIndex
+from penncloud.services.mail.search.results import MAIL, MailResults
 from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.sending import Sending
 from penncloud.services.mail.shared_mailboxes import SharedMailboxes
@@ -183,6 +186,7 @@ class MailFeature(Feature):
     name = "mail"
     rows = _ROWS
     has_pages = True
+    result_kinds = (MAIL,)
     references = MailReferences
 
     def __init__(self, common: Common) -> None:
@@ -212,6 +216,7 @@ class MailFeature(Feature):
         self.notices = Notices(environment, self.outbox, cluster.domain)
         self.drafts = Drafts(self.delivery, cluster.max_message_bytes)
         self.suggestions = RecipientSuggestions(self.delivery, common.people)
+        self._results = MailResults(common, self.bodies, self.delivery, self.shared)
         self.garbage_collector = GarbageCollector(
             table, environment, self.bodies, self.delivery, self.queue
         )
@@ -222,14 +227,19 @@ class MailFeature(Feature):
     def index(self, mailbox: MailboxReader) -> MailIndex:
         return MailIndex(mailbox, self.bodies)
 
-    def search(self, mailbox: MailboxReader) -> MailSearch:
+    def searcher(self, mailbox: MailboxReader) -> MailSearch:
         return MailSearch(mailbox, self.bodies)
+
+    async def search(
+        self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
+    ) -> Found:
+        return await self._results.find(user, query, limit, after)
 
     def conversations(self, mailbox: MailboxReader) -> Conversations:
         return Conversations(mailbox, self._common.jobs)
 
     def bulk_changes(self, mailbox: Mailbox) -> BulkChanges:
-        return BulkChanges(mailbox, self.search(mailbox))
+        return BulkChanges(mailbox, self.searcher(mailbox))
 
     def importer(self, owner: str, observer: Observer) -> Importer:
         return Importer(self.delivery, owner, self._common.cluster.max_message_bytes, observer)

@@ -12,7 +12,7 @@ import msgspec
 
 from penncloud.platform.patterns import portable
 from penncloud.platform.resources import version
-from penncloud.web.core.api import CODES, ROOT, Error
+from penncloud.web.core.api import ANY_SCOPE, CODES, ROOT, Error
 from penncloud.web.core.endpoints import Download, Endpoint, FileResponse
 
 _INTRODUCTION: Final = """\
@@ -39,7 +39,7 @@ def describe(endpoints: Sequence[Endpoint], password_scopes: Sequence[str]) -> d
     paths: dict[str, dict[str, Any]] = {}
     for endpoint in endpoints:
         operation = _operation(endpoint, schemas)
-        if endpoint.scope in password_scopes:
+        if endpoint.scope in (ANY_SCOPE, *password_scopes):
             operation["security"].append({"password": []})
         paths.setdefault(ROOT + endpoint.path, {})[endpoint.method.lower()] = operation
     return {
@@ -76,7 +76,7 @@ def _operation(endpoint: Endpoint, schemas: Mapping[Any, Any]) -> dict[str, Any]
         "summary": summary,
         "description": f"{details}\n\nScope: `{endpoint.scope}`.".lstrip(),
         "tags": [endpoint.subject],
-        "security": [{"token": [endpoint.scope]}],
+        "security": [{"token": [] if endpoint.scope == ANY_SCOPE else [endpoint.scope]}],
         "parameters": _parameters(endpoint),
         "responses": _success(endpoint, schemas) | _errors(endpoint, schemas[Error]),
     }

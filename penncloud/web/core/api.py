@@ -35,6 +35,8 @@ from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
 
 ROOT: Final = "/api/v1"
+# For an endpoint that looks at the scopes of the caller itself.
+ANY_SCOPE: Final = "any"
 # Codes of the errors that are not a `Refusal`.
 CODES: Final = {
     400: "invalid_request",
@@ -173,7 +175,7 @@ async def _log_in(app: Application, cloud: Cloud, scope: str, request: WebReques
     account = rights.account
     if scope == ADMIN_SCOPE and not account.is_admin:
         raise _Refused(403, "insufficient_scope", "Only administrators can do this.")
-    if scope not in rights.scopes:
+    if scope not in (ANY_SCOPE, *rights.scopes):
         text = f"This needs a Bearer token with the scope “{scope}”. Create one at /account/tokens."
         raise _Refused(403, "insufficient_scope", text)
     return _Login(account.name, rights=rights)

@@ -128,7 +128,7 @@ class ChangePages(MailPages):
         is_other = other.owner != mailbox.name
         mail = self._cloud.mail
         elsewhere = OtherMailbox(other.access.mailbox, mail.shared.exchange) if is_other else None
-        changes = BulkChanges(mailbox, mail.search(mailbox), elsewhere)
+        changes = BulkChanges(mailbox, mail.searcher(mailbox), elsewhere)
         try:
             is_new = not change.id
             if is_new:

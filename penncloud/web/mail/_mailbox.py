@@ -16,6 +16,7 @@ from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.contents import Contents
 from penncloud.services.mail.conversations import Conversation, NotGroupedYet
 from penncloud.services.mail.folders import DRAFTS, INBOX, JUNK, TRASH
+from penncloud.services.mail.forged_senders import claimed_local_sender
 from penncloud.services.mail.mailbox_cells import SEEN, added_fields
 from penncloud.services.mail.mailbox_cleanup import EXPIRE_DAYS
 from penncloud.services.mail.mailbox_reader import THREAD_NEIGHBOURS, FolderStatus, MailboxMessage
@@ -29,7 +30,6 @@ from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._messages import MessageNotFound, MessagePages, with_links
 from penncloud.web.mail._places import place_of
 from penncloud.web.mail._replies import offers_reply_to_all
-from penncloud.web.mail._template_filters import claimed_local_sender
 
 # New messages in one response. More notifications at the same time would not be read.
 _MAX_ANNOUNCED = 5

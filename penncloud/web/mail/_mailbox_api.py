@@ -143,7 +143,7 @@ async def search_messages(
     circumstances = query.Circumstances(
         int(call.cloud.environment.now()), str(zone), tuple(addresses)
     )
-    found = await mail.search(mailbox).search(
+    found = await mail.searcher(mailbox).search(
         query.parse_query(q, circumstances), before=parse_position(paging.after), limit=paging.limit
     )
     return Page(list(map(message_info, found.messages)), "-".join(map(str, found.next or ())))

@@ -8,7 +8,12 @@ from collections.abc import Sequence
 from penncloud.services.base.text_index.query import BadQuery
 from penncloud.services.base.text_index.segments import Document
 from penncloud.services.mail.bulk_changes import PageSearch, select_found
-from penncloud.services.mail.search.query import MAX_ADDRESSES, Circumstances, parse_query
+from penncloud.services.mail.search.query import (
+    MAX_ADDRESSES,
+    Circumstances,
+    mentions_me,
+    parse_query,
+)
 from penncloud.services.mail.search.searcher import SearchResult
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -17,7 +22,6 @@ from penncloud.web.mail._correspondents import Correspondents
 from penncloud.web.mail._layout import MailPages
 
 _POSITION = re.compile(r"(\d{1,12})-([0-9a-f]{1,40})")
-_ME = re.compile(r"\bme\b", re.IGNORECASE)
 
 
 class SearchPages(MailPages):
@@ -32,13 +36,13 @@ class SearchPages(MailPages):
         notes: Sequence[str] = ()
         now = int(self._context.environment.now())
         addresses: Sequence[str] = ()
-        if _ME.search(text):
+        if mentions_me(text):
             addresses = await self._cloud.mail.delivery.sender_addresses(mailbox.name)
         circumstances = Circumstances(
             now, str(time_zone(request)), tuple(addresses[:MAX_ADDRESSES])
         )
         if text.strip():
-            search = self._cloud.mail.search(mailbox)
+            search = self._cloud.mail.searcher(mailbox)
             try:
                 query = parse_query(text, circumstances)
                 result, notes = await search.search(query, before=before), query.notes

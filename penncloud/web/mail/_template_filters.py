@@ -9,10 +9,9 @@ from typing import Any, Final
 
 from markupsafe import Markup
 
-from penncloud.services.base.addresses import NamedAddress, comparable, parse_address_list
 from penncloud.services.mail.conversations import Conversation
 from penncloud.services.mail.folders import DRAFTS, SENT, Folder
-from penncloud.services.mail.mailbox_cells import Entry
+from penncloud.services.mail.forged_senders import claimed_local_sender
 from penncloud.services.mail.mailbox_reader import MailboxMessage
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.time_zones import reader_zone
@@ -58,17 +57,3 @@ def add_filters(context: WebContext) -> None:
 def folder_name(folder: Folder) -> str:
     """Return the name of a mail folder to show. IMAP calls the inbox INBOX."""
     return "Inbox" if folder.role == "inbox" else folder.name
-
-
-def claimed_local_sender(
-    entry: Entry, senders: Sequence[NamedAddress] = (), *, domains: Sequence[str]
-) -> str:
-    """Return the address of a local user that another mail server claims as the sender, or "".
-
-    `senders` are those of the message, if they are known; the entry has only the first one.
-    """
-    if not entry.is_external:
-        return ""
-    claimed = (each.address or each.name for each in senders or parse_address_list(entry.sender, 1))
-    endings = tuple(comparable(f"@{each}") for each in domains)
-    return next((text for text in claimed if comparable(text.rstrip(".")).endswith(endings)), "")

@@ -14,6 +14,7 @@ A job adds what has changed, and stores with it how far it has come:
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence, Set
 from functools import partial
@@ -45,6 +46,7 @@ from penncloud.services.base.text_index.segments import (
     decode_terms,
     encode_documents,
     encode_terms,
+    first_terms,
     new_segment_id,
 )
 from penncloud.services.base.text_index.terms import TermRange
@@ -63,19 +65,26 @@ INDEX_COLUMNS: Final = {
 _MAX_SEGMENTS: Final = 3
 # All segments are rewritten when this part of their documents is removed.
 _MAX_GARBAGE: Final = 0.2
+# Smaller blocks take less time than the way to a thread.
+_THREAD_BYTES: Final = 16 * 1024
 
 
-class DatedSegment(Segment, frozen=True):
-    """A segment with the times of its newest and oldest document."""
+class ListedSegment(Segment, frozen=True):
+    """A segment with the times of its newest and oldest document, and the first term of each block."""
 
     newest: int = 0
     oldest: int = 0
+    first_terms: tuple[str, ...] = ()
+
+    def blocks_of(self, terms: TermRange) -> Sequence[str]:
+        start = max(0, bisect_right(self.first_terms, terms.start) - 1)
+        return self.first_terms[start : bisect_left(self.first_terms, terms.stop)]
 
 
 class State(msgspec.Struct, frozen=True):
     """`progress` belongs to the caller. `removed` counts documents since all segments were rewritten."""
 
-    segments: list[DatedSegment] = []
+    segments: list[ListedSegment] = []
     progress: str = ""
     removed: int = 0
     version: int = 0  # of its cell; 0 if there is no index
@@ -87,14 +96,20 @@ def terms_in(text: str) -> set[str]:
 
 
 class TextIndex:
-    """The index in one row. Other cells of the row must not begin with `2-`."""
+    """The index in one row. Other cells of the row must not begin with `2-`.
 
-    def __init__(self, table: Table, environment: Environment, row: bytes) -> None:
+    With smaller `block_bytes`, a search reads less of each segment, and the state becomes longer.
+    """
+
+    def __init__(
+        self, table: Table, environment: Environment, row: bytes, *, block_bytes: int = 0
+    ) -> None:
+        self._block_bytes = block_bytes
         self._table = table
         self._environment = environment
         self._row = row
         self._segments = SegmentReader(table, environment, row)
-        self._merger = SegmentMerger(table, environment, row)
+        self._merger = SegmentMerger(table, environment, row, block_bytes)
 
     async def read_state(self) -> State:
         cell = await self._table.get(self._row, STATE)
@@ -120,10 +135,16 @@ class TextIndex:
             id_, ordered = new_segment_id(self._environment), sorted(documents, reverse=True)
             terms = [documents[each] for each in ordered]
             await writer.add(encode_documents(id_, ordered))
-            await writer.add(await self._environment.run_in_thread(_encode, id_, terms))
-            segments.append(_dated(id_, ordered))
+            cells = await self._environment.run_in_thread(_encode, id_, terms, self._block_bytes)
+            await writer.add(cells)
+            segments.append(_listed(id_, ordered, first_terms(id_, cells)))
         new = replace(state, segments=segments, progress=progress, removed=state.removed + removed)
         await writer.publish(*_put(new), *operations)
+
+    async def clear(self, state: State, progress: str = "") -> None:
+        """Remove all documents. Raises Conflict if the state has changed."""
+        await self._table.mutate(self._row, _put(State(progress=progress, version=state.version)))
+        await self._merger.delete(state.segments)
 
     async def tidy(self, existing: Existing) -> None:
         """Merge small segments, and drop the documents that `existing` does not return. Call it in a job."""
@@ -146,7 +167,7 @@ class TextIndex:
         if len(segments) + len(old) != len(state.segments):
             return False
         if merged.documents:
-            segments.append(_dated(merged.segment.id, merged.documents))
+            segments.append(_listed(merged.segment.id, merged.documents, merged.first_terms))
         new = replace(state, segments=segments, removed=max(0, state.removed - removed))
         await merged.writer.publish(*_put(new))
         return True
@@ -181,12 +202,19 @@ class TextIndex:
             await advance(stream)
 
     async def _matching(
-        self, segment: Segment, ranges: Collection[TermRange]
+        self, segment: ListedSegment, ranges: Collection[TermRange]
     ) -> AsyncIterator[Document]:
-        blocks = await self._segments.read_ranges(segment, ranges)
-        numbers = await self._environment.run_in_thread(_numbers_with_all, segment, blocks)
-        # The cells of documents are deleted first. So if one is still there, no term was missing.
-        start, documents = 0, await self._segments.documents(segment, 0)
+        firsts = {each: segment.blocks_of(each) for each in ranges}
+        if not all(firsts.values()):
+            return
+        wanted = sorted(set(chain(*firsts.values())))
+        read = await self._segments.read_blocks(segment, wanted) if wanted else {}
+        blocks = {terms: [read[first] for first in each] for terms, each in firsts.items()}
+        if sum(map(len, read.values())) < _THREAD_BYTES:
+            numbers = _numbers_with_all(segment, blocks)
+        else:
+            numbers = await self._environment.run_in_thread(_numbers_with_all, segment, blocks)
+        start, documents = -1, list[Document]()
         for number in numbers:
             if number - number % DOCUMENTS_PER_CELL != start:
                 start = number - number % DOCUMENTS_PER_CELL
@@ -194,14 +222,15 @@ class TextIndex:
             yield documents[number - start]
 
 
-def _dated(segment_id: str, documents: Sequence[Document]) -> DatedSegment:
-    return DatedSegment(segment_id, len(documents), newest=documents[0][0], oldest=documents[-1][0])
+def _listed(segment_id: str, documents: Sequence[Document], firsts: list[str]) -> ListedSegment:
+    newest, oldest = documents[0][0], documents[-1][0]
+    return ListedSegment(segment_id, len(documents), False, newest, oldest, tuple(firsts))
 
 
-def _encode(segment_id: str, terms: Sequence[Set[str]]) -> list[PutCell]:
+def _encode(segment_id: str, terms: Sequence[Set[str]], block_bytes: int) -> list[PutCell]:
     postings: Postings = defaultdict(bytearray)
     add_terms(postings, 0, terms)
-    return encode_terms(segment_id, postings)
+    return encode_terms(segment_id, postings, block_bytes)
 
 
 def _put(state: State) -> tuple[IfVersion, PutCell]:

@@ -23,6 +23,7 @@ from penncloud.services.base.text_index.segments import (
     SegmentReader,
     SegmentWriter,
     encode_documents,
+    first_terms,
     merge_terms,
     new_segment_id,
     segment_prefix,
@@ -49,13 +50,17 @@ class Merged:
 
     segment: Segment
     documents: Sequence[Document]
+    first_terms: list[str]  # of its blocks
     writer: SegmentWriter
 
 
 class SegmentMerger:
     """Merges and deletes the segments in one row."""
 
-    def __init__(self, table: Table, environment: Environment, row: bytes) -> None:
+    def __init__(
+        self, table: Table, environment: Environment, row: bytes, block_bytes: int = 0
+    ) -> None:
+        self._block_bytes = block_bytes
         self._table = table
         self._environment = environment
         self._row = row
@@ -84,15 +89,18 @@ class SegmentMerger:
         await writer.add(await run_in_thread(encode_documents, merged.id, documents))
         largest = max(sources, key=lambda each: each.documents)
         start: str | None = ""
+        firsts: list[str] = []
         while documents and start is not None:
             stop = await self._segments.next_block(largest, start, _BLOCKS_PER_MERGE)
             terms = TermRange(start, "\U0010ffff" if stop is None else stop)
             blocks = await gather(self._segments.read_terms(each, terms) for each in sources)
-            await writer.add(
-                await run_in_thread(merge_terms, merged.id, terms, blocks, new_numbers)
+            cells = await run_in_thread(
+                merge_terms, merged.id, terms, blocks, new_numbers, self._block_bytes
             )
+            firsts += first_terms(merged.id, cells)
+            await writer.add(cells)
             start = stop
-        if not await publish(Merged(merged, documents, writer)):
+        if not await publish(Merged(merged, documents, firsts, writer)):
             await self.delete([merged])
             return False
         await self.delete(sources)

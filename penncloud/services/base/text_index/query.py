@@ -14,6 +14,7 @@ from attrs import field, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.folding import fold
+from penncloud.services.base.text_index.segments import Document
 from penncloud.services.base.text_index.terms import TermRange, beginning_with, only
 from penncloud.services.base.text_index.words import Phrase, is_punctuation, parse_phrase
 
@@ -42,6 +43,7 @@ _PART: Final = re.compile(
     rf"(?:(?P<filter>{_FILTERS})[:\uff1a](?:\s+(?=[#@]))?(?=\S|\Z))?(?P<value>{_QUOTED}|\S+|\Z)",
     re.IGNORECASE,
 )
+_POSITION: Final = re.compile(r"(-?\d{1,18})-(.+)")
 
 
 class BadQuery(PennCloudError):
@@ -72,14 +74,26 @@ class SearchQuery:
             for each in self.phrases
             for word in each.words
         }
-        return sorted(found, key=lambda each: (-len(each.start), each.start))[:_MAX_RANGES]
+        first = sorted(found, key=lambda each: (-len(each.start), each.start))[:_MAX_RANGES]
+        # The first letter of a further word excludes little, and would read a large part of the index.
+        return [*first[:1], *(x for x in first[1:] if len(x.start) > 1 or x == only(x.start))]
 
     def is_in(self, text: str) -> bool:
         """Return whether a text matches, apart from the filters."""
         folded = fold(text)
-        return all(each.is_in(folded) for each in self.phrases) and not any(
-            each.is_in(folded) for each in self.excluded
-        )
+        return all(each.is_in(folded) for each in self.phrases) and not self.excludes(text)
+
+    def excludes(self, text: str) -> bool:
+        """Return whether a text has one of the `excluded` phrases."""
+        return any(each.is_in(fold(text)) for each in self.excluded)
+
+
+def parse_position(text: str) -> Document | None:
+    """Return the document for `TIME-ID`, where a page of results ends; None for "". Raises BadQuery."""
+    match = _POSITION.fullmatch(text)
+    if text and match is None:
+        raise BadQuery("This position in the results is invalid.")
+    return (int(match[1]), match[2]) if match else None
 
 
 def parse_search(text: str) -> SearchQuery:

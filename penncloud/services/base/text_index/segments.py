@@ -95,8 +95,8 @@ def encode_documents(segment_id: str, documents: Sequence[Document]) -> list[Put
     ]
 
 
-def encode_terms(segment_id: str, postings: Postings) -> list[PutCell]:
-    """Return the cells for terms."""
+def encode_terms(segment_id: str, postings: Postings, block_bytes: int = 0) -> list[PutCell]:
+    """Return the cells for terms, in blocks of the usual size unless `block_bytes` is given."""
     cells: list[PutCell] = []
     block: dict[str, msgspec.Raw] = {}
     size = 0
@@ -110,13 +110,19 @@ def encode_terms(segment_id: str, postings: Postings) -> list[PutCell]:
     # In parts, because other threads wait for `sorted`.
     for term in heapq.merge(*map(sorted, chunks(postings, _TERMS_PER_SORT))):
         numbers = sorted(array("I", postings[term]))
-        if size + len(numbers) > _BLOCK_BYTES:
+        if size + len(numbers) > (block_bytes or _BLOCK_BYTES):
             finish()
             block, size = {}, 0
         block[term] = msgspec.Raw(_encode([numbers[0], *map(sub, numbers[1:], numbers)]))
         size += len(term) + len(numbers)
     finish()
     return cells
+
+
+def first_terms(segment_id: str, cells: Iterable[PutCell]) -> list[str]:
+    """Return the first term of each block in the result of `encode_terms`."""
+    prefix = segment_prefix(segment_id) + _TERMS
+    return [each.col.removeprefix(prefix).decode() for each in cells if each.col.startswith(prefix)]
 
 
 def decode_block(block: bytes) -> dict[str, msgspec.Raw]:
@@ -142,6 +148,7 @@ def merge_terms(
     terms: TermRange,
     blocks: Sequence[list[bytes]],
     new_numbers: Sequence[Sequence[int]],
+    block_bytes: int,
 ) -> list[PutCell]:
     """Return the cells for a range of terms of several segments.
 
@@ -152,7 +159,7 @@ def merge_terms(
         for term, numbers in decode_terms(each, terms):
             if kept := [new for number in numbers if (new := renumbered[number]) >= 0]:
                 merged[term] += array("I", kept)
-    return encode_terms(segment_id, merged)
+    return encode_terms(segment_id, merged, block_bytes)
 
 
 class SegmentReader:
@@ -192,6 +199,15 @@ class SegmentReader:
         """Return the blocks that contain the terms of a range. One term takes one read."""
         cells = await self._cells(segment_prefix(segment.id) + _TERMS, terms)
         return [cell.value for cell in cells]
+
+    async def read_blocks(self, segment: Segment, firsts: Sequence[str]) -> dict[str, bytes]:
+        """Return blocks by their first terms, with one read. Raises Conflict if the segment is deleted."""
+        prefix = segment_prefix(segment.id) + _TERMS
+        cells = await self._table.get_many(self._row, [prefix + each.encode() for each in firsts])
+        blocks = {first: cell.value for first, cell in zip(firsts, cells, strict=True) if cell}
+        if len(blocks) < len(firsts):
+            raise Conflict(0, None)
+        return blocks
 
     async def read_with_words(
         self, segment: Segment, words: Mapping[TermRange, Collection[str]]

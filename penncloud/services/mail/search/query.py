@@ -78,6 +78,7 @@ _NOT: Final = re.compile(r"NOT(?=[\s(\"\u201c])")
 _OPERATOR: Final = re.compile(r"([^\W\d][\w-]*)[:\uff1a]")
 # A word with a colon that was probably meant as an operator, unlike "Re:", "http://x" and "std::map".
 _UNKNOWN: Final = re.compile(r"(?!mailto:|tel:|urn:)([a-z][a-z_-]+):[^/\\:\s]", re.IGNORECASE)
+_ME: Final = re.compile(r"\bme\b", re.IGNORECASE)
 _SIZE: Final = re.compile(r"(\d{1,15})(?:[.,](\d\d?))? ?(?:([kmg])i?)?(?:b|bytes?)?")
 _SIZE_UNIT: Final = re.compile(r"\s+([kmg]i?b|bytes)(?!\w)", re.IGNORECASE)
 
@@ -99,6 +100,11 @@ class Query:
 
     condition: Condition
     notes: Sequence[str] = ()
+
+
+def mentions_me(text: str) -> bool:
+    """Return whether a search may need `Circumstances.addresses`."""
+    return _ME.search(text) is not None
 
 
 def parse_query(text: str, circumstances: Circumstances | None = None) -> Query:

@@ -1,0 +1,310 @@
+"""Finds channels by their names, and messages by their words, `in:#channel` and `from:@name`.
+
+Each channel that the user may read now yields candidates, newest first: those of its index, and the changes
+that the index does not have yet. The newest of all are read and checked until a page is full.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from typing import Final
+
+from attrs import define, field, frozen
+
+from penncloud.platform.long_work import paced
+from penncloud.services.base.concurrency import both, gather_limited, retry_on_conflict
+from penncloud.services.base.folding import fold
+from penncloud.services.base.search_results import Found, Result, ResultKind
+from penncloud.services.base.text_index.highlights import snippet
+from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_position
+from penncloud.services.base.text_index.segments import Document
+from penncloud.services.base.text_index.terms import TermRange, only
+from penncloud.services.chat.access import find_access
+from penncloud.services.chat.channels import NAME, Channels
+from penncloud.services.chat.history import History
+from penncloud.services.chat.indexing import (
+    INDEXING,
+    Progress,
+    author_term,
+    channel_index,
+    document_of,
+    parts_of,
+    searched_text,
+)
+from penncloud.services.chat.lists import Lists
+from penncloud.services.chat.markup import plain_text
+from penncloud.services.chat.model import (
+    DIRECTORY,
+    GENERAL_ID,
+    GENERAL_NAME,
+    Channel,
+    Message,
+    NoSuchChannel,
+)
+from penncloud.services.common import Common
+from penncloud.services.identity.profiles import Persons
+from penncloud.services.identity.user_names import user_name
+from penncloud.store.table import scan_after
+
+CHANNEL: Final = ResultKind("channel", "Channels", "channel")
+MESSAGE: Final = ResultKind("message", "Messages", "chat")
+
+# Of the channels that the user has not joined, those among so many names are searched.
+MAX_CHANNELS: Final = 1000
+# A page ends early when so many candidates have been read for it.
+MAX_EXAMINED: Final = 2000
+# Calls of `History.changes` for one channel.
+_MAX_CATCH_UP: Final = 10
+_NEWEST: Final = 200
+_AT_ONCE: Final = 16
+
+_INCOMPLETE: Final = "Chat is still being prepared for searches, so older messages may be missing."
+_INTERRUPTED: Final = "This search has to read many messages, and has not reached the oldest ones."
+_TOO_MANY: Final = (
+    "Some channels that you have not joined were left out. Search them with in:#name."
+)
+
+
+@frozen
+class _Wanted:
+    """What a message has to be like. `authors` are usernames, or the names under which others write."""
+
+    query: SearchQuery
+    authors: Collection[str]
+    other_authors: Collection[str]
+
+    @property
+    def ranges(self) -> list[TermRange]:
+        authors = [only(author_term(each)) for each in self.authors]
+        return [*self.query.ranges, *(authors if len(authors) == 1 else ())]
+
+    def matches(self, message: Message) -> bool:
+        names = {message.author, fold(message.shown_as)}
+        return (
+            not message.is_deleted
+            and (not self.authors or not names.isdisjoint(self.authors))
+            and names.isdisjoint(self.other_authors)
+            and self.query.is_in(searched_text(message))
+        )
+
+
+@define
+class _Candidates:
+    """The documents of several channels, newest first, and each once."""
+
+    is_complete: bool = True
+    _heads: list[tuple[Document, AsyncIterator[Document]]] = field(factory=list)
+    _known: set[Document] = field(factory=set)
+
+    async def add(self, stream: AsyncIterator[Document]) -> None:
+        async for document in stream:
+            if document not in self._known:
+                self._known.add(document)
+                self._heads.append((document, stream))
+                return
+
+    async def take(self, count: int) -> list[Document]:
+        taken: list[Document] = []
+        while self._heads and len(taken) < count:
+            self._heads.sort()
+            document, stream = self._heads.pop()
+            taken.append(document)
+            await self.add(stream)
+        return taken
+
+
+class ChatSearch:
+    """The methods raise Unavailable and BadQuery."""
+
+    def __init__(self, common: Common, channels: Channels, lists: Lists, history: History) -> None:
+        self._common = common
+        self._table = common.table
+        self._channels = channels
+        self._lists = lists
+        self._history = history
+
+    async def channels(self, user: str, query: SearchQuery, limit: int) -> Found:
+        """Return the channels whose names contain all words, the shortest names first."""
+        words = [part for each in query.words for part in fold(each).lstrip("#").split()]
+        if query.filters or not words:
+            return Found()
+        ids = await self._named()
+        names = [x for x in ids if all(word in fold(x) for word in words) and not query.excludes(x)]
+        results: list[Result] = []
+        for name in sorted(names, key=len):
+            access = await find_access(self._table, user, ids[name])
+            if access is not None and (channel := access.channel).name == name:
+                if len(results) == limit:
+                    return Found(results, has_more=True)
+                place = "Archived" if channel.is_archived else "Private" * channel.is_private
+                results.append(Result(CHANNEL.name, name, channel.url(), channel.topic, place))
+        return Found(results)
+
+    @retry_on_conflict
+    async def messages(self, user: str, query: SearchQuery, limit: int, after: str) -> Found:
+        """Return the newest matching messages and replies."""
+        if not {"in", "from", "-in", "-from"}.issuperset(query.filters):
+            return Found()
+        authors, others = (query.filters.get(each, ()) for each in ("from", "-from"))
+        wanted = _Wanted(query, await self._names(user, authors), await self._names(user, others))
+        channels, note = await self._searched(user, query.filters)
+        candidates, before = _Candidates(), parse_position(after)
+        await gather_limited(
+            _AT_ONCE, (self._add(candidates, each, wanted, before) for each in channels)
+        )
+        found, end = await self._examine(candidates, wanted, limit)
+        if end and len(found) < limit:
+            note = _INTERRUPTED
+        hits = [(channels[parts_of(id_)[0]], message) for (_, id_), message in found]
+        people = await self._common.people.get_many(
+            name for channel, message in hits for name in (message.author, *channel.people)
+        )
+        return Found(
+            [_result(channel, message, user, people, query) for channel, message in hits],
+            has_more=end is not None,
+            next="-".join(map(str, end or ())),
+            note=note if candidates.is_complete else _INCOMPLETE,
+        )
+
+    async def _names(self, user: str, typed: Sequence[str]) -> set[str]:
+        """Return the usernames for `me`, `@grace`, addresses and full names; other names are folded."""
+        names: set[str] = set()
+        for text in typed:
+            name = fold(user_name(text, self._common.cluster.domains)) or text
+            if text.lower() == "me":
+                names.add(user)
+            elif text.startswith("@") and await self._common.accounts.exists(name):
+                names.add(name)
+            else:
+                found = await self._common.people.search(name, _NEWEST) if "@" not in name else None
+                people = [x.name for x in found.people if not x.is_group] if found else []
+                names.update([name] if name in people else people or [name])
+        return names
+
+    async def _named(self) -> dict[str, str]:
+        cells = await scan_after(self._table, DIRECTORY, b"", MAX_CHANNELS, NAME)
+        named = {cell.col.removeprefix(NAME).decode(): cell.value.decode() for cell in cells}
+        return {GENERAL_NAME: GENERAL_ID} | named
+
+    async def _searched(
+        self, user: str, filters: Mapping[str, Sequence[str]]
+    ) -> tuple[dict[str, Channel], str]:
+        """Return the channels to search by their ids, and a note."""
+        if "in" in filters:
+            channels, note = await self._chosen(user, filters["in"]), ""
+        else:
+            named, entries = await both(self._named(), self._lists.entries(user))
+            channels = await self._readable(user, {*named.values(), *entries})
+            note = _TOO_MANY if len(named) > MAX_CHANNELS else ""
+        left_out = {each.id for each in await self._chosen(user, filters.get("-in", ()))}
+        return {each.id: each for each in channels if each.id not in left_out}, note
+
+    async def _chosen(self, user: str, places: Sequence[str]) -> list[Channel]:
+        """Return the channels for `#name`, and the conversations with `@name`."""
+        channels: list[Channel] = []
+        if names := await self._names(user, [each for each in places if each.startswith("@")]):
+            own = await self._readable(user, await self._lists.entries(user))
+            channels += [each for each in own if not names.isdisjoint(each.people)]
+        for place in (each for each in places if not each.startswith("@")):
+            try:
+                channels.append((await self._channels.open(user, place)).channel)
+            except NoSuchChannel as error:
+                # Without the sign, it can be a folder of mail.
+                if place.startswith("#") and place != "#":
+                    raise BadQuery(f"There is no channel {place}, or you are not in it.") from error
+        return channels
+
+    async def _readable(self, user: str, ids: Collection[str]) -> list[Channel]:
+        found = await gather_limited(_AT_ONCE, (find_access(self._table, user, x) for x in ids))
+        return [each.channel for each in found if each is not None]
+
+    async def _add(
+        self, candidates: _Candidates, channel_id: str, wanted: _Wanted, before: Document | None
+    ) -> None:
+        environment = self._common.environment
+        index = channel_index(self._table, environment, channel_id)
+        state = await index.read_state()
+        progress = Progress.of(state)
+        recent, is_complete = await self._not_indexed(channel_id, progress.cursor)
+        if not is_complete or progress.unread:
+            candidates.is_complete = False
+        if recent or not is_complete or progress.unread:
+            await self._common.jobs.report_change(INDEXING, channel_id)
+        matching = [
+            document_of(channel_id, each)
+            async for each in paced(environment, recent)
+            if wanted.matches(each)
+        ]
+        await candidates.add(_newest_first(matching, before))
+        await candidates.add(index.find(state, wanted.ranges, before))
+
+    async def _not_indexed(self, channel_id: str, cursor: str) -> tuple[list[Message], bool]:
+        """Return the messages that are new or changed after a cursor, and whether these are all."""
+        messages: list[Message] = []
+        for _ in range(_MAX_CATCH_UP):
+            changes = await self._history.changes(channel_id, cursor)
+            messages += [*changes.new, *changes.changed]
+            if changes.is_reset:
+                break
+            if not changes.more:
+                return messages, True
+            cursor = changes.cursor
+        newest = await self._history.latest(channel_id, limit=_NEWEST)
+        return [*messages, *newest.messages], False
+
+    async def _examine(
+        self, candidates: _Candidates, wanted: _Wanted, limit: int
+    ) -> tuple[list[tuple[Document, Message]], Document | None]:
+        """Return a page of the candidates that match, and where the next page begins."""
+        found: list[tuple[Document, Message]] = []
+        examined, count = 0, limit + 1
+        while batch := await candidates.take(count):
+            present = await self._read(batch)
+            async for each in paced(self._common.environment, batch):
+                if each in present and wanted.matches(present[each]):
+                    if len(found) == limit:
+                        return found, found[-1][0]
+                    found.append((each, present[each]))
+            examined += len(batch)
+            if examined >= MAX_EXAMINED:
+                return found, batch[-1]
+            count = min(4 * count, MAX_EXAMINED - examined)
+        return found, None
+
+    async def _read(self, documents: Sequence[Document]) -> dict[Document, Message]:
+        ids: dict[str, list[str]] = defaultdict(list)
+        for channel_id, message_id in (parts_of(id_) for _, id_ in documents):
+            ids[channel_id].append(message_id)
+        pages = await gather_limited(_AT_ONCE, map(self._history.get_many, ids, ids.values()))
+        return {
+            document_of(channel_id, each): each
+            for channel_id, messages in zip(ids, pages, strict=True)
+            for each in messages
+        }
+
+
+async def _newest_first(
+    documents: Sequence[Document], before: Document | None
+) -> AsyncIterator[Document]:
+    for each in sorted(documents, reverse=True):
+        if before is None or each < before:
+            yield each
+
+
+def _result(
+    channel: Channel, message: Message, user: str, people: Persons, query: SearchQuery
+) -> Result:
+    place = f"#{channel.name}"
+    if channel.is_direct:
+        others = [people[each].label for each in channel.people if each != user]
+        place = f"Conversation with {', '.join(others) or 'yourself'}"
+    author = message.shown_as or people[message.author].label
+    return Result(
+        MESSAGE.name,
+        f"{author} (bot)" if message.shown_as and message.author else author,
+        channel.url(message.id),
+        snippet(plain_text(searched_text(message)), query),
+        place + " · Thread" * bool(message.thread),
+        message.sent,
+    )

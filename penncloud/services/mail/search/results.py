@@ -1,0 +1,103 @@
+"""The part of mail in the search in all features: a user's own mailbox and those of groups."""
+
+from __future__ import annotations
+
+from typing import Final
+from urllib.parse import quote
+
+from penncloud.services.base.addresses import parse_address_list
+from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.search_results import Found, Result, ResultKind
+from penncloud.services.base.text_index.highlights import snippet
+from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_position
+from penncloud.services.base.text_index.segments import Document
+from penncloud.services.common import Common
+from penncloud.services.mail.bodies import Bodies
+from penncloud.services.mail.folders import DRAFTS
+from penncloud.services.mail.forged_senders import claimed_local_sender
+from penncloud.services.mail.local_delivery import LocalDelivery
+from penncloud.services.mail.mailbox_reader import MailboxMessage
+from penncloud.services.mail.search.index import document_of
+from penncloud.services.mail.search.query import (
+    MAX_ADDRESSES,
+    Circumstances,
+    mentions_me,
+    parse_query,
+)
+from penncloud.services.mail.search.searcher import MailSearch, SearchResult
+from penncloud.services.mail.shared_mailboxes import MailboxAccess, SharedMailboxes
+
+MAIL: Final = ResultKind("mail", "Mail", "mail")
+_INCOMPLETE: Final = "Mail is still being prepared for searches, so some results may be missing."
+_INTERRUPTED: Final = "This search has to read much mail, and has not reached the oldest messages."
+
+
+class MailResults:
+    def __init__(
+        self, common: Common, bodies: Bodies, delivery: LocalDelivery, shared: SharedMailboxes
+    ) -> None:
+        self._common = common
+        self._bodies = bodies
+        self._delivery = delivery
+        self._shared = shared
+
+    async def find(self, user: str, query: SearchQuery, limit: int, after: str) -> Found:
+        """Return the newest matching messages of all mailboxes. Raises BadQuery."""
+        if any(each.startswith("#") for each in query.filters.get("in", ())):
+            return Found()
+        listed, person = await both(self._shared.all(user), self._common.people.get(user))
+        before, zone = parse_position(after), str(person.zone)
+        outcomes = await gather(
+            self._search(each.access, query.text, zone, before, limit) for each in listed
+        )
+        pages = [
+            (each.access, page)
+            for each, page in zip(listed, outcomes, strict=True)
+            if isinstance(page, SearchResult)
+        ]
+        if not pages:
+            raise BadQuery(str(outcomes[0]))
+        # A mailbox whose page ends here may have messages between the older ones of the others.
+        end = max((page.next for _, page in pages if page.next), default=None)
+        messages = {
+            document: (access, each)
+            for access, page in reversed(pages)
+            for each in page.messages
+            if (document := document_of(each.entry)) >= (end or document)
+        }
+        shown = sorted(messages, reverse=True)[:limit]
+        if len(messages) > limit:
+            end = shown[-1]
+        note = _INTERRUPTED if end and len(shown) < limit else ""
+        return Found(
+            [self._result(*messages[each], query) for each in shown],
+            has_more=end is not None,
+            next="-".join(map(str, end or ())),
+            note=note if all(page.is_complete for _, page in pages) else _INCOMPLETE,
+        )
+
+    async def _search(
+        self, access: MailboxAccess, text: str, zone: str, before: Document | None, limit: int
+    ) -> SearchResult | BadQuery:
+        """Return the error, because a folder need not be in each mailbox."""
+        addresses = await self._delivery.sender_addresses(access.owner) if mentions_me(text) else ()
+        now = int(self._common.environment.now())
+        try:
+            query = parse_query(text, Circumstances(now, zone, tuple(addresses[:MAX_ADDRESSES])))
+            search = MailSearch(access.mailbox, self._bodies)
+            return await search.search(query, before=before, limit=limit)
+        except BadQuery as error:
+            return error
+
+    def _result(self, access: MailboxAccess, message: MailboxMessage, query: SearchQuery) -> Result:
+        entry, mailbox = message.entry, f"/mail/@{access.owner}" if access.is_shared else "/mail"
+        url = f"{mailbox}/{message.folder}/{message.uid}"
+        if message.folder == DRAFTS:
+            url += f"?id={quote(entry.message_id)}"
+        place = next((x.name or x.address for x in parse_address_list(entry.sender, 1)), "")
+        if claimed_local_sender(entry, domains=self._common.cluster.domains):
+            place = f"Unverified sender: {entry.sender}"
+        if access.is_shared:
+            place += f" · {access.owner}"
+        title = entry.subject or "(no subject)"
+        return Result(MAIL.name, title, url, snippet(entry.snippet, query), place, entry.date)

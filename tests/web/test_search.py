@@ -1,0 +1,156 @@
+"""The search field of every page, the page of results, the suggestions and the endpoint."""
+
+import html
+import re
+from urllib.parse import quote
+
+from attrs import evolve
+
+from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.summary import summarize
+from penncloud.store.table import Unavailable
+from penncloud.web.search import _pages
+from tests.harness.chat import say
+from tests.web.api.case import PASSWORD, ApiCase
+
+
+def links(page):
+    return list(map(html.unescape, re.findall(r'href="([^"]*)"[^>]* data-result', page)))
+
+
+class SearchCase(ApiCase):
+    """Ada and Grace are in the group `comets`. Each feature has something about comets."""
+
+    async def setUp(self):
+        await super().setUp()
+        await self.cloud.groups.create("comets", members=["ada", "grace"])
+        await self.cloud.groups.update("comets", has_mailbox=True)
+        await self.cloud.files.home("ada").create_file("root", "comet.txt", b"x")
+        await self.cloud.chat.channels.create("ada", "comet-watch")
+        self.message = await say(self.cloud, "grace", "A <b>comet</b>!")
+        await self.mail("ada", "Comet 1")
+        await self.mail("comets", "Comet 2")
+        self.browser = await self.log_in("ada")
+
+    async def log_in(self, name):
+        browser = self.frontend.browser()
+        await browser.log_in(name, PASSWORD)
+        return browser
+
+    async def mail(self, owner, subject, **options):
+        self.now += 1
+        raw = f"From: Grace <grace@penncloud>\r\nSubject: {subject}\r\n\r\nhello\r\n".encode()
+        writer = await self.cloud.mail.bodies.open()
+        await writer.write(raw)
+        await writer.finish([f"inbox/{owner}"])
+        summary = evolve(summarize(raw, len(raw)), **options)
+        entry = NewEntry(writer.message_id, writer.message_id, summary, "x@y")
+        await self.cloud.mail.mailbox(owner).additions.add("inbox", entry)
+
+    async def page(self, address):
+        answer = await self.browser.get(address)
+        self.assertEqual(answer.status, 200, address)
+        return answer.text
+
+
+class PageTests(SearchCase):
+    async def test_results_of_all_features_lead_to_their_pages(self):
+        page = await self.page("/search?q=COM%C3%89T")
+        headings = ["People", "Files", "Mail", "Channels", "Messages"]
+        self.assertEqual(re.findall(r"<h2[^>]*>(\w+)", page), headings)
+        self.assertIn("A &lt;b&gt;<mark>comet</mark>&lt;/b&gt;!", page)
+        self.assertEqual(len(links(page)), 6)
+        for address in links(page)[:4]:
+            self.assertIn("comet", (await self.page(address)).lower())
+
+    async def test_suggestions_begin_with_the_feature_of_the_page(self):
+        part = await self.page("/search/suggestions?q=comet&first=mail")
+        self.assertEqual(links(part)[:2], ["/mail/@comets/inbox/1", "/mail/inbox/1"])
+        self.assertIn("Nothing found", await self.page("/search/suggestions?q=zzz"))
+
+    async def test_more_mail_of_all_mailboxes_page_by_page(self):
+        self.patch(_pages, "_ON_OVERVIEW", 1)
+        self.patch(_pages, "_ON_PAGE", 2)
+        for number, owner in enumerate(("ada", "ada", "ada", "comets", "ada"), 3):
+            await self.mail(owner, f"Comet {number}")
+        following = re.search(r'href="([^"]*)">More mail', await self.page("/search?q=comet"))
+        numbers = []
+        while following:
+            page = await self.page(html.unescape(following[1]))
+            numbers += re.findall(r"Comet</mark> (\d)", page)
+            following = re.search(r'rel="next" href="([^"]*)"', page)
+        self.assertEqual("".join(numbers), "7654321")
+
+    async def test_former_member_finds_no_mail_of_the_group(self):
+        await self.cloud.groups.remove("comets", "ada")
+        self.assertEqual(links(await self.page("/search?q=comet&kind=mail")), ["/mail/inbox/1"])
+
+    async def test_forged_sender_is_marked(self):
+        await self.mail("ada", "Urgent", is_external=True)
+        self.assertIn("Unverified sender", await self.page("/search?q=urgent"))
+
+    async def test_problems_are_named(self):
+        for query, problem in (
+            ("x" * 501, "at most 500 characters"),
+            ("in:#nowhere", "There is no channel #nowhere"),
+            ("before:tuesdayish", "tuesdayish"),
+        ):
+            page = await self.page(f"/search?q={quote(query)}")
+            self.assertRegex(page, f'role="status">[^<]*{problem}')
+        self.assertEqual((await self.browser.get("/search?q=a&kind=x")).status, 404)
+
+    async def test_unavailable_feature(self):
+        async def fail(*_):
+            raise Unavailable
+
+        self.patch(self.cloud.mail, "search", fail)
+        page = await self.page("/search?q=comet")
+        self.assertIn("The search in mail is not available", page)
+        self.assertEqual(len(links(page)), 4)
+        kinds = (await self.ada.call("GET", "/search?q=comet"))["kinds"]
+        self.assertEqual([each["kind"] for each in kinds if each["has_failed"]], ["mail"])
+
+    async def test_every_page_has_one_heading_and_one_search_field(self):
+        """Follows the links of all pages, and opens each route once."""
+        await self.admin.call("PATCH", "/users/ada", {"administrator": True})
+        self.browser = await self.log_in("ada")
+        routes = self.frontend.site.application.url_map
+        waiting = [x.rule for x in routes.iter_rules() if "<" not in x.rule and "GET" in x.methods]
+        waiting = ["/search?q=comet", "/missing", *(x for x in waiting if "/events" not in x)]
+        seen, counts = set(), {}
+        for address in waiting:
+            pattern = re.sub(r"\d+|=[^&]*", "", address)
+            if pattern in seen or re.match(r"/(api|static|dav|remote|ocs)\b|.*/export", address):
+                continue
+            seen.add(pattern)
+            page = (await self.browser.get(address)).body.decode(errors="replace")
+            if 'name="session"' in page:
+                counts[address] = page.count("<h1"), page.count('role="search"')
+                waiting += map(html.unescape, re.findall(r'<a [^>]*href="(/[^"#]*)', page))
+        self.assertGreater(len(counts), 50)
+        self.assertEqual({key: each for key, each in counts.items() if each != (1, 1)}, {})
+        self.assertNotIn('role="search"', (await self.frontend.browser().get("/login")).text)
+
+
+class ApiTests(SearchCase):
+    async def test_token_finds_only_the_features_of_its_scopes(self):
+        for scopes, kinds in (
+            (["chat"], {"channel", "message"}),
+            (["mail", "files"], {"mail", "file"}),
+            (["account"], {"person"}),
+            (["tokens"], set()),
+        ):
+            client = await self.with_token("ada", *scopes)
+            found = await client.call("GET", "/search?q=comet")
+            self.assertEqual({each["kind"] for each in found["results"]}, kinds)
+        self.assertEqual((await client.call("GET", "/search?q=comet&kind=mail"))["results"], [])
+
+    async def test_fields_and_pages(self):
+        first = await self.ada.call("GET", "/search?q=comet&kind=mail&limit=1")
+        cursor = first["kinds"][0]["next_cursor"]
+        second = await self.ada.call("GET", f"/search?q=comet&kind=mail&cursor={cursor}")
+        result = {"kind": "mail", "title": "Comet 1", "url": "/mail/inbox/1", "snippet": "hello"}
+        self.assertEqual(
+            second["results"], [result | {"place": "Grace", "time": "2023-11-14T22:13:22Z"}]
+        )
+        self.assertEqual(await self.ada.refusal("GET", "/search?q=a&kind=x"), (409, "bad_query"))
