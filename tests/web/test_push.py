@@ -65,7 +65,7 @@ class PushService(Resource):
         self.phones, self.unanswered = [], DeferredQueue()
 
     def render(self, request):
-        phone, body = self.phones[int(request.path[1:])], request.content.read()
+        phone, body = self.phones[int(request.path.split(b"/")[1])], request.content.read()
         phone.requests.append(request)
         if phone.status is None:
             self.unanswered.put(request)
@@ -99,11 +99,11 @@ class PushCase(ApiCase):
         )
         return ready
 
-    async def phone(self, user="ada", service="http://push.test"):
+    async def phone(self, user="ada", service="http://push.test", rest=""):
         phone = Phone()
         phone.browser = self.frontend.browser()
         await phone.browser.log_in(user)
-        endpoint = f"{service}:{self.port}/{len(self.service.phones)}"
+        endpoint = f"{service}:{self.port}/{len(self.service.phones)}{rest}"
         self.service.phones.append(phone)
         answer = await self.subscribe(phone.browser, phone.subscription(endpoint))
         self.assertEqual(answer.status, 200, answer.text)
@@ -150,6 +150,17 @@ class DeliveryTests(PushCase):
         self.assertEqual(claims["aud"], f"http://push.test:{self.port}")
         self.assertEqual(claims["sub"], "mailto:postmaster@penncloud")
         self.assertTrue(self.now + 3600 < claims["exp"] <= self.now + DAY_S)
+
+    async def test_endpoint_is_used_as_it_is(self):
+        for rest in (
+            "/send/dX-_:APA91b",
+            "/w/?token=BQ%2bx%2FA%3d%3d",
+            "/a%2Fb+c=?a=b+c=&&d",
+            "/%ff?%ff",
+        ):
+            phone = await self.phone(rest=rest)
+            await self.push.sender.send_test("ada", phone.id)
+            self.assertEqual(phone.requests[0].uri.decode()[2:], rest)
 
     async def test_longest_message_fits(self):
         phone = await self.phone()
@@ -311,6 +322,7 @@ class DeviceTests(PushCase):
         endpoints = ("", "ftp://push.test/a", "https://a@push.test/", "https://push.test:99999/")
         for change in (
             *({"endpoint": each} for each in (*endpoints, "https://push.test/a b", "https://[:]/")),
+            *({"endpoint": each} for each in ("https://xn--a/", "https://a..b/", "https://-/%")),
             {"endpoint": "https://push.test/" + "a" * 3000},
             {"keys": good["keys"] | {"auth": "AAAA"}},
             {"keys": good["keys"] | {"p256dh": "B" + "A" * 86}},

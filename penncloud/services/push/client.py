@@ -91,6 +91,8 @@ class PushClient:
             raise PushPostponed(text) from error
         except LookupFailed as error:
             raise PushPostponed(str(error)) from error
+        except ValueError as error:
+            raise PushFailed(f"the address at {to.host} cannot be used") from error
         text = f"{to.host} has answered with status {answer.status}"
         if answer.status in (404, 410):
             raise SubscriptionEnded(f"{to.host} no longer knows this device")

@@ -7,6 +7,7 @@ import re
 from typing import Final
 from urllib.parse import urlsplit
 
+import idna
 import msgspec
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import (
@@ -51,7 +52,8 @@ class Subscription(msgspec.Struct, frozen=True):
         try:
             if len(self.endpoint) > MAX_ENDPOINT_CHARS or not _ENDPOINT.fullmatch(self.endpoint):
                 raise ValueError(self.endpoint)
-            _ = self.origin
+            if self.port and ":" not in self.host:
+                idna.decode(self.host)
         except ValueError as error:
             raise BadSubscription("the address of the push service is invalid") from error
         try:

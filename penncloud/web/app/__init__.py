@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from penncloud.services.chat.model import Channel
 from penncloud.services.files.entries import ROOT
 from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages, WebContext
@@ -19,6 +20,11 @@ from penncloud.web.core.statics import Statics
 MAX_SHARED_ITEMS: Final = 500
 _OFFLINE_FILES: Final = ("css/penncloud.css", "img/logo.svg", "js/app/offline.js")
 _ICONS: Final = ("192.png", "512.png", "maskable.png", "apple.png", "badge.png")
+_PROBLEMS: Final = {
+    "lost": "What you shared did not arrive. Please share it again.",
+    "full": "This device has no room for what you shared. Save or discard what is waiting, or free"
+    " some space, and share it again.",
+}
 
 
 def mount(app: Application, context: WebContext, statics: Statics) -> None:
@@ -126,20 +132,29 @@ class AppPages(Pages):
         request.setHeader("content-type", "text/plain; charset=utf-8")
         return b"ok\n"
 
-    def share(self, request: WebRequest) -> bytes:
+    async def share(self, request: WebRequest) -> bytes:
         """Show what the service worker has received from other apps. The server does not have it yet."""
         return self._context.page(
             request,
             "app/share.html",
-            {
-                "lost": "What you shared did not arrive. Please share it again.",
-                "full": "This device has no room for what you shared. Save or discard what is "
-                "waiting, or free some space, and share it again.",
-            }.get(request.query.text("problem", ""), ""),
+            _PROBLEMS.get(request.query.text("problem", ""), ""),
             200,
             root=ROOT,
+            channels=await self._channels(request.login.name),
             max_bytes=self._context.config.max_upload_bytes,
         )
+
+    async def _channels(self, user: str) -> list[tuple[Channel, str]]:
+        """Return the channels in which a user can write, with their labels."""
+        listed = await self._cloud.chat.lists.of(user)
+        channels = [each.channel for each in listed if not each.channel.is_archived]
+        people = await self._cloud.people.get_many(name for x in channels for name in x.people)
+
+        def label(channel: Channel) -> str:
+            others = [name for name in channel.people if name != user] or channel.people
+            return ", ".join(people[name].label for name in others) or f"#{channel.name}"
+
+        return [(each, label(each)) for each in channels]
 
     def share_without_worker(self, request: WebRequest) -> bytes:
         """Store nothing: the request has no CSRF token, so any site could have sent it."""

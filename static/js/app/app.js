@@ -1,10 +1,19 @@
-// What every page does for the installed app: the service worker, the push subscription, and the reminder of shared files.
+// What every page does for the installed app: the service worker, the push subscription, and files that other apps have shared.
 
 import { userName } from "../http.js";
 import { forgotten, SHARED_SEEN } from "./privacy.js";
-import { waitingItems } from "./shared-items.js";
+import { CHOSEN_CHANNEL, waitingItems } from "./shared-items.js";
 
-async function remindOfShared() {
+async function moveIntoChat() {
+  const channel = sessionStorage.getItem(CHOSEN_CHANNEL);
+  const form = [...document.querySelectorAll("form.composer")].find((each) => each.dataset.channel === channel);
+  sessionStorage.removeItem(CHOSEN_CHANNEL);
+  if (form) {
+    await (await import("./into-chat.js")).moveIntoDraft(form, await waitingItems());
+  }
+}
+
+async function followShared() {
   await forgotten;
   const items = await waitingItems();
   if (!items.length) {
@@ -13,11 +22,14 @@ async function remindOfShared() {
   if (userName) {
     localStorage.setItem(SHARED_SEEN, items.at(-1).time);
   }
-  const banner = document.querySelector("[data-shared-waiting]");
-  banner.hidden = location.pathname === "/share" || new URLSearchParams(location.search).has("shared");
+  try {
+    await moveIntoChat();
+  } finally {
+    document.querySelector("[data-shared-waiting]").hidden = location.pathname === "/share" || !(await waitingItems()).length;
+  }
 }
 
-remindOfShared().catch(() => {});
+followShared().catch(() => {});
 if (userName) {
   forgotten.then(() => localStorage.getItem("push") && import("./push.js")).catch(() => {});
   // After the page is loaded, so that the two do not compete. Private windows can refuse it.

@@ -18,6 +18,7 @@ async function check(delayMs) {
 timer = setTimeout(check, MIN_RETRY_MS, MIN_RETRY_MS);
 addEventListener("online", () => check(MIN_RETRY_MS));
 document.querySelector("[data-retry]").addEventListener("click", () => location.reload());
+document.querySelector("[data-shared]").hidden = location.pathname + location.search !== "/share";
 
 // A load balancer that redirects has another address than this server.
 const other = document.querySelector("[data-other-server]");

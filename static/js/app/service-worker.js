@@ -7,6 +7,7 @@
 
 const OFFLINE_CACHE = `offline-${SETTINGS.version}`;
 const SHARED_CACHE = "shared"; // read by shared-items.js
+const IS_ON_THIS_DEVICE = ["localhost", "127.0.0.1", "[::1]"].includes(location.hostname);
 
 addEventListener("install", (event) => {
   skipWaiting();
@@ -48,7 +49,7 @@ addEventListener("fetch", (event) => {
     event.respondWith(caches.match(request, { ignoreVary: true }).then((cached) => cached ?? fetch(request)));
   } else if (request.mode === "navigate" && request.method === "GET") {
     // Other addresses can be downloads, which must not depend on a worker that the browser may stop.
-    if (SETTINGS.startPages.includes(pathname) || !navigator.onLine) {
+    if (SETTINGS.startPages.includes(pathname) || (!navigator.onLine && !IS_ON_THIS_DEVICE)) {
       event.respondWith(fetch(request).catch(() => new Response(SETTINGS.offlinePage, { headers: SETTINGS.pageHeaders })));
     }
   }

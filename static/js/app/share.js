@@ -5,7 +5,7 @@ import { createTransfer } from "../files/transfers.js";
 import { getJson } from "../http.js";
 import { sizeText } from "../sizes.js";
 import { forgotten } from "./privacy.js";
-import { fileOf, removeItems, waitingItems } from "./shared-items.js";
+import { CHOSEN_CHANNEL, fileOf, removeItems, waitingItems } from "./shared-items.js";
 
 const PREVIEW_PIXELS = 96;
 const MAX_PREVIEWS = 20;
@@ -91,6 +91,12 @@ async function save() {
 }
 
 root.querySelector("[data-save]").addEventListener("click", save);
+root.querySelector("[data-to-chat]").addEventListener("submit", (event) => {
+  event.preventDefault();
+  const [{ value, dataset }] = event.target.elements.channel.selectedOptions;
+  sessionStorage.setItem(CHOSEN_CHANNEL, value);
+  location.assign(dataset.url);
+});
 root.querySelector("[data-discard]").addEventListener("click", () => Promise.all([...rows.keys()].map(remove)));
 
 await forgotten;

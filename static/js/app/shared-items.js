@@ -2,6 +2,8 @@
 // discarded.
 
 const CACHE = "shared";
+/** In sessionStorage: the id of the channel whose page takes the items. Not in its address, because any site can link there. */
+export const CHOSEN_CHANNEL = "share-to";
 
 /** Return the waiting items, the oldest first: { key, id, time, name, modified } for a file, { key, id, time, title } for a text. */
 export async function waitingItems() {

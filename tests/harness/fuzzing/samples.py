@@ -154,3 +154,12 @@ TEXT_FILES = (
     "# Grüße\r\n\r\n- a\tb\n".encode("utf-16"),
     "sep=,\n€,1\n".encode("utf-8-sig"),
 )
+
+PUSH_KEY = "BNu6WRzjY8x5Xfrc34Iw5Ci0hSN0aXZ1T3PojoZl8hHN5YX9nMBx_5d0omM37zsyfmHXhxZOgfLRX3AbPod1z7E"
+# And values of Retry-After.
+PUSH_ENDPOINTS = (
+    b"https://push.example.org/send/dX-_:APA91b?token=BQ%2b%3d",
+    b"http://[::1]:8080/a",
+    b"120",
+    b"Tue, 14 Nov 2023 22:15:00 GMT",
+)

@@ -40,6 +40,7 @@ from penncloud.services.mail.line_ends import with_crlf
 from penncloud.services.mail.search import query, texts
 from penncloud.services.previews import documents
 from penncloud.services.previews.tables import render_table
+from penncloud.services.push import protocol as push
 from penncloud.smtp import commands, conversion, data
 from penncloud.web.core import conditions, forms
 from penncloud.web.core.errors import WebError
@@ -323,6 +324,16 @@ def document(given):
         assert b"\n" not in text
 
 
+def push_endpoint(data: bytes) -> None:
+    text = data.decode("utf-8", "replace")
+    assert push.retry_after_s(text, 1_700_000_000.0) >= 0
+    subscription = push.Subscription(text, push.Keys(samples.PUSH_KEY, "A" * 22))
+    with suppress(push.BadSubscription):
+        subscription.check()
+        assert subscription.host in subscription.origin
+        assert 0 < subscription.port < 2**16
+
+
 _KIB = 1024
 TARGETS = {
     each.run.__name__: each
@@ -349,6 +360,7 @@ TARGETS = {
         Target(bulk_upload, samples.BULK_UPLOADS, 256 * _KIB),
         Target(text_file, samples.TEXT_FILES, 64 * _KIB),
         Target(document, samples.DOCUMENTS, 32 * _KIB),
+        Target(push_endpoint, samples.PUSH_ENDPOINTS, 4 * _KIB),
         Target(mbox, samples.MBOXES, 64 * _KIB),
     )
 }
