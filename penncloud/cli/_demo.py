@@ -6,6 +6,7 @@ import struct
 import zlib
 from typing import Final
 
+from penncloud.cli._demo_chat import add_chat
 from penncloud.cli._demo_team import add_teams, set_back
 from penncloud.deploy.local_cluster import LocalCluster
 from penncloud.platform.addresses import is_loopback
@@ -90,14 +91,6 @@ _MAILS: Final = (
         " the log book.\n\nShall we go through it on Thursday at four?\n\nGrace",
     ),
 )
-_CHAT: Final = (
-    ("grace", "Good morning! Did the cloud come back after last night's power cut?"),
-    ("ada", "It did. Everything that I had uploaded is there."),
-    ("linus", "The power was away from 23:10 to 23:40, all machines at once."),
-    ("margaret", "Then the new batteries were worth it."),
-    ("ada", "I have sent you my slides for Thursday."),
-    ("linus", "Reading them now."),
-)
 
 
 async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
@@ -124,10 +117,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
         await _add_mails(cloud)
         await _add_mail_rules(cloud)
         await add_teams(cloud, PEOPLE)
-        for minutes, (author, text) in zip(range(30, 0, -5), _CHAT, strict=True):
-            chat = set_back(cloud, minutes / 60).chat
-            access = await chat.channels.open(author, "general")
-            await chat.messages.post(access, text, environment.entropy(16).hex())
+        await add_chat(cloud, PEOPLE)
     return f"Log in as {PEOPLE[0]} with the password {PASSWORD}"
 
 

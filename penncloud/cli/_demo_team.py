@@ -1,4 +1,4 @@
-"""The groups of the sample cloud: a team folder, a shared mailbox and a list; and an alias."""
+"""The groups of the sample cloud: a team folder with a channel, a shared mailbox and a list; and an alias."""
 
 from __future__ import annotations
 
@@ -50,7 +50,9 @@ async def _add_team_folder(cloud: Cloud, people: Sequence[str]) -> None:
     """
     first, second, third, reader = people
     await cloud.groups.create(TEAM, "Everybody who works on the engine", people)
-    await cloud.groups.update(TEAM, readers=[reader], managers=[first], has_folder=True)
+    await cloud.groups.update(
+        TEAM, readers=[reader], managers=[first], has_folder=True, has_channel=True
+    )
     newcomer = "Charles Babbage <charles@example.org>"
     options = ImportOptions([TEAM], sends_mail=False)
     await cloud.feature(JoiningFeature).imports.run("admin", newcomer, options, cloud_url="")

@@ -41,6 +41,7 @@ _MODULES: Final = (
     "link",
     "oidc",
     "note",
+    "channel",
     "search",
     "notification",
     "mail",

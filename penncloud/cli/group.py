@@ -35,6 +35,10 @@ _SWITCHES: Final = {
         "has_mailbox",
         "one shared mailbox, instead of a copy of each mail for each member",
     ),
+    "--channel": (
+        "has_channel",
+        "a private channel in chat for all members; switching it off keeps its messages",
+    ),
     "--members-only": ("members_only", "accept mail only from members"),
 }
 _LISTS: Final = {
@@ -77,7 +81,7 @@ def _add_set_command(actions: Any) -> argparse.ArgumentParser:
     parser = add_command(
         actions,
         "set",
-        "give a group a folder or a mailbox, or change its other settings",
+        "give a group a folder, a mailbox or a channel, or change its other settings",
         _set,
         details="What is not named stays as it is. A list replaces the present one, and can be empty.",
         example="penncloud group set lab --folder --quota 50 --managers ada grace",

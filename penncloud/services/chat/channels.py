@@ -112,9 +112,19 @@ class Channels:
         return visible, str(offset + limit) if len(cells) > offset + limit else ""
 
     async def create(
-        self, user: str, name: str, *, is_private: bool = False, topic: str = "", group: str = ""
+        self,
+        user: str,
+        name: str,
+        *,
+        is_private: bool = False,
+        topic: str = "",
+        group: str = "",
+        members: Collection[str] = (),
     ) -> Access:
-        """Create a channel, which `user` joins and manages unless it is "". Raises BadChannel."""
+        """Create a channel, which `user` joins and manages unless it is "".
+
+        Raises BadChannel, and NoSuchAccount for one of the further `members`.
+        """
         channel = Channel(
             self._new_id("C"),
             channel_name(name),
@@ -128,7 +138,8 @@ class Channels:
             await self._find_id(channel.name)
             raise _taken(channel.name)
         claims = [NAME + channel.name.encode(), *([GROUP + group.encode()] if group else [])]
-        if not await self.store_new(channel, claims, [user] if user else []):
+        await self._check_accounts(members)
+        if not await self.store_new(channel, claims, sorted({user, *members} - {""})):
             raise _taken(channel.name)
         return Access(channel, user, is_member=True)
 

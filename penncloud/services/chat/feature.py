@@ -9,6 +9,7 @@ from penncloud.services.base.declarations import ExportedFile, Feature, Inherita
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.text_index.query import SearchQuery
+from penncloud.services.chat.administration import ChannelAdministration
 from penncloud.services.chat.attachments import (
     COLLECTION,
     UPLOAD_ROWS,
@@ -17,8 +18,10 @@ from penncloud.services.chat.attachments import (
 )
 from penncloud.services.chat.authorship import Authorship
 from penncloud.services.chat.channels import Channels
+from penncloud.services.chat.deletion import CHANNEL_DELETION, ChannelDeletion
 from penncloud.services.chat.expiry import EXPIRY, expire
 from penncloud.services.chat.followers import set_following
+from penncloud.services.chat.group_channels import GroupChannels
 from penncloud.services.chat.history import History
 from penncloud.services.chat.indexing import INDEX_ROWS, INDEXING, Indexer
 from penncloud.services.chat.lists import LIST_ROWS, Lists
@@ -26,9 +29,10 @@ from penncloud.services.chat.messages import Messages
 from penncloud.services.chat.model import CHANNEL_ROWS, DIRECTORY_ROW, GENERAL_ID
 from penncloud.services.chat.notifications import ChatNotifications
 from penncloud.services.chat.notifier import NOTIFYING, Notifier
+from penncloud.services.chat.overview import Overview
 from penncloud.services.chat.search import CHANNEL, MESSAGE, ChatSearch
 from penncloud.services.chat.slack.records import IMPORTS_ROW, Records
-from penncloud.services.chat.typists import TYPING_ROWS, Typing
+from penncloud.services.chat.typists import TYPING_ROWS, Typing, forget_typists
 from penncloud.services.chat.unread import UnreadCounts
 from penncloud.services.chat.webhooks import Webhooks
 from penncloud.services.common import Common
@@ -66,6 +70,11 @@ class ChatFeature(Feature):
         self.webhooks = Webhooks(common, self.channels, self.lists, self.messages)
         self.typing = Typing(common.table, common.environment)
         self.unread = UnreadCounts(common.table, common.environment, self.lists)
+        self.overview = Overview(common)
+        cleanups = (self.attachments.delete_all, partial(forget_typists, common.table))
+        self.deletion = ChannelDeletion(common, self.channels, self.lists, cleanups)
+        self.admin = ChannelAdministration(common, self.channels, self.deletion)
+        self.of_groups = GroupChannels(common.table, self.channels, self.lists, self.deletion)
         self._authorship = Authorship(
             common.table, self.channels, self.lists, self.history, self.attachments
         )
@@ -74,6 +83,7 @@ class ChatFeature(Feature):
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {
+            CHANNEL_DELETION: self.deletion.delete_data,
             COLLECTION: self.attachments.collect,
             NOTIFYING: self._notifier.handle_marks,
             INDEXING: self._indexer.run,
@@ -86,6 +96,15 @@ class ChatFeature(Feature):
         if kind == CHANNEL:
             return await self._search.channels(user, query, limit)
         return await self._search.messages(user, query, limit, after)
+
+    async def has_data(self, owner: str) -> bool:
+        return await self.of_groups.has_messages(owner)
+
+    async def group_changed(self, group: str) -> None:
+        await self.of_groups.follow_group(group)
+
+    async def membership_changed(self, group: str, user: str, *, is_member: bool) -> None:
+        await self.of_groups.follow_member(group, user, is_member=is_member)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         yield ExportedFile("messages.json", self._authorship.as_json(owner))

@@ -167,6 +167,11 @@ class Lists:
         await end_webhooks(self._table, channel_id, user)
         await self._notifications.clear(user, notification_prefix(channel_id))
 
+    async def remove_if_listed(self, user: str, channel_id: str) -> None:
+        """Like `remove`, but write nothing for a user who may have been deleted."""
+        if await self._table.get(LIST_ROWS.row(user), _column(channel_id)):
+            await self.remove(user, channel_id)
+
     async def mark_read(self, access: Access, up_to: str = "") -> Listed:
         """Move the position forward to a message, by default the newest. Raises NoSuchMessage.
 

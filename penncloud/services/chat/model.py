@@ -49,6 +49,8 @@ CHANNEL_ROWS: Final = RowKind(
         "webhook/ID": "`StoredWebhook` as JSON",
         "imported/SOURCE/": "empty; each batch of an import rewrites it",
         "imported/SOURCE/TIME": "JSON: the id of an imported message, and how it was imported",
+        "listed": "empty; the channel of a group is in the lists of its members",
+        "deleted": "the former cell `info` of a channel whose data is being deleted",
         "checkpoint": "a Unix time; a week later, the cells `c/` and `sent/` before this one expire",
     },
 )

@@ -93,6 +93,7 @@ class UserGroup(msgspec.Struct, frozen=True):
     outside: tuple[str, ...]
     folder: bool
     mailbox: bool
+    channel: bool
     members_only: bool
     quota_bytes: int | None
 
@@ -108,6 +109,7 @@ def public_group(group: Group) -> UserGroup:
         outside=group.outside,
         folder=group.has_folder,
         mailbox=group.has_mailbox,
+        channel=group.has_channel,
         members_only=group.members_only,
         quota_bytes=group.quota,
     )

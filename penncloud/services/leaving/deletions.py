@@ -140,7 +140,7 @@ class Deletions:
         await self._common.groups.get(name)
         if await self._has_data(name):
             size = (await self._common.quotas.usage(name)).total
-            data = f"{size_text(size)} of data" if size else "empty files or folders"
+            data = f"{size_text(size)} of data" if size else "empty files or folders, or a chat"
             raise NotConfirmed(f"The group {name} has {data}.")
         await self.start_group(name, actor=actor)
         await self.complete(name)
@@ -227,6 +227,8 @@ class Deletions:
                 f"The members of {name} lose all that it stores, such as the files of its team folder,"
                 " unless it is given to a user or another group."
             )
+        if own is not None and own.has_channel:
+            texts.append(f"The channel of {name} is deleted with all its messages, in any case.")
         if group := await find_group(self._table, heir):
             when = "" if group.has_mailbox else " once the group has a shared mailbox"
             texts.append(

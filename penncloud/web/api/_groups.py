@@ -32,7 +32,12 @@ MAX_NAMES: Final = 10_000
 _NO_SUCH_GROUP: Final = Refusal(404, "no_such_group", NoSuchGroup)
 _NOT_ALLOWED: Final = Refusal(403, "not_allowed", NotAllowed)
 # The fields of `GroupChange` that have another name in `GroupChanges`.
-_FIELDS: Final = {"folder": "has_folder", "mailbox": "has_mailbox", "quota_bytes": "quota"}
+_FIELDS: Final = {
+    "folder": "has_folder",
+    "mailbox": "has_mailbox",
+    "channel": "has_channel",
+    "quota_bytes": "quota",
+}
 _Names = Annotated[list[Name], Meta(max_length=MAX_NAMES)]
 _Description = Annotated[str, Meta(max_length=1000)]
 
@@ -58,6 +63,7 @@ class GroupChange(Body, frozen=True):
     outside: _Names | UnsetType = UNSET
     folder: bool | UnsetType = UNSET
     mailbox: bool | UnsetType = UNSET
+    channel: bool | UnsetType = UNSET
     members_only: bool | UnsetType = UNSET
     quota_bytes: Annotated[int, Meta(ge=0, le=10**18)] | UnsetType | None = UNSET
 
@@ -127,7 +133,7 @@ async def get_group(call: Call, name: Name) -> UserGroup:
     UPGRADE_PENDING,
 )
 async def change_group(call: Call, name: Name, body: GroupChange) -> UserGroup:
-    """Give a group a team folder or a shared mailbox, or change its roles and other settings."""
+    """Give a group a team folder, a shared mailbox or a channel, or change its other settings."""
     given: Any = {
         _FIELDS.get(key, key): unique_names(call, value) if isinstance(value, list) else value
         for key, value in msgspec.structs.asdict(body).items()

@@ -2,16 +2,28 @@
 
 from __future__ import annotations
 
-from penncloud.web.chat import _api_messages, _attachments, _board, _composing, _live, _timeline
+from penncloud.web.chat import (
+    _api_channels,
+    _api_messages,
+    _attachments,
+    _board,
+    _channels,
+    _composing,
+    _live,
+    _timeline,
+)
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 
 
 def mount(app: Application, context: WebContext) -> None:
     context.navigation.add("Chat", "/chat", icon="chat")
+    _api_channels.api.mount(app, context)
+    _api_channels.admin_api.mount(app, context)
     _api_messages.api.mount(app, context)
     _attachments.mount(app, context)
     _board.mount(app, context)
     _composing.mount(app, context)
+    _channels.mount(app, context)
     _timeline.mount(app, context)
     _live.mount(app, context)

@@ -117,7 +117,6 @@ def _cursor(query: Form, name: str) -> str:
 def mount(app: Application, context: WebContext) -> None:
     pages = _ChatPages(context)
     context.events.add("chat", _Topic(context.cloud.chat.history))
-    app.route("/chat")(pages.board)
     app.route("/chat", methods=["POST"])(pages.post)
     app.route("/chat/authors")(pages.authors)
     app.route("/chat/messages")(pages.messages)

@@ -1,0 +1,92 @@
+"""What administrators do with any channel, also with private ones. It is written to the audit log."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, Unpack
+
+from penncloud.platform.long_work import chunks
+from penncloud.services.chat.access import Access, group_members
+from penncloud.services.chat.channels import ChannelChanges, Channels
+from penncloud.services.chat.deletion import ChannelDeletion
+from penncloud.services.chat.model import BadChannel, Channel, NoSuchChannel
+from penncloud.services.common import Common
+from penncloud.services.identity.accounts import NoSuchAccount, check_not_foreign, get_account
+
+_NAMES_IN_ENTRY: Final = 50
+
+
+class ChannelAdministration:
+    """`actor` is for the audit log. The methods raise NoSuchChannel, BadChannel and Unavailable."""
+
+    def __init__(self, common: Common, channels: Channels, deletion: ChannelDeletion) -> None:
+        self._table = common.table
+        self._audit = common.audit
+        self._channels = channels
+        self._deletion = deletion
+
+    async def open(self, name: str) -> Access:
+        """Return a channel by its name or id. Direct conversations are not for administrators."""
+        access = await self._channels.open("", name)
+        if access.channel.is_direct:
+            raise NoSuchChannel
+        return access
+
+    async def create(
+        self, actor: str, name: str, *, is_private: bool, topic: str, members: Sequence[str]
+    ) -> Access:
+        """Create a channel, which all its members manage. Raises NoSuchAccount."""
+        access = await self._channels.create(
+            "", name, is_private=is_private, topic=topic, members=members
+        )
+        await self._audit.record(actor, "create channel", access.channel.name)
+        await self._record_members(actor, access.channel, members)
+        return access
+
+    async def update(self, actor: str, name: str, /, **changes: Unpack[ChannelChanges]) -> Channel:
+        access = await self.open(name)
+        old, new = access.channel, await self._channels.update(access, **changes)
+        changed = [field for field in changes if getattr(old, field) != getattr(new, field)]
+        if "is_archived" in changed:
+            changed.remove("is_archived")
+            action = "archive channel" if new.is_archived else "unarchive channel"
+            await self._audit.record(actor, action, old.name)
+        if changed:
+            fields = ", ".join(field.removeprefix("is_") for field in changed)
+            target = old.name if new.name == old.name else f"{old.name} (now {new.name})"
+            await self._audit.record(actor, f"change {fields} of channel", target)
+        return new
+
+    async def add(self, actor: str, name: str, users: Sequence[str]) -> None:
+        """Add members. Raises NoSuchAccount."""
+        access = await self.open(name)
+        await self._channels.add(access, users)
+        await self._record_members(actor, access.channel, users)
+
+    async def remove(self, actor: str, name: str, users: Sequence[str]) -> None:
+        """Remove members. Raises NoSuchAccount."""
+        access = await self.open(name)
+        for user in users:
+            check_not_foreign(user, NoSuchAccount)
+            await get_account(self._table, user)
+        for user in users:
+            await self._channels.remove(access, user)
+            await self._audit.record(actor, f"remove {user} from channel", access.channel.name)
+
+    async def delete(self, actor: str, name: str) -> Channel:
+        """Delete a channel. A job deletes its data within minutes."""
+        channel = (await self.open(name)).channel
+        if channel.is_general:
+            raise BadChannel("#general cannot be deleted.")
+        if await group_members(self._table, channel.group):
+            raise BadChannel(
+                f"#{channel.name} is the channel of the group {channel.group}. Switch it off first."
+            )
+        entry = await self._audit.start(actor, "delete channel", channel.name)
+        await self._deletion.start(channel.id)
+        await self._audit.finish(entry, "done")
+        return channel
+
+    async def _record_members(self, actor: str, channel: Channel, users: Sequence[str]) -> None:
+        for some in chunks(users, _NAMES_IN_ENTRY):
+            await self._audit.record(actor, f"add {', '.join(some)} to channel", channel.name)

@@ -1,0 +1,98 @@
+"""The channel of a group: creating it, listing it for the members, and deleting it with the group.
+
+Access follows from the cell of the group. So nothing is written when the channel is switched off: the
+messages and the members' read positions stay, and are not shown.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from itertools import count
+from typing import Final
+
+from penncloud.services.chat.access import find_access
+from penncloud.services.chat.channels import GROUP, Channels
+from penncloud.services.chat.deletion import ChannelDeletion
+from penncloud.services.chat.lists import Lists
+from penncloud.services.chat.model import (
+    DIRECTORY,
+    MESSAGE,
+    BadChannel,
+    Channel,
+    ChannelNameTaken,
+    channel_row,
+)
+from penncloud.services.identity.groups import Group, find_group, group_members
+from penncloud.store.table import Table, scan_after
+
+_LISTED: Final = b"listed"
+
+
+class GroupChannels:
+    """The methods raise Unavailable."""
+
+    def __init__(
+        self, table: Table, channels: Channels, lists: Lists, deletion: ChannelDeletion
+    ) -> None:
+        self._table = table
+        self._channels = channels
+        self._lists = lists
+        self._deletion = deletion
+
+    async def find(self, group: str) -> Channel | None:
+        """Return the channel of a group, also while it is switched off."""
+        channel_id = await self._find_id(group)
+        access = await find_access(self._table, "", channel_id) if channel_id else None
+        return None if access is None else access.channel
+
+    async def has_messages(self, group: str) -> bool:
+        if channel_id := await self._find_id(group):
+            return bool(await scan_after(self._table, channel_row(channel_id), b"", 1, MESSAGE))
+        return False
+
+    async def follow_group(self, name: str) -> None:
+        """Create the channel of a group that is to have one, or delete that of a deleted group."""
+        group = await find_group(self._table, name)
+        if group is None:
+            if channel_id := await self._find_id(name):
+                await self._deletion.start(channel_id)
+                await self._deletion.delete_data(channel_id)
+        elif group.has_channel:
+            channel = await self._ensure_channel(group)
+            if await self._table.get(channel.row, _LISTED) is None:
+                # The members are read again. Later ones get the channel from `follow_member`.
+                for user in await group_members(self._table, name):
+                    await self._list(user, channel)
+                await self._table.put(channel.row, _LISTED, b"")
+
+    async def follow_member(self, group: str, user: str, *, is_member: bool) -> None:
+        if channel := await self.find(group):
+            if is_member:
+                await self._list(user, channel)
+            else:
+                await self._lists.remove_if_listed(user, channel.id)
+
+    async def _ensure_channel(self, group: Group) -> Channel:
+        """Return the channel. A new one has the name of the group or, if that is taken, NAME-2 and so on."""
+        numbers = count(1)
+        while (channel := await self.find(group.name)) is None:
+            await self._release_if_deleted(group.name)
+            name = f"{group.name}-{next(numbers)}".removesuffix("-1")
+            with suppress(ChannelNameTaken):
+                await self._channels.create("", name, group=group.name)
+        return channel
+
+    async def _release_if_deleted(self, group: str) -> None:
+        """Free the group's cell in the directory, which an interrupted deletion has left."""
+        channel_id = await self._find_id(group)
+        if channel_id and await find_access(self._table, "", channel_id) is None:
+            await self._channels.release(GROUP + group.encode(), channel_id)
+
+    async def _list(self, user: str, channel: Channel) -> None:
+        # A member whose list is full finds the channel by its name.
+        with suppress(BadChannel):
+            await self._lists.add(user, channel)
+
+    async def _find_id(self, group: str) -> str:
+        cell = await self._table.get(DIRECTORY, GROUP + group.encode())
+        return "" if cell is None else cell.value.decode()

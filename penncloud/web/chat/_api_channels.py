@@ -1,0 +1,222 @@
+"""Endpoints for channels, direct conversations and their members: for users, and for administrators."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Final
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from penncloud.services.base.concurrency import gather
+from penncloud.services.chat.access import Access
+from penncloud.services.chat.channels import ChannelChanges
+from penncloud.services.chat.lists import Level, Listed
+from penncloud.services.chat.model import BadChannel, ChannelNameTaken, NoSuchChannel, NotAllowed
+from penncloud.services.chat.overview import ChatChannel
+from penncloud.services.identity.accounts import NoSuchAccount
+from penncloud.services.identity.api_tokens import ADMIN_SCOPE
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+
+api = Endpoints("chat")
+admin_api = Endpoints(ADMIN_SCOPE)
+
+_NO_SUCH_CHANNEL: Final = Refusal(404, "no_such_channel", NoSuchChannel)
+_NO_SUCH_USER: Final = Refusal(404, "no_such_user", NoSuchAccount)
+_NOT_ALLOWED: Final = Refusal(403, "not_allowed", NotAllowed)
+_NAME_TAKEN: Final = Refusal(409, "name_taken", ChannelNameTaken)
+_BAD_CHANNEL: Final = Refusal(409, "bad_channel", BadChannel)
+_REFUSALS: Final = (_NO_SUCH_CHANNEL, _NOT_ALLOWED, _BAD_CHANNEL)
+_Names = Annotated[list[Name], Meta(max_length=100)]
+_Topic = Annotated[str, Meta(max_length=10_000)]
+
+
+class NewChannel(Body, frozen=True):
+    """The name is written in lower case, with hyphens instead of spaces."""
+
+    name: Name
+    private: bool = False
+    topic: _Topic = ""
+
+
+class NewConversation(Body, frozen=True):
+    """`people` are the others. Without any, the conversation is a place for your notes."""
+
+    people: _Names
+
+
+class ChannelChange(Body, frozen=True):
+    """Missing fields stay as they are. Every member can change the topic; the rest is for managers."""
+
+    name: Name | UnsetType = UNSET
+    topic: _Topic | UnsetType = UNSET
+    private: bool | UnsetType = UNSET
+    archived: bool | UnsetType = UNSET
+    managers: _Names | UnsetType = UNSET
+
+
+class MembershipChange(Body, frozen=True):
+    """`level` tells which messages notify you."""
+
+    level: Level
+
+
+class ChannelMembership(msgspec.Struct):
+    """One of your channels or conversations. `level` tells which messages notify you."""
+
+    channel: ChatChannel
+    unread: int
+    level: Level
+
+
+class ChannelMember(msgspec.Struct):
+    name: str
+    full_name: str
+
+
+@api.route("GET", "/chat/channels")
+async def list_channels(call: Call, paging: Paging) -> Page[ChatChannel]:
+    """List the public channels and your private ones. A page can be short although others follow."""
+    return await _browse(call, call.user, paging)
+
+
+@api.route("POST", "/chat/channels", _NAME_TAKEN, _BAD_CHANNEL, status=201)
+async def create_channel(call: Call, body: NewChannel) -> ChatChannel:
+    """Create a channel, of which you are the first member and the manager."""
+    chat = call.cloud.chat
+    access = await chat.channels.create(
+        call.user, body.name, is_private=body.private, topic=body.topic
+    )
+    return await chat.overview.describe(access)
+
+
+@api.route("POST", "/chat/conversations", _NO_SUCH_USER, _BAD_CHANNEL)
+async def open_conversation(call: Call, body: NewConversation) -> ChatChannel:
+    """Return your direct conversation with some people, which is created once. Use its id as a name."""
+    chat = call.cloud.chat
+    access = await chat.channels.direct(call.user, list(map(call.name, body.people)))
+    return await chat.overview.describe(access)
+
+
+@api.route("GET", "/chat/channels/{name}", _NO_SUCH_CHANNEL)
+async def get_channel(call: Call, name: Name) -> ChatChannel:
+    """Return a channel by its name or id."""
+    return await call.cloud.chat.overview.describe(await _open(call, name))
+
+
+@api.route("PATCH", "/chat/channels/{name}", _NAME_TAKEN, *_REFUSALS)
+async def change_channel(call: Call, name: Name, body: ChannelChange) -> ChatChannel:
+    """Rename or archive a channel, or change its other settings."""
+    chat, access = call.cloud.chat, await _open(call, name)
+    changed = await chat.channels.update(access, **_changes(call, body))
+    return await chat.overview.describe(Access(changed, call.user, access.is_member, access.count))
+
+
+@api.route("GET", "/chat/channels/{name}/members", _NO_SUCH_CHANNEL)
+async def list_channel_members(call: Call, name: Name, paging: Paging) -> Page[ChannelMember]:
+    """List the members of a channel in the order of their names."""
+    return await _members(call, await _open(call, name), paging)
+
+
+@api.route("PUT", "/chat/channels/{name}/members/{user}", _NO_SUCH_USER, *_REFUSALS)
+async def add_channel_member(call: Call, name: Name, user: Name) -> None:
+    """Join a public channel, or add a user to a channel of which you are or become a member."""
+    channels, access, user = call.cloud.chat.channels, await _open(call, name), call.name(user)
+    await (channels.join(access) if user == call.user else channels.add(access, [user]))
+
+
+@api.route("DELETE", "/chat/channels/{name}/members/{user}", *_REFUSALS)
+async def remove_channel_member(call: Call, name: Name, user: Name) -> None:
+    """Leave a channel, or remove a member from one that you manage."""
+    await call.cloud.chat.channels.remove(await _open(call, name), call.name(user))
+
+
+@api.route("GET", "/chat/memberships")
+async def list_memberships(call: Call, paging: Paging) -> Page[ChannelMembership]:
+    """List your channels and direct conversations with their unread counts, in the order of their ids."""
+    page = paging.cut(await call.cloud.chat.lists.of(call.user), lambda each: each.channel.id)
+    return Page(await gather(_membership(call, each) for each in page.items), page.after)
+
+
+@api.route("PATCH", "/chat/memberships/{name}", _NO_SUCH_CHANNEL, _NOT_ALLOWED)
+async def change_membership(call: Call, name: Name, body: MembershipChange) -> ChannelMembership:
+    """Mute one of your channels, or choose which of its messages notify you."""
+    access = await _open(call, name)
+    if not access.is_member:
+        raise NotAllowed("Join the channel first.")
+    return await _membership(call, await call.cloud.chat.lists.set_level(access, body.level))
+
+
+@admin_api.route("GET", "/channels")
+async def list_all_channels(call: Call, paging: Paging) -> Page[ChatChannel]:
+    """List all channels of chat, also private ones."""
+    return await _browse(call, "", paging)
+
+
+@admin_api.route("PATCH", "/channels/{name}", _NO_SUCH_CHANNEL, _NAME_TAKEN, _BAD_CHANNEL)
+async def change_any_channel(call: Call, name: Name, body: ChannelChange) -> ChatChannel:
+    """Rename or archive any channel, or change its other settings."""
+    chat = call.cloud.chat
+    channel = await chat.admin.update(call.user, name, **_changes(call, body))
+    return await chat.overview.describe(await chat.admin.open(channel.id))
+
+
+@admin_api.route("DELETE", "/channels/{name}", _NO_SUCH_CHANNEL, _BAD_CHANNEL)
+async def delete_channel(call: Call, name: Name) -> None:
+    """Delete a channel. Its messages and files are gone a few minutes later."""
+    await call.cloud.chat.admin.delete(call.user, name)
+
+
+@admin_api.route("GET", "/channels/{name}/members", _NO_SUCH_CHANNEL)
+async def list_members_of_any_channel(
+    call: Call, name: Name, paging: Paging
+) -> Page[ChannelMember]:
+    """List the members of any channel."""
+    return await _members(call, await call.cloud.chat.admin.open(name), paging)
+
+
+@admin_api.route(
+    "PUT", "/channels/{name}/members/{user}", _NO_SUCH_CHANNEL, _NO_SUCH_USER, _BAD_CHANNEL
+)
+async def add_member_to_any_channel(call: Call, name: Name, user: Name) -> None:
+    """Add a user to any channel."""
+    await call.cloud.chat.admin.add(call.user, name, [call.name(user)])
+
+
+@admin_api.route(
+    "DELETE", "/channels/{name}/members/{user}", _NO_SUCH_CHANNEL, _NO_SUCH_USER, _BAD_CHANNEL
+)
+async def remove_member_from_any_channel(call: Call, name: Name, user: Name) -> None:
+    """Remove a user from any channel."""
+    await call.cloud.chat.admin.remove(call.user, name, [call.name(user)])
+
+
+async def _open(call: Call, name: str) -> Access:
+    return await call.cloud.chat.channels.open(call.user, name)
+
+
+async def _browse(call: Call, user: str, paging: Paging) -> Page[ChatChannel]:
+    chat = call.cloud.chat
+    found, last = await chat.channels.browse(user, paging.after, paging.limit)
+    return Page(await gather(map(chat.overview.describe, found)), last)
+
+
+async def _members(call: Call, access: Access, paging: Paging) -> Page[ChannelMember]:
+    overview = call.cloud.chat.overview
+    names = await overview.members_after(access.channel, paging.after, paging.limit + 1)
+    people = await call.cloud.people.get_many(names)
+    return paging.page([ChannelMember(x, people[x].full_name) for x in names], lambda x: x.name)
+
+
+async def _membership(call: Call, listed: Listed) -> ChannelMembership:
+    channel = await call.cloud.chat.overview.describe(listed.access)
+    return ChannelMembership(channel, listed.unread, listed.level)
+
+
+def _changes(call: Call, body: ChannelChange) -> ChannelChanges:
+    fields = {"private": "is_private", "archived": "is_archived"}
+    given = msgspec.structs.asdict(body).items()
+    changes: Any = {fields.get(key, key): value for key, value in given if value is not UNSET}
+    if body.managers is not UNSET:
+        changes["managers"] = tuple(sorted(set(map(call.name, body.managers))))
+    return changes  # type: ignore[no-any-return]

@@ -1,0 +1,250 @@
+"""The pages that find, create and change channels and direct conversations."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any, Final, cast, get_args
+from urllib.parse import urlencode
+
+from penncloud.services.base.concurrency import gather
+from penncloud.services.chat.access import Access
+from penncloud.services.chat.channels import (
+    MAX_NAME_CHARACTERS,
+    MAX_TOPIC_CHARACTERS,
+    ChannelChanges,
+)
+from penncloud.services.chat.lists import Level
+from penncloud.services.chat.model import GENERAL_ID, BadChannel, NoSuchChannel, NotAllowed
+from penncloud.services.identity.accounts import NoSuchAccount
+from penncloud.services.identity.profiles import Persons
+from penncloud.services.identity.user_names import AmbiguousNames, user_names
+from penncloud.web.chat._frame import Title, channel_page, frame_values
+from penncloud.web.core.application import Application, see_other
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import Form
+from penncloud.web.core.group_members import DONE, PER_PAGE
+from penncloud.web.core.request import WebRequest
+
+_DONE: Final = {**DONE, "settings": "Settings saved."}
+_REFUSALS: Final = (AmbiguousNames, BadChannel, NoSuchAccount)
+_SWITCHER_CHANNELS: Final = 6
+
+
+def mount(app: Application, context: WebContext) -> None:
+    pages = _ChannelPages(context)
+    get = partial(app.route, errors={NoSuchChannel: 404, NotAllowed: 403, BadChannel: 409})
+    post = partial(get, methods=["POST"])
+    get("/chat")(pages.show)
+    get("/chat/c/<name>")(pages.show)
+    get("/chat/c/<name>/details")(pages.details)
+    for action in ("join", "leave", "close", "level", "archive", "unarchive"):
+        post(f"/chat/c/<name>/{action}")(getattr(pages, action))
+    for action in _DONE:
+        post(f"/chat/c/<name>/{action}", defaults={"action": action})(pages.change)
+    get("/chat/list")(pages.own_list)
+    get("/chat/channels")(pages.browse)
+    get("/chat/new")(pages.new_channel)
+    post("/chat/new")(pages.create)
+    get("/chat/direct")(pages.new_conversation)
+    post("/chat/direct")(pages.start)
+    get("/chat/with/<name>")(pages.start_with)
+    get("/chat/frame")(pages.frame)
+    get("/chat/switcher")(pages.switcher)
+
+
+class _ChannelPages(Pages):
+    async def show(self, request: WebRequest, name: str = GENERAL_ID) -> bytes:
+        try:
+            access = await self._open(request, name)
+        except NoSuchChannel as error:
+            return await self._page(request, "missing", problem=str(error), problem_status=404)
+        return await channel_page(self._context, request, access)
+
+    async def frame(self, request: WebRequest) -> bytes:
+        """Return the parts of the frame that scripts keep up to date."""
+        try:
+            access = await self._open(request, request.query.text("channel", ""))
+        except NoSuchChannel:
+            access = None
+        return await self._page(request, "frame_parts", access)
+
+    async def switcher(self, request: WebRequest) -> bytes:
+        """Return links to the channels and people that match a text."""
+        text, user = request.query.text("q", ""), request.login.name
+        found = (await self._cloud.chat.overview.search(user, text))[:_SWITCHER_CHANNELS]
+        people = await self._cloud.people.suggest(self._user_name(text) if "@" in text else text)
+        titles = [Title.of(each.channel, user, Persons()) for each in found]
+        return self._context.page(request, "chat/switcher.html", titles=titles, people=people)
+
+    async def own_list(self, request: WebRequest) -> bytes:
+        """Show the user's channels on a phone. Wider screens also have room for all others."""
+        return await self.browse(request, shows_list=True)
+
+    async def browse(self, request: WebRequest, *, shows_list: bool = False) -> bytes:
+        chat, user = self._cloud.chat, request.login.name
+        if text := request.query.text("q", "").strip():
+            found, last = await chat.overview.search(user, text), ""
+        else:
+            found, last = await chat.channels.browse(user, request.query.text("after", ""))
+        found.sort(key=lambda each: each.channel.is_archived)
+        counts = await gather(chat.overview.member_count(each.channel) for each in found)
+        rows = list(zip(found, counts, strict=True))
+        return await self._page(
+            request, "browse", rows=rows, last=last, text=text, shows_list=shows_list
+        )
+
+    async def new_channel(self, request: WebRequest, problem: str = "") -> bytes:
+        return await self._form_page(request, "new_channel", problem)
+
+    async def create(self, request: WebRequest) -> bytes:
+        form, channels = request.form(), self._cloud.chat.channels
+        try:
+            access = await channels.create(
+                request.login.name,
+                form.text("name"),
+                is_private="private" in form.fields,
+                topic=form.text("topic", ""),
+                members=self._names(form, "members"),
+            )
+        except _REFUSALS as error:
+            return await self.new_channel(request, sentence(error))
+        return see_other(request, access.channel.url())
+
+    async def new_conversation(self, request: WebRequest, problem: str = "") -> bytes:
+        names = request.query.all("with")[:PER_PAGE]
+        people = await self._cloud.people.get_many(names)
+        chosen = list(people.values())
+        return await self._form_page(request, "new_conversation", problem, chosen=chosen)
+
+    async def start(self, request: WebRequest) -> bytes:
+        try:
+            others = self._names(request.form(), "people")
+            if not others:
+                return await self.new_conversation(request, "Name at least one person.")
+            access = await self._cloud.chat.channels.direct(request.login.name, others)
+        except _REFUSALS as error:
+            return await self.new_conversation(request, sentence(error))
+        return see_other(request, access.channel.url())
+
+    async def start_with(self, request: WebRequest, name: str) -> bytes:
+        """Open the conversation with one person, who sees nothing of it before the first message."""
+        name = self._user_name(name)
+        # A link on another site must not add conversations to the user's list.
+        if request.getHeader("sec-fetch-site") in ("cross-site", "same-site"):
+            return see_other(request, f"/chat/direct?{urlencode({'with': name})}")
+        try:
+            access = await self._cloud.chat.channels.direct(request.login.name, [name])
+        except NoSuchAccount as error:
+            raise WebError(404, sentence(error)) from error
+        return see_other(request, access.channel.url())
+
+    async def details(self, request: WebRequest, name: str, problem: str = "") -> bytes:
+        """Show the members and settings."""
+        chat, access = self._cloud.chat, await self._open(request, name)
+        channel, last = access.channel, request.query.text("after", "")
+        names = await chat.overview.members_after(channel, last, PER_PAGE + 1)
+        return await self._form_page(
+            request,
+            "details",
+            problem,
+            access,
+            members=names[:PER_PAGE],
+            last=names[PER_PAGE - 1] if names[PER_PAGE:] else "",
+            people=await self._cloud.people.get_many([*names, *channel.managers]),
+            may_manage=await chat.channels.may_manage(access),
+            done=_DONE.get(request.query.text("done", ""), ""),
+        )
+
+    async def change(self, request: WebRequest, name: str, action: str) -> bytes:
+        """Handle the forms of the page `details`."""
+        channels, form = self._cloud.chat.channels, request.form()
+        access = await self._open(request, name)
+        try:
+            if action == "add":
+                await channels.add(access, self._names(form, "members"))
+            elif action == "remove":
+                await channels.remove(access, form.text("member"))
+            else:
+                await channels.update(access, **self._settings(form))
+        except _REFUSALS as error:
+            return await self.details(request, access.channel.id, sentence(error))
+        return see_other(request, f"/chat/c/{access.channel.id}/details?done={action}")
+
+    async def join(self, request: WebRequest, name: str) -> bytes:
+        access = await self._cloud.chat.channels.join(await self._open(request, name))
+        return see_other(request, access.channel.url())
+
+    async def leave(self, request: WebRequest, name: str) -> bytes:
+        access = await self._open(request, name)
+        try:
+            await self._cloud.chat.channels.remove(access, access.user)
+        except BadChannel as error:
+            return await self.details(request, name, sentence(error))
+        # The page of a public channel has the button that undoes this.
+        return see_other(request, "/chat" if access.channel.is_private else access.channel.url())
+
+    async def close(self, request: WebRequest, name: str) -> bytes:
+        access = await self._open(request, name)
+        if not access.channel.is_direct:
+            raise BadChannel("Only a direct conversation can be hidden. You can mute a channel.")
+        await self._cloud.chat.lists.set_closed(access, True)
+        return see_other(request, "/chat")
+
+    async def level(self, request: WebRequest, name: str) -> bytes:
+        access, level = await self._open(request, name), request.form().text("level")
+        if level not in get_args(Level):
+            raise WebError(400, "The level is “all”, “mentions” or “muted”.")
+        await self._cloud.chat.lists.set_level(access, cast("Level", level))
+        return see_other(request, access.channel.url())
+
+    async def archive(self, request: WebRequest, name: str, *, is_archived: bool = True) -> bytes:
+        access = await self._open(request, name)
+        await self._cloud.chat.channels.update(access, is_archived=is_archived)
+        return see_other(request, access.channel.url())
+
+    async def unarchive(self, request: WebRequest, name: str) -> bytes:
+        return await self.archive(request, name, is_archived=False)
+
+    async def _open(self, request: WebRequest, name: str) -> Access:
+        return await self._cloud.chat.channels.open(request.login.name, name)
+
+    async def _page(
+        self, request: WebRequest, template: str, access: Access | None = None, **values: Any
+    ) -> bytes:
+        frame = await frame_values(self._context, request, access)
+        return self._context.page(request, f"chat/{template}.html", **frame, **values)
+
+    async def _form_page(
+        self,
+        request: WebRequest,
+        template: str,
+        problem: str,
+        access: Access | None = None,
+        **values: Any,
+    ) -> bytes:
+        """Render a page with forms. After a problem, they still have what was entered."""
+        return await self._page(
+            request,
+            template,
+            access,
+            problem=problem,
+            entered=request.form() if problem else Form({}),
+            max_name=MAX_NAME_CHARACTERS,
+            max_topic=MAX_TOPIC_CHARACTERS,
+            **values,
+        )
+
+    def _settings(self, form: Form) -> ChannelChanges:
+        """Return the settings in a form, which has only those that the user may change."""
+        changes = ChannelChanges(topic=form.text("topic"))
+        if "name" in form.fields:
+            changes["name"] = form.text("name")
+        if "visibility" in form.fields:
+            changes["is_private"] = form.text("visibility") != "public"
+        if "managers" in form.fields:
+            changes["managers"] = tuple(sorted(self._names(form, "managers")))
+        return changes
+
+    def _names(self, form: Form, field: str) -> list[str]:
+        return user_names(form.text(field, ""), self._context.cluster.domains)

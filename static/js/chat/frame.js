@@ -1,0 +1,73 @@
+// All pages of chat: the list of channels, the switcher, their keys, and the height above an on-screen keyboard.
+
+import { subscribe } from "../events.js";
+import "./presence.js";
+import { Sidebar } from "./sidebar.js";
+import { Switcher } from "./switcher.js";
+
+// A smaller loss of height comes from the bars of the browser.
+const KEYBOARD_PX = 150;
+
+const isField = (element) => element.matches?.("input:not([type='checkbox']), textarea, select");
+
+function listenToKeys(sidebar, switcher) {
+  const help = document.getElementById("shortcuts");
+  const actionOf = ({ key, ctrlKey, metaKey, altKey, shiftKey, target }) => {
+    const hasCommandKey = (ctrlKey || metaKey) && !altKey;
+    if (hasCommandKey && key.toLowerCase() === "k" && !shiftKey) {
+      return () => switcher.open();
+    }
+    if (hasCommandKey ? key === "/" : key === "?" && !isField(target)) {
+      return () => help.showModal();
+    }
+    const step = { ArrowUp: -1, ArrowDown: 1 }[key];
+    return step && altKey && !target.matches("select") ? () => sidebar.go(step, { onlyUnread: shiftKey }) : null;
+  };
+  document.addEventListener("keydown", (event) => {
+    // Filling in a form automatically causes events without a key.
+    const action = event.key && !event.defaultPrevented && !document.querySelector("dialog[open]") && actionOf(event);
+    if (action) {
+      event.preventDefault();
+      action();
+    }
+  });
+  document.addEventListener("click", ({ target }) => {
+    if (target.closest("[data-open-switcher]")) {
+      switcher.open();
+    } else if (target.closest("[data-open-shortcuts]")) {
+      help.showModal();
+    }
+  });
+}
+
+/** Phones put their keyboard over the page and scroll it. A page that is as high as the rest keeps its header visible. */
+function followKeyboard() {
+  visualViewport.addEventListener("resize", () => {
+    const { height, scale } = visualViewport;
+    const hasKeyboard = scale < 1.01 && document.documentElement.clientHeight - height > KEYBOARD_PX;
+    document.body.classList.toggle("has-keyboard", hasKeyboard);
+    document.body.style.height = hasKeyboard ? `${height}px` : "";
+    if (hasKeyboard) {
+      scrollTo(0, 0);
+    }
+  });
+}
+
+/** Take the messages off the page as soon as the user may no longer read them. */
+function followAccess(channel, sidebar) {
+  subscribe(`channel:${channel.dataset.channel}`, {
+    onEvent: () => {},
+    onDenied: () => {
+      channel.replaceWith(document.getElementById("no-access").content.cloneNode(true));
+      sidebar.load();
+    },
+  });
+}
+
+const sidebar = new Sidebar(document.getElementById("channels"));
+listenToKeys(sidebar, new Switcher(document.getElementById("switcher"), sidebar));
+followKeyboard();
+const channel = document.querySelector(".channel[data-channel]");
+if (channel) {
+  followAccess(channel, sidebar);
+}

@@ -1,0 +1,108 @@
+// The list of channels with its unread counts. After any other change, the server renders it and the header again.
+
+import { subscribe } from "../events.js";
+import { request } from "../http.js";
+
+const MAX_COUNT = 999;
+
+export class Sidebar {
+  #root;
+  #counts = {}; // of the latest event, by the ids of the channels
+  #version; // of the list in the latest event; null if the page may have missed a change
+  #news = []; // the keys of the user's notifications
+  #latest = 0; // number of the latest request
+
+  constructor(root) {
+    this.#root = root;
+    root.querySelector("[aria-current]")?.scrollIntoView({ block: "nearest" });
+    document.addEventListener("news", ({ detail }) => {
+      this.#news = detail;
+      this.#showCounts();
+    });
+    subscribe("channels", {
+      onEvent: (data) => this.#follow(data),
+      // The stream has already sent the present state to another page.
+      onPosition: () => {
+        this.#version = null;
+        this.load();
+      },
+    });
+  }
+
+  get links() {
+    return [...this.#root.querySelectorAll("[data-id]")];
+  }
+
+  /** Open the channel after (1) or before (-1) the current one. */
+  go(step, { onlyUnread }) {
+    const links = step > 0 ? this.links : this.links.reverse();
+    const current = links.findIndex((link) => link.hasAttribute("aria-current"));
+    const others = [...links.slice(current + 1), ...links.slice(0, Math.max(current, 0))];
+    others.find((link) => !onlyUnread || link.matches(".unread:not(.is-muted)"))?.click();
+  }
+
+  async load() {
+    this.#latest += 1;
+    const number = this.#latest;
+    const channel = document.querySelector(".channel[data-channel]")?.dataset.channel ?? "";
+    const template = document.createElement("template");
+    try {
+      template.innerHTML = await (await request(`/chat/frame?channel=${channel}`)).text();
+    } catch {
+      this.#version = null; // The next event tries again.
+      return;
+    }
+    if (number === this.#latest) {
+      [...template.content.children].forEach(replacePart);
+      this.#showCounts();
+    }
+  }
+
+  #follow({ channels, version }) {
+    this.#counts = channels;
+    this.#showCounts();
+    const isCurrent = this.#version === undefined ? this.#shows(channels) : version === this.#version;
+    this.#version = version;
+    if (!isCurrent) {
+      this.load();
+    }
+  }
+
+  /** Return whether the list has these channels. It also has the open one if that is hidden or archived. */
+  #shows(channels) {
+    const ids = this.links.filter((link) => link.dataset.id in channels || !link.ariaCurrent).map((link) => link.dataset.id);
+    return String(ids.sort()) === String(Object.keys(channels).sort());
+  }
+
+  #showCounts() {
+    for (const link of this.links) {
+      const { id } = link.dataset;
+      link.classList.toggle("has-news", this.#news.some((key) => key.startsWith(`chat/${id}/`)));
+      if (id in this.#counts) {
+        const { unread } = this.#counts[id];
+        link.classList.toggle("unread", unread > 0);
+        link.querySelector("[data-count]").textContent = unread > MAX_COUNT ? `${MAX_COUNT}+` : unread;
+      }
+    }
+  }
+}
+
+/** Put a part of the frame in the place of the present one, and keep the focus. */
+function replacePart(part) {
+  const old = document.querySelector(`[data-part="${part.dataset.part}"]`);
+  if (!old) {
+    return;
+  }
+  const { state, url } = part.dataset;
+  if (state !== old.dataset.state && !document.querySelector(".channel-page")) {
+    location.reload(); // The channel was archived or opened again, which changes what every message offers.
+  }
+  if (url !== old.dataset.url && location.pathname === old.dataset.url) {
+    history.replaceState(history.state, "", url + location.search); // It was renamed.
+  }
+  const controls = (root) => [root, ...root.querySelectorAll("a, button")];
+  const identity = (element) => element.getAttribute("href") ?? element.textContent;
+  const focused = old.contains(document.activeElement) ? identity(document.activeElement) : null;
+  old.replaceWith(part);
+  controls(part).find((each) => identity(each) === focused)?.focus();
+}

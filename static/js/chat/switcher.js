@@ -1,0 +1,112 @@
+// The dialog that leads to a channel or person. The user's own channels are found at once; the server adds the others.
+
+import { request } from "../http.js";
+
+const DELAY_MS = 100;
+const MAX_OWN = 12;
+
+const fold = (text) => text.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase();
+
+export class Switcher {
+  #dialog;
+  #sidebar;
+  #input;
+  #options;
+  #status;
+  #selected = 0;
+  #latest = 0; // number of the latest search
+  #searching = Promise.resolve();
+
+  constructor(dialog, sidebar) {
+    this.#dialog = dialog;
+    this.#sidebar = sidebar;
+    this.#input = dialog.querySelector("input");
+    this.#options = dialog.querySelector('[role="listbox"]');
+    this.#status = dialog.querySelector('[role="status"]');
+    this.#input.addEventListener("input", () => this.#search());
+    this.#input.addEventListener("keydown", (event) => this.#onKey(event));
+    dialog.addEventListener("click", ({ target }) => target === dialog && dialog.close());
+  }
+
+  open() {
+    this.#input.value = "";
+    this.#search();
+    this.#dialog.showModal();
+  }
+
+  async #onKey(event) {
+    const step = { ArrowUp: -1, ArrowDown: 1 }[event.key];
+    if (step) {
+      event.preventDefault();
+      this.#select(this.#selected + step);
+    } else if (event.key === "Enter" && !event.isComposing) {
+      event.preventDefault();
+      if (!this.#options.firstElementChild) {
+        await this.#searching;
+      }
+      this.#options.children[this.#selected]?.click();
+    }
+  }
+
+  #search() {
+    const text = this.#input.value.trim().replace(/^[#@]/, "");
+    this.#latest += 1;
+    this.#options.replaceChildren();
+    this.#status.textContent = "";
+    this.#add(this.#own(fold(text)));
+    this.#select(0);
+    this.#searching = text ? this.#addOthers(text, this.#latest) : Promise.resolve();
+  }
+
+  /** Return copies of the matching links in the list: first the best matches, and among those the unread ones. */
+  #own(text) {
+    const words = text.split(/\s+/);
+    const found = [];
+    for (const link of this.#sidebar.links) {
+      const names = fold(link.dataset.names);
+      if (text ? words.every((word) => names.includes(word)) : !link.hasAttribute("aria-current")) {
+        const match = [names === text, names.startsWith(text), true].indexOf(true);
+        found.push({ link, rank: 2 * match + (link.matches(".unread:not(.is-muted)") ? 0 : 1) });
+      }
+    }
+    return found.sort((a, b) => a.rank - b.rank).slice(0, MAX_OWN).map(({ link }) => link.cloneNode(true));
+  }
+
+  async #addOthers(text, number) {
+    await new Promise((resolve) => { setTimeout(resolve, DELAY_MS); });
+    if (number !== this.#latest) {
+      return;
+    }
+    const template = document.createElement("template");
+    let problem = "";
+    try {
+      template.innerHTML = await (await request(`/chat/switcher?${new URLSearchParams({ q: text })}`)).text();
+    } catch (error) {
+      problem = error.message;
+    }
+    if (number === this.#latest) {
+      this.#add([...template.content.children]);
+      this.#select(this.#selected);
+      this.#status.textContent = problem || (this.#options.firstElementChild ? "" : "No channel or person has this name.");
+    }
+  }
+
+  #add(links) {
+    const shown = new Set([...this.#options.children].map((option) => option.dataset.key));
+    for (const link of links.filter((each) => !shown.has(each.dataset.key))) {
+      Object.assign(link, { id: `switcher-${this.#options.children.length}`, role: "option", tabIndex: -1, ariaCurrent: null });
+      this.#options.append(link);
+    }
+  }
+
+  #select(index) {
+    const options = [...this.#options.children];
+    this.#selected = options.length ? (index + options.length) % options.length : 0;
+    options.forEach((option, each) => option.setAttribute("aria-selected", each === this.#selected));
+    const selected = options[this.#selected];
+    this.#options.hidden = !selected;
+    this.#input.setAttribute("aria-expanded", Boolean(selected));
+    this.#input.setAttribute("aria-activedescendant", selected?.id ?? "");
+    selected?.scrollIntoView({ block: "nearest" });
+  }
+}

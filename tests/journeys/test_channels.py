@@ -1,0 +1,44 @@
+"""A private channel in two browsers."""
+
+from __future__ import annotations
+
+from playwright.sync_api import expect
+
+from tests.journeys.journey import Journey
+
+
+class ChannelJourney(Journey):
+    def test_a_member_is_added_finds_the_channel_and_is_removed(self) -> None:
+        rhea, rolf = self.new_user("rhea"), self.new_user("rolf")
+        rolf.page.goto(self.origin(rolf) + "/chat")
+        rhea.page.goto(self.origin(rhea) + "/chat/new")
+        rhea.page.get_by_label("Name").fill("Secret Plans")
+        rhea.page.get_by_label("Other members").fill("rolf")
+        rhea.page.get_by_label("Private").check()
+        rhea.page.get_by_role("button", name="Create channel").click()
+        rhea.page.get_by_label("Message", exact=True).fill("At dawn")
+        rhea.page.keyboard.press("Enter")
+
+        listed = rolf.page.locator("#channels").get_by_role("link", name="secret-plans")
+        expect(listed).to_have_accessible_name("secret-plans 1 unread")
+        rolf.page.keyboard.press("Control+k")
+        rolf.page.keyboard.type("plans")
+        self.check_page(rolf)
+        rolf.page.keyboard.press("Enter")
+        expect(rolf.page.get_by_text("At dawn")).to_be_visible()
+
+        rhea.page.get_by_role("link", name="Members and settings").click()
+        rhea.page.get_by_label("Topic").fill("The surprise")
+        rhea.page.get_by_role("button", name="Save").click()
+        expect(rolf.page.get_by_text("The surprise")).to_be_visible()
+        # The page may still be sending its read position.
+        with rolf.ignoring("404"):
+            rhea.page.get_by_role("button", name="Remove rolf from the channel").click()
+            expect(
+                rolf.page.get_by_role("heading", name="no longer in this channel")
+            ).to_be_visible()
+            expect(rolf.page.get_by_text("At dawn")).to_have_count(0)
+            expect(listed).to_have_count(0)
+            rolf.page.keyboard.press("Alt+ArrowDown")
+            expect(rolf.page.get_by_role("heading", name="general")).to_be_visible()
+        self.check_page(rhea)
