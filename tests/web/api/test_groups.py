@@ -35,6 +35,7 @@ class SettingsTests(GroupCase):
                 "outside": ["kim@example.org"],
                 "folder": True,
                 "mailbox": True,
+                "channel": False,
                 "members_only": True,
                 "quota_bytes": None,
             },
