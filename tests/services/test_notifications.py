@@ -194,9 +194,7 @@ class MailTests(NotificationCase):
         self.office()
         self.send("Keys", to="office")
         [shown] = self.news("carl").notifications
-        self.assertEqual(
-            (shown.title, shown.url), ("anna@penncloud to office", "/mail/@office/inbox/1")
-        )
+        self.assertEqual((shown.title, shown.url), ("anna to office", "/mail/@office/inbox/1"))
         self.do(self.cloud.groups.remove("office", "carl"))
         self.wait(PUSH.delay_s)
         self.assertEqual((self.pushed, self.texts("carl")), ([("berta", "Keys · Text")], []))
@@ -210,7 +208,7 @@ class MailTests(NotificationCase):
             self.news()
             costs.append((self.table.cost["requests"], self.table.cost["cells"]))
         self.assertEqual(costs[0], costs[1])
-        self.assertEqual(costs[0][0], 3)
+        self.assertEqual(costs[0][0], 4)
 
 
 class ShareTests(NotificationCase):

@@ -65,6 +65,15 @@ class NotificationTests(ApiCase):
         refusal = await self.ada.refusal("PATCH", path, {"quiet_from": "late"})
         self.assertEqual(refusal, (409, "bad_settings"))
 
+    async def test_without_a_zone_in_the_profile_quiet_hours_follow_the_browser(self):
+        browser = await self.browser()
+        await self.share()
+        for zone, alerts in (("Europe/London", 0), ("America/New_York", 1)):
+            browser.cookies["penncloud_zone"] = zone
+            await browser.post("/notifications/settings", SETTINGS)
+            state = json.loads((await browser.get("/notifications/state")).text)
+            self.assertEqual(len(state["alerts"]), alerts)
+
     async def test_stream_follows_all_mailboxes_of_the_user(self):
         session = await self.cloud.sessions.start(await self.cloud.accounts.get("ada"))
         request, events = StreamRequest(session, "notifications"), self.frontend.context.events

@@ -114,12 +114,14 @@ class Settings(msgspec.Struct, frozen=True, omit_defaults=True):
     levels: by the name of a kind; `alert` for all others.
     quiet_from, quiet_until: times such as 22:00 in the user's zone, or empty.
     missed_mail: where the mail about missed notifications goes.
+    browser_zone: that of the browser which has saved them last. It applies while the profile has no zone.
     """
 
     levels: dict[str, Level] = {}
     quiet_from: str = ""
     quiet_until: str = ""
     missed_mail: MissedMail = "mailbox"
+    browser_zone: str = ""
 
     def level(self, kind: str) -> Level:
         return self.levels.get(kind, "alert")

@@ -23,6 +23,7 @@ from penncloud.services.base.notifications import (
     shortened,
 )
 from penncloud.services.common import Common
+from penncloud.services.identity.profiles import Person
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.mailbox_cells import Entry, mailbox_row
 from penncloud.services.mail.mailbox_reader import MailboxMessage
@@ -77,10 +78,18 @@ class MailNotifications(Source):
     async def _new(self, listed: ListedMailbox) -> list[Notification]:
         messages, _ = await listed.access.mailbox.page(INBOX, limit=MAX_NEW_MAILS)
         # Messages that were moved or imported are not new.
-        return [
-            self._notification(listed, each)
+        new = [
+            each
             for each in messages
             if each.unread and each.entry.added is None and not self._is_notice(each.entry)
+        ]
+        senders = [self._sender(each.entry) for each in new]
+        people = await self._common.people.get_many(each.name for each in senders)
+        return [
+            _notification(
+                listed, message, people[sender.name].full_name or sender.label, sender.name
+            )
+            for message, sender in zip(new, senders, strict=True)
         ]
 
     def _is_notice(self, entry: Entry) -> bool:
@@ -88,31 +97,34 @@ class MailNotifications(Source):
         address = f"<postmaster@{self._common.cluster.domain}>"
         return not entry.is_external and entry.sender.endswith(address)
 
-    def _notification(self, listed: ListedMailbox, message: MailboxMessage) -> Notification:
-        owner, entry = listed.access.owner, message.entry
-        title = self._sender(entry)
-        place = "/mail"
-        if listed.access.is_shared:
-            title, place = f"{title} to {owner}", f"/mail/@{owner}"
-        return shortened(
-            Notification(
-                f"mail/{owner}/{message.uid}",
-                _kind(listed).name,
-                title,
-                " · ".join(filter(None, (entry.subject or "(no subject)", entry.snippet))),
-                f"{place}/{INBOX}/{message.uid}",
-                time=entry.date,
-            )
-        )
-
-    def _sender(self, entry: Entry) -> str:
+    def _sender(self, entry: Entry) -> Person:
+        """Only a colleague has a `name`. Another server can claim the address of one."""
         senders = parse_address_list(entry.sender, 1)
         if not senders:
-            return entry.sender or "(unknown sender)"
-        domain = senders[0].address.rpartition("@")[2].lower()
-        if entry.is_external and domain in self._common.cluster.domains:
-            return f"Unverified sender: {senders[0].address}"
-        return senders[0].name or senders[0].address
+            return Person("", entry.sender or "(unknown sender)")
+        user, _, domain = senders[0].address.lower().rpartition("@")
+        if domain not in self._common.cluster.domains:
+            return Person("", senders[0].name or senders[0].address)
+        if entry.is_external:
+            return Person("", f"Unverified sender: {senders[0].address}")
+        return Person(user, senders[0].name)
+
+
+def _notification(
+    listed: ListedMailbox, message: MailboxMessage, sender: str, actor: str
+) -> Notification:
+    owner, entry, is_shared = listed.access.owner, message.entry, listed.access.is_shared
+    place = f"/mail/@{owner}" if is_shared else "/mail"
+    notification = Notification(
+        f"mail/{owner}/{message.uid}",
+        _kind(listed).name,
+        f"{sender} to {owner}" if is_shared else sender,
+        " · ".join(filter(None, (entry.subject or "(no subject)", entry.snippet))),
+        f"{place}/{INBOX}/{message.uid}",
+        actor,
+        entry.date,
+    )
+    return shortened(notification)
 
 
 def _kind(listed: ListedMailbox) -> Kind:

@@ -7,6 +7,7 @@ meanwhile, or may no longer see. After a crash, a push message can be sent twice
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from datetime import tzinfo
 from typing import Final
 from urllib.parse import urljoin
 
@@ -19,7 +20,7 @@ from penncloud.services.base.times import local_text
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import Account
 from penncloud.services.identity.groups import group_members
-from penncloud.services.notifications.choices import quiet_end
+from penncloud.services.notifications.choices import Choices, quiet_end
 from penncloud.store.table import delete_all
 
 # More push messages at the same time would not be read.
@@ -54,6 +55,7 @@ class Announcer:
     """`send_mail` takes an address, a subject, a text, and a token with which a repetition has no effect."""
 
     _common: Common
+    _choices: Choices
     _send_mail: Callable[[str, str, str, str], Awaitable[None]]
 
     async def push(self, user: str) -> float | None:
@@ -89,7 +91,7 @@ class Announcer:
         """Return the end of the user's quiet hours, or None if it is not quiet now."""
         if not news.settings.quiet_from:
             return None
-        zone = (await self._common.people.get(user)).zone
+        zone = await self._choices.zone(user, news.settings)
         return quiet_end(news.settings, zone, self._common.environment.now())
 
     async def follow_up(self, user: str) -> float | None:
@@ -132,15 +134,14 @@ class Announcer:
         if news.settings.missed_mail == "recovery":
             address = account.recovery_address or address
         subject = fresh[0].title + (f", and {len(fresh) - 1} more" if len(fresh) > 1 else "")
+        text = self._text(fresh, await self._choices.zone(user, news.settings))
         token = f"missed/{user}/{fresh[0].key}"
-        await self._send_mail(
-            address, f"You missed: {subject}", await self._text(user, fresh), token
-        )
+        await self._send_mail(address, f"You missed: {subject}", text, token)
         await self._note(user, _MAILED, now, missed)
         return None
 
-    async def _text(self, user: str, missed: Sequence[Notification]) -> str:
-        zone, site = (await self._common.people.get(user)).zone, self._common.http.lb_url
+    def _text(self, missed: Sequence[Notification], zone: tzinfo) -> str:
+        site = self._common.http.lb_url
         parts = [
             "\n".join(
                 filter(

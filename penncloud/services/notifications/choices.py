@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import datetime, time, timedelta, tzinfo
+from datetime import UTC, datetime, time, timedelta, tzinfo
 from typing import Final
 
 import msgspec
@@ -22,6 +22,7 @@ from penncloud.services.base.notifications import (
     decode_settings,
 )
 from penncloud.services.common import Common
+from penncloud.services.identity.profiles import find_zone
 from penncloud.store.table import IfVersion, PutCell
 
 _TIME: Final = re.compile(r"(\d{1,2})(?:[:.](\d\d)(?::00)?)?\s*(?:([ap])\.?m\.?)?", re.IGNORECASE)
@@ -52,7 +53,7 @@ class Choices:
         return self._complete(decode_settings(cell))
 
     @retry_on_conflict
-    async def change(self, user: str, change: SettingsChange) -> Settings:
+    async def change(self, user: str, change: SettingsChange, browser_zone: str = "") -> Settings:
         """Change the settings, and return them like `get`. Raises BadSettings."""
         row = NOTIFICATIONS.row(user)
         cell = await self._common.table.get(row, SETTINGS)
@@ -66,6 +67,7 @@ class Choices:
             old.quiet_from if change.quiet_from is UNSET else _clock_time(change.quiet_from),
             old.quiet_until if change.quiet_until is UNSET else _clock_time(change.quiet_until),
             old.missed_mail if change.missed_mail is UNSET else change.missed_mail,
+            browser_zone or old.browser_zone,
         )
         if bool(new.quiet_from) != bool(new.quiet_until):
             raise BadSettings("quiet hours need both a start and an end")
@@ -79,6 +81,11 @@ class Choices:
         put = PutCell(SETTINGS, msgspec.json.encode(new))
         await self._common.jobs.mutate(row, [unchanged, put], FOLLOW_UP, user)
         return self._complete(new)
+
+    async def zone(self, user: str, settings: Settings) -> tzinfo:
+        """Return the zone of a user's quiet hours."""
+        person = await self._common.people.get(user)
+        return find_zone(person.time_zone or settings.browser_zone) or UTC
 
     def _complete(self, settings: Settings) -> Settings:
         levels = {each.name: settings.level(each.name) for each in self._common.notifications.kinds}

@@ -24,7 +24,7 @@ class NotificationsFeature(Feature):
         super().__init__(common.table)
         self._common = common
         self.choices = Choices(common)
-        self.announcer = Announcer(common, common.feature(MailFeature).notices.send)
+        self.announcer = Announcer(common, self.choices, common.feature(MailFeature).notices.send)
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {PUSH: self.announcer.push, FOLLOW_UP: self.announcer.follow_up}

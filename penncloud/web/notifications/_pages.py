@@ -16,6 +16,7 @@ from penncloud.web.core.application import json_response, see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
 from penncloud.web.notifications._live import state_of
 
 
@@ -72,7 +73,7 @@ class NotificationPages(Pages):
         except msgspec.ValidationError as error:
             raise WebError(400, "Choose one of the offered values.") from error
         try:
-            await self._feature.choices.change(request.login.name, change)
+            await self._feature.choices.change(request.login.name, change, str(time_zone(request)))
         except BadSettings as error:
             typed = msgspec.convert(entered, Settings)
             return await self._settings_page(request, typed, sentence(error))
@@ -90,6 +91,7 @@ class NotificationPages(Pages):
             "notifications/settings.html",
             problem,
             settings=typed or stored,
+            zone=str(time_zone(request)),
             kinds=self._cloud.notifications.kinds,
             recovery_address=account.recovery_address,
             done="Saved." if request.query.text("saved", "") else "",
