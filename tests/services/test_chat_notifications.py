@@ -121,12 +121,14 @@ class ChatNotificationTests(NotificationCase):
         self.wait(MISSED_AFTER_S)
         self.assertEqual((self.pushed, self.inbox(), self.inbox("carl"), self.stored()), ([],) * 4)
 
-    def test_a_job_notifies_many(self):
+    def test_a_job_notifies_many_but_not_who_has_read_meanwhile(self):
         for number in range(MAX_AT_ONCE):
             self.do(self.cloud.accounts.create(f"user{number}", PASSWORD))
         self.say("@channel Fire drill")
         self.assertEqual(self.kinds(), ("", "", ""))
+        self.do(self.cloud.chat.lists.mark_read(self.open("carl")))
         self.wait(0)
+        self.assertEqual(self.kinds(), ("", "mention", ""))
         self.assertEqual(len(self.stored()), MAX_AT_ONCE + 2)
 
     def test_a_stored_message_notifies_once_whatever_dies(self):

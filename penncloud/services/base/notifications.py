@@ -1,4 +1,4 @@
-"""What is new for a user. Features add notifications, and clear them when the user has seen the thing.
+"""The notifications of users. Features add them, and clear them when the user has seen the thing.
 
 All notifications of a user are in one row, so every device shows the same. A feature that adds some also
 has a `Source`, which is asked again whenever they are shown or sent. So a notification about something that
@@ -153,12 +153,12 @@ class Source:
         return Current(stored, len(stored))
 
     async def follow_push(self, user: str, *, has_push: bool) -> None:
-        """Begin or cease to request `PUSH` for notifications that are not stored. This can be repeated."""
+        """Start or stop requesting `PUSH` for notifications that are not stored. It is idempotent."""
 
 
 @frozen
 class News:
-    """What is new for a user, the newest first.
+    """The notifications of a user, the newest first.
 
     counts: by source. push_since: when the user's first device asked for push messages, or 0.
     rows: where it can change. outdated: the stored keys that their sources have refused.

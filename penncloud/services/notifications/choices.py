@@ -33,7 +33,7 @@ class BadSettings(PennCloudError):
 
 
 class SettingsChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What to change in the settings. Kinds that `levels` does not name keep their level."""
+    """A change of the settings. Kinds that `levels` does not name keep their level."""
 
     levels: dict[str, Level] | UnsetType = UNSET
     quiet_from: str | UnsetType = UNSET

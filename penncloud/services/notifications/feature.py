@@ -14,7 +14,7 @@ from penncloud.services.notifications.choices import Choices
 
 
 class NotificationsFeature(Feature):
-    """What is new for each user, and the choices about it."""
+    """The notifications of users, and their settings."""
 
     name = "notifications"
     rows = (NOTIFICATIONS,)

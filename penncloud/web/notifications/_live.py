@@ -21,7 +21,7 @@ _MAX_REMEMBERED: Final = 2 * MAX_STREAMS
 
 
 class State(msgspec.Struct, frozen=True):
-    """What a page knows of the notifications.
+    """The data of an event.
 
     urls: of all of them, by key. newest: the time of the latest.
     alerts: the latest ones that a device may put on its screen now, the oldest first.

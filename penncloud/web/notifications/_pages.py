@@ -51,7 +51,7 @@ class NotificationPages(Pages):
         return json_response(request, await state_of(self._cloud, user, news))
 
     async def mark_read(self, request: WebRequest) -> bytes:
-        """Clear the notifications in the field `keys`, so that one that has arrived meanwhile stays."""
+        """Clear the notifications in the field `keys`. Newer ones stay, also after "Clear all"."""
         form = request.form()
         await self._cloud.notifications.mark_read(request.login.name, form.text("keys").split())
         if not request.wants_page:
