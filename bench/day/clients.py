@@ -48,7 +48,7 @@ class HttpClient:
     def __init__(self, port: int, headers: Mapping[str, str]) -> None:
         self._port = port
         self.headers = {"Host": f"localhost:{port}", **headers}
-        self._cookies: dict[bytes, bytes] = {}
+        self.cookies: dict[bytes, bytes] = {}
         self._idle: list[_Streams] = []
 
     async def request(
@@ -63,7 +63,7 @@ class HttpClient:
     ) -> bytes:
         """Return the body of the response. With `on_chunk`, that function gets it while it arrives."""
         fields = {**self.headers, **(headers or {}), "Content-Length": str(len(body))}
-        fields["Cookie"] = b"; ".join(map(b"=".join, self._cookies.items())).decode()
+        fields["Cookie"] = b"; ".join(map(b"=".join, self.cookies.items())).decode()
         lines = [f"{method} {path} HTTP/1.1", *map(": ".join, fields.items()), "", ""]
         reader, writer = await self._connection()
         try:
@@ -80,7 +80,7 @@ class HttpClient:
         except BaseException:
             writer.close()
             raise
-        self._cookies.update(re.findall(rb"(?i)\nset-cookie: ([^=]+)=([^;\r]*)", head))
+        self.cookies.update(re.findall(rb"(?i)\nset-cookie: ([^=]+)=([^;\r]*)", head))
         self._idle.append((reader, writer))
         return b"".join(chunks)
 

@@ -1,0 +1,1 @@
+"""The benchmark of chat: `python -m bench.chat`."""
