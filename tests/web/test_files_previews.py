@@ -6,6 +6,7 @@ import re
 from io import BytesIO
 
 from PIL import Image
+from twisted.internet.task import Clock
 
 from penncloud.services.base.blobs import GRACE_S, PREVIEW_ROWS
 from penncloud.services.files.entries import ROOT
@@ -37,7 +38,7 @@ class ThumbnailTests(FilesCase):
         self.assertEqual((await self.browser.get(url)).body, b"stored")
 
         await self.client.post("/file/delete", {"folder": ROOT, "items": [{"name": "a.png"}]})
-        tree = cloud_on(self.table, environment_for(None)).files.tree("ann")
+        tree = cloud_on(self.table, environment_for(Clock())).files.tree("ann")
         await tree.trash.empty()
         later = cloud_on(self.table, environment_for(None, lambda: 1_700_000_001 + GRACE_S)).files
         await later.clean_up("ann")
