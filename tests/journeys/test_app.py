@@ -59,6 +59,12 @@ class AppJourney(Journey):
         self.assertEqual(page.evaluate(read, "sky.jpg"), "content of sky.jpg")
         self.assertEqual(page.evaluate(read, "Shared text.txt"), "https://example.org/?a=<b>")
 
+        self.share(page, "for the chat", "plan.txt")
+        page.get_by_role("button", name="Open in chat").click()
+        expect(page.get_by_label("Message", exact=True)).to_have_value("for the chat")
+        expect(page.get_by_role("list", name="Attached files")).to_contain_text("plan.txt")
+        wait_for(page, lambda: "/share/" not in str(page.evaluate(_STORED)), "an empty cache")
+
     def share(self, page: Page, text: str, *names: str) -> None:
         with page.expect_navigation():
             page.evaluate(_SHARE, [text, names])
