@@ -2,66 +2,216 @@
 
 from __future__ import annotations
 
-from playwright.sync_api import Locator, Page, expect
+import re
 
-from tests.journeys.journey import Journey
+from playwright.sync_api import expect
+
+from tests.journeys.browser import PHONE
+from tests.journeys.journey import PASSWORD, Journey
+from tests.long import long_test
+from tests.web.api.case import basic
+
+_OFFLINE = "ERR_INTERNET_DISCONNECTED", "ERR_FAILED", "Failed to fetch"
+_POST_MANY = """async ([texts, thread]) => {
+  const channel = document.querySelector(".timeline").dataset.channel;
+  const headers = {"x-csrf-token": document.querySelector("meta[name=csrf]").content};
+  for (const text of texts) {
+    const body = JSON.stringify({id: crypto.randomUUID(), text, thread});
+    await fetch(`/chat/c/${channel}/messages`, {method: "POST", headers, body});
+  }
+}"""
+# Scrolls to one end, and returns how far a visible message moves when the next page is added there.
+_JUMP_AT_END = """async (isTop) => {
+  const list = document.querySelector(".messages");
+  const scroller = list.closest(".message-scroller");
+  const end = () => [...list.querySelectorAll("[data-id]")].at(isTop ? 0 : -1);
+  const frame = () => new Promise(requestAnimationFrame);
+  scroller.scrollTop = isTop ? 0 : scroller.scrollHeight;
+  const message = end();
+  const before = message.getBoundingClientRect().bottom;
+  while (end() === message) await frame();
+  await frame();
+  return Math.abs(message.getBoundingClientRect().bottom - before);
+}"""
+
+
+def field(place):
+    return place.locator(".message-writing textarea").first
+
+
+def post(place, text):
+    field(place).fill(text)
+    field(place).press("Enter")
+
+
+def stored(place):
+    return place.locator(".message[data-id]:visible")
+
+
+def message(place, text):
+    return stored(place).filter(has_text=text).first
+
+
+def texts(place):
+    return stored(place).locator(".message-content")
+
+
+def choose(place, text, action):
+    message(place, text).click(position={"x": 5, "y": 5})
+    place.get_by_role("button", name="More actions").click()
+    place.locator("#message-menu").get_by_role("button", name=action).click()
 
 
 class ChatJourney(Journey):
-    def test_two_frontends_show_one_conversation(self) -> None:
-        """Messages appear on the other page without a reload, in the same order."""
-        carl = self.new_user("carl", at=self.cluster.frontend_url(1) + "/login")
-        dora = self.new_user("dora", at=self.cluster.frontend_url(2) + "/login")
-        carl.page.goto(self.cluster.frontend_url(1) + "/chat")
-        dora.page.goto(self.cluster.frontend_url(2) + "/chat")
-        for number in range(3):
-            self.post(carl.page, f"carl says {number}")
-            expect(self.message(dora.page, f"carl says {number}")).to_be_visible()
-            self.post(dora.page, f"dora answers {number} <b>&amp;")
-            expect(self.message(carl.page, f"dora answers {number} <b>&amp;")).to_be_visible()
-        shown = [self.texts(page) for page in (carl.page, dora.page)]
-        self.assertEqual(shown[0][-6:], shown[1][-6:])
-        self.assertEqual(shown[0][-1], "dora answers 2 <b>&amp;")
-        self.check_page(carl)
-        carl.page.reload()
-        expect(self.message(carl.page, "carl says 0")).to_be_visible()
-        self.assertEqual(self.texts(carl.page), shown[0])
+    def meet(self, *names):
+        """Return users on different frontends, who have opened a new channel."""
+        visitors = []
+        for number, name in enumerate(names, 1):
+            url = self.cluster.frontend_url(number)
+            visitor = self.new_user(name, at=f"{url}/login")
+            api, headers = f"{url}/api/v1/chat/channels", {"authorization": basic(name, PASSWORD)}
+            if visitors:
+                path, body = f"{api}/{names[0]}/messages", {"text": "joined"}
+            else:
+                path, body = api, {"name": name}
+            self.assertTrue(visitor.context.request.post(path, data=body, headers=headers).ok)
+            visitor.page.goto(f"{url}/chat/c/{names[0]}")
+            visitors.append(visitor)
+        return visitors
 
-    def test_a_connection_that_comes_back_misses_nothing(self) -> None:
-        """Messages posted while a browser is offline are there, once each, when it is back."""
-        emil = self.new_user("emil", at=self.cluster.frontend_url(1) + "/login")
-        fritz = self.new_user("fritz", at=self.cluster.frontend_url(2) + "/login")
-        emil.page.goto(self.cluster.frontend_url(1) + "/chat")
-        fritz.page.goto(self.cluster.frontend_url(2) + "/chat")
-        self.post(fritz.page, "before the tunnel")
-        expect(self.message(emil.page, "before the tunnel")).to_be_visible()
-        with emil.ignoring("ERR_INTERNET_DISCONNECTED", "ERR_FAILED", "Failed to fetch"):
-            emil.context.set_offline(True)
-            for number in range(5):
-                self.post(fritz.page, f"in the tunnel {number}")
-                expect(self.message(fritz.page, f"in the tunnel {number}")).to_be_visible()
-            emil.context.set_offline(False)
-            for number in range(5):
-                expect(self.message(emil.page, f"in the tunnel {number}")).to_have_count(1)
+    def test_conversation(self):
+        """Each one sees at once what the other one writes and changes, also after a lost connection."""
+        visitor, other = self.meet("carl", "dora")
+        carl, dora = visitor.page, other.page
+        post(carl, "The freezer is warn <b>&amp;amp;")
+        expect(message(dora, "The freezer is warn <b>&amp;")).to_be_visible()
+        field(carl).press("ArrowUp")
+        carl.get_by_label("Edit message").fill("The freezer is warm")
+        carl.keyboard.press("Enter")
+        expect(message(dora, "is warm")).to_contain_text("(edited)")
+        expect(field(carl)).to_be_focused()
 
-    def test_drafts_are_private(self) -> None:
+        message(dora, "is warm").press("t")
+        post(dora.locator(".side-panel"), "Which one?")
+        carl.get_by_role("link", name="1 reply").click()
+        expect(texts(carl.locator(".side-panel"))).to_have_text(
+            ["The freezer is warm", "Which one?"]
+        )
+        self.check_page(visitor)
+        carl.go_back()
+        expect(carl.locator(".side-panel")).to_have_count(0)
+        dora.keyboard.press("Escape")
+
+        # The first message is stored, but neither the response nor the second message gets through.
+        def cut_off(route):
+            if "first" in route.request.post_data:
+                route.fetch()
+            route.abort()
+
+        with visitor.ignoring(*_OFFLINE):
+            carl.route("**/messages", cut_off)
+            post(carl, "first")
+            post(carl, "second")
+            expect(carl.locator(".is-waiting", has_text="second")).to_contain_text("Not sent yet")
+            expect(message(dora, "first")).to_be_visible()
+            carl.reload()
+            carl.unroute("**/messages")
+            for page in (carl, dora):
+                expect(texts(page)).to_have_text(
+                    ["joined", "The freezer is warm", "first", "second"]
+                )
+        expect(carl.locator(".is-waiting")).to_have_count(0)
+
+        choose(carl, "first", "Delete")
+        carl.get_by_role("button", name="Undo").click()
+        choose(carl, "second", "Delete")
+        carl.reload()
+        for page in (carl, dora):
+            expect(texts(page)).to_have_text(["joined", "The freezer is warm", "first"])
+
+    @long_test
+    def test_reactions_pins_links_and_refusals(self):
+        visitor, other = self.meet("emil", "fritz")
+        emil, fritz = visitor.page, other.page
+        post(emil, "Lunch?")
+        message(fritz, "Lunch?").press("r")
+        fritz.keyboard.type("pizza")
+        fritz.get_by_text("🍕").first.click()
+        emil.get_by_role("button", name="🍕 1", pressed=False).click()
+        expect(fritz.get_by_role("button", name="🍕 2", pressed=True)).to_be_visible()
+
+        fritz.locator("[data-pins]").click()
+        expect(fritz.get_by_text("Nothing is pinned.")).to_be_visible()
+        choose(emil, "Lunch?", "Pin")
+        expect(texts(fritz.locator(".pins"))).to_have_text(["Lunch?"])
+        self.check_page(other)
+
+        choose(fritz, "Lunch?", "Mark as unread")
+        expect(fritz.locator(".new-line + .message")).to_contain_text("Lunch?")
+        fritz.reload()
+        expect(fritz.locator(".new-line + .message")).to_contain_text("Lunch?")
+
+        with visitor.ignoring("422"):
+            field(emil).evaluate("(field) => field.removeAttribute('maxlength')")
+            post(emil, "long " * 1000)
+            expect(emil.get_by_role("alert").filter(has_text="at most")).to_be_visible()
+            expect(field(emil)).to_have_value(re.compile("(long ){999}"))
+
+        root = message(emil, "Lunch?").get_attribute("data-id")
+        emil.evaluate(_POST_MANY, [[f"reply {number}." for number in range(80)], root])
+        emil.get_by_role("link", name="80 replies").click()
+        link = message(emil, "reply 31.").locator(".message-time").get_attribute("href")
+        fritz.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        fritz.goto(self.origin(other) + link)
+        expect(fritz.locator(".side-panel .is-linked", has_text="reply 31.")).to_be_in_viewport()
+
+    @long_test
+    def test_history_loads_without_jumps_in_a_bounded_list(self):
+        visitor, other = self.meet("gerd", "hugo")
+        gerd, hugo = visitor.page, other.page
+        with visitor.ignoring(*_OFFLINE):
+            visitor.context.set_offline(True)
+            hugo.evaluate(_POST_MANY, [[f"n{number}" for number in range(100)], ""])
+            visitor.context.set_offline(False)
+            expect(texts(gerd)).to_have_text(["joined", *(f"n{number}" for number in range(100))])
+        gerd.evaluate(_POST_MANY, [[f"n{number}" for number in range(100, 200)], ""])
+        # Each frontend has its own limit for a sender.
+        urls = gerd.url, hugo.url
+        for page, url, first in ((gerd, urls[1], 200), (hugo, urls[0], 300)):
+            page.goto(url)
+            page.evaluate(_POST_MANY, [[f"n{number}" for number in range(first, first + 100)], ""])
+        expect(message(gerd, "n399")).to_be_visible()
+        gerd.reload()
+        expect(stored(gerd)).to_have_count(50)
+        while gerd.get_by_role("link", name="Older messages").count():
+            self.assertLess(gerd.evaluate(_JUMP_AT_END, True), 1.5)
+        expect(texts(gerd)).to_have_text(["joined", *(f"n{number}" for number in range(299))])
+
+        # As when an image above the view is loaded
+        seen = message(gerd, "n100")
+        seen.scroll_into_view_if_needed()
+        gerd.evaluate("new Promise(requestAnimationFrame)")
+        top = seen.bounding_box()["y"]
+        message(gerd, "joined").evaluate("(message) => { message.style.height = '400px'; }")
+        post(hugo, "newest")
+        expect(gerd.get_by_role("button", name="New messages")).to_be_visible()
+        self.assertAlmostEqual(seen.bounding_box()["y"], top, delta=1.5)
+
+        self.assertLess(gerd.evaluate(_JUMP_AT_END, False), 1.5)
+        expect(texts(gerd)).to_have_text([f"n{number}" for number in range(49, 349)])
+        gerd.get_by_role("button", name="New messages").click()
+        expect(message(gerd, "newest")).to_be_in_viewport()
+
+    @long_test
+    def test_drafts_are_private(self):
         """Drafts are not shown to another user of the same tab."""
-        hugo = self.new_user("hugo", at=self.cluster.frontend_url(1) + "/login")
-        hugo.page.goto(self.cluster.frontend_url(1) + "/chat")
-        hugo.page.get_by_label("Message", exact=True).fill("for hugo's eyes")
-        hugo.page.reload()
-        expect(hugo.page.get_by_label("Message", exact=True)).to_have_value("for hugo's eyes")
-        self.log_out(hugo.page)
-        self.sign_up(hugo, "ines")
-        hugo.page.goto(self.cluster.frontend_url(1) + "/chat")
-        expect(hugo.page.get_by_label("Message", exact=True)).to_have_value("")
-
-    def post(self, page: Page, text: str) -> None:
-        page.get_by_label("Message", exact=True).fill(text)
-        page.get_by_role("button", name="Send").click()
-
-    def message(self, page: Page, text: str) -> Locator:
-        return page.locator("#messages .message p").get_by_text(text, exact=True)
-
-    def texts(self, page: Page) -> list[str]:
-        return page.locator("#messages .message p").all_inner_texts()
+        url = self.cluster.frontend_url(1)
+        ilka = self.new_user("ilka", at=f"{url}/login")
+        ilka.page.goto(f"{url}/chat")
+        field(ilka.page).fill("for ilka's eyes")
+        ilka.page.reload()
+        expect(field(ilka.page)).to_have_value("for ilka's eyes")
+        self.log_out(ilka.page)
+        self.sign_up(ilka, "ines")
+        ilka.page.goto(f"{url}/chat")
+        expect(field(ilka.page)).to_have_value("")

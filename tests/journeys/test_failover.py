@@ -43,7 +43,7 @@ class ProxyJourney(Journey):
         with visitor.ignoring("answer 50", "status of 50", *_CONNECTION_ERRORS):
             chat = visitor.context.new_page()
             chat.goto(self.cluster.url + "chat")
-            chat.locator("#text").fill("half a sentence")
+            chat.get_by_label("Message", exact=True).fill("half a sentence")
             files = visitor.page
             files.goto(self.cluster.url + "files/")
             network = visitor.context.new_cdp_session(files)
@@ -60,9 +60,9 @@ class ProxyJourney(Journey):
             account = visitor.context.new_page()
             account.goto(self.cluster.url + "account")
             expect(account.get_by_role("button", name="Account of")).to_be_visible()
-            expect(chat.locator("#text")).to_have_value("half a sentence")
-            chat.locator("#text").press("Enter")
-            expect(chat.get_by_text("half a sentence")).to_be_visible()
+            expect(chat.get_by_label("Message", exact=True)).to_have_value("half a sentence")
+            chat.get_by_label("Message", exact=True).press("Enter")
+            expect(chat.locator(".message[data-id]", has_text="half a sentence")).to_be_visible()
             self.check_upload(visitor, files, "large.bin", digest)
             # It was not sent again from the beginning.
             self.assertEqual(uploads.count(f"POST {self.cluster.url}files/tus"), 1)

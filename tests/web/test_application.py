@@ -275,7 +275,7 @@ class AnswerTests(FrontendTests):
     async def test_static_files_are_compressed_and_hashed(self) -> None:
         """Addresses contain the hash of all files. The files are compressed if the client accepts it."""
         browser = self.frontend.browser()
-        url = self.frontend.context.static_url("js/chat.js")
+        url = self.frontend.context.static_url("js/chat/timeline.js")
         plain = await browser.send("GET", url, headers={"accept-encoding": "identity"})
         self.assertEqual(plain.header("content-type"), "text/javascript; charset=utf-8")
         self.assertEqual((await browser.get(url)).body, plain.body)

@@ -153,11 +153,9 @@ class ProfileTests(ApiCase):
         await self.cloud.people.change("ada", ProfileChange(JUERGEN, photo=Photo(b"s", b"l")))
         await say(self.cloud, "ada", "Hello", "12345678")
         grace = await self.browser("grace")
-        for path in ("/chat", "/chat/authors?name=ada&name=bob+(former+member)"):
-            page = (await grace.get(path)).text
-            self.assertIn(f'<bdi title="ada">{ESCAPED}</bdi>', page)
-            self.assertIn("/people/ada/photo?id=", page)
-        self.assertIn("<bdi>bob (former member)</bdi>", page)
+        page = (await grace.get("/chat")).text
+        self.assertIn(f'<bdi title="ada">{ESCAPED}</bdi>', page)
+        self.assertIn("/people/ada/photo?id=", page)
 
     async def test_shares_and_links_have_the_name_and_zone_of_their_owner(self):
         await self.cloud.people.update("ada", full_name=JUERGEN, time_zone="Pacific/Auckland")
@@ -317,7 +315,7 @@ class FieldTests(MailCase):
         self.assertIn("or several?", await self.chips("/people/users", "bob Kim <alice@penncloud>"))
 
     async def test_visitors_learn_no_names(self):
-        for url in ("/people/users", "/people/owners", "/mail/recipients", "/chat/authors"):
+        for url in ("/people/users", "/people/owners", "/mail/recipients"):
             self.assertEqual((await self.frontend.browser().get(f"{url}?q=j")).status, 303)
 
 

@@ -10,6 +10,7 @@ from penncloud.web.chat import (
     _channels,
     _composing,
     _live,
+    _posting,
     _timeline,
 )
 from penncloud.web.core.application import Application
@@ -25,5 +26,6 @@ def mount(app: Application, context: WebContext) -> None:
     _board.mount(app, context)
     _composing.mount(app, context)
     _channels.mount(app, context)
+    _posting.mount(app, context)
     _timeline.mount(app, context)
     _live.mount(app, context)

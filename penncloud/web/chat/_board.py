@@ -2,22 +2,21 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 
 from penncloud.services.chat.history import History
-from penncloud.services.chat.model import GENERAL, BadMessage, is_message_id
+from penncloud.services.chat.model import GENERAL, is_message_id
 from penncloud.services.identity.sessions import Session
-from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.chat._posting import post_form
+from penncloud.web.chat._timeline import ERRORS
+from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import Batch, Event, Feed
-
-# A page of messages has no more.
-_MAX_AUTHORS: Final = 100
 
 
 class _NewMessage(msgspec.Struct, forbid_unknown_fields=True):
@@ -51,30 +50,6 @@ class _Topic:
 
 
 class _ChatPages(Pages):
-    async def board(self, request: WebRequest, draft: str = "", problem: str = "") -> bytes:
-        before = _cursor(request.query, "before")
-        found = await self._cloud.chat.history.latest(GENERAL.id, before)
-        return self._context.page(
-            request,
-            "chat/board.html",
-            messages=found.messages,
-            people=await self._cloud.people.get_many(each.author for each in found.messages),
-            more=found.more,
-            before=before,
-            draft=draft,
-            problem=problem,
-            problem_status=422,
-            # A form that is sent twice creates one message.
-            client_id=self._context.environment.entropy(16).hex(),
-        )
-
-    async def authors(self, request: WebRequest) -> bytes:
-        """Return the names and avatars of the users `name`, for messages that scripts show."""
-        people = await self._cloud.people.get_many(
-            names := request.query.all("name")[:_MAX_AUTHORS]
-        )
-        return self._context.page(request, "chat/authors.html", authors=[people[x] for x in names])
-
     async def messages(self, request: WebRequest) -> bytes:
         """Return messages before or after a cursor as JSON."""
         before, after = _cursor(request.query, "before"), _cursor(request.query, "after")
@@ -85,22 +60,13 @@ class _ChatPages(Pages):
         return json_response(request, {"messages": found.messages, "more": found.more})
 
     async def post(self, request: WebRequest) -> bytes:
-        is_script = not request.wants_page
-        if is_script:
-            posted = request.json(_NewMessage)
-        else:
-            form = request.form()
-            posted = _NewMessage(form.text("id"), form.text("text", ""))
-        try:
-            access = await self._cloud.chat.channels.open(request.login.name, GENERAL.id)
-            message = await self._cloud.chat.messages.post(access, posted.text, posted.id)
-        except BadMessage as error:
-            if is_script:
-                raise WebError(422, str(error)) from error
-            return await self.board(request, draft=posted.text, problem=str(error))
-        if is_script:
-            return json_response(request, message)
-        return see_other(request, "/chat#end")
+        access = await self._cloud.chat.channels.open(request.login.name, GENERAL.id)
+        if request.wants_page:
+            return await post_form(self._context, request, access)
+        new = request.json(_NewMessage)
+        return json_response(
+            request, await self._cloud.chat.messages.post(access, new.text, new.id)
+        )
 
 
 def _is_cursor(text: str) -> bool:
@@ -117,7 +83,6 @@ def _cursor(query: Form, name: str) -> str:
 def mount(app: Application, context: WebContext) -> None:
     pages = _ChatPages(context)
     context.events.add("chat", _Topic(context.cloud.chat.history))
-    app.route("/chat", methods=["POST"])(pages.post)
-    app.route("/chat/authors")(pages.authors)
+    app.route("/chat", methods=["POST"], errors=ERRORS)(pages.post)
     app.route("/chat/messages")(pages.messages)
-    app.route("/chat/messages", methods=["POST"])(pages.post)
+    app.route("/chat/messages", methods=["POST"], errors=ERRORS)(pages.post)

@@ -1,6 +1,7 @@
 // The form that edits a message in its place. Its text survives a reload.
 
 import { userName } from "../http.js";
+import { Completion, isInCodeBlock } from "./completion.js";
 import { ask, channelUrl } from "./requests.js";
 
 export class MessageEditor {
@@ -17,6 +18,7 @@ export class MessageEditor {
     this.#channel = channel;
     this.#key = `chat-edit/${userName}/${channel}`;
     this.#onSaved = onSaved;
+    new Completion(this.#field, this.#form.querySelector('[role="listbox"]'), channelUrl(channel, "suggestions"));
     this.#form.addEventListener("submit", (event) => {
       event.preventDefault();
       this.#save();
@@ -70,13 +72,15 @@ export class MessageEditor {
   }
 
   #press(event) {
-    if (event.isComposing) {
+    // Safari reports the Enter that ends a composition only by this key code.
+    if (event.defaultPrevented || event.isComposing || event.keyCode === 229) {
       return;
     }
+    const isNewLine = event.shiftKey || matchMedia("(pointer: coarse)").matches || isInCodeBlock(this.#field);
     if (event.key === "Escape") {
       event.preventDefault();
       this.#close();
-    } else if (event.key === "Enter" && event.target === this.#field && !event.shiftKey && matchMedia("(pointer: fine)").matches) {
+    } else if (event.key === "Enter" && event.target === this.#field && (event.ctrlKey || event.metaKey || !isNewLine)) {
       event.preventDefault();
       this.#save();
     }

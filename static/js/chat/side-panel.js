@@ -55,7 +55,7 @@ export class SidePanel extends EventTarget {
       this.#opener = opener.closest(".message") ?? opener;
       history[wasOpen ? "replaceState" : "pushState"](null, "", `?${new URLSearchParams(place)}`);
       // A field would open the keyboard of a phone.
-      const field = matchMedia("(pointer: fine)").matches && this.element.querySelector("textarea");
+      const field = !matchMedia("(pointer: coarse)").matches && this.element.querySelector("textarea");
       (field || this.element).focus();
     }
   }

@@ -1,0 +1,107 @@
+"""Writing and changing messages on a channel's page. Scripts see the results in its feed."""
+
+from __future__ import annotations
+
+import msgspec
+
+from penncloud.services.chat.access import Access
+from penncloud.services.chat.flood import TooManyMessages
+from penncloud.services.chat.model import BadMessage, NoSuchMessage
+from penncloud.web.chat._frame import channel_page
+from penncloud.web.chat._rendering import rendered
+from penncloud.web.chat._timeline import ERRORS
+from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import wait_text
+from penncloud.web.core.request import WebRequest
+
+
+class _NewMessage(msgspec.Struct, forbid_unknown_fields=True):
+    id: str
+    text: str
+    thread: str = ""
+    attachments: list[str] = []
+
+
+class _Edit(msgspec.Struct, forbid_unknown_fields=True):
+    text: str
+
+
+class _Reaction(msgspec.Struct, forbid_unknown_fields=True):
+    emoji: str
+    on: bool
+
+
+class _Pin(msgspec.Struct, forbid_unknown_fields=True):
+    on: bool
+
+
+async def post_form(context: WebContext, request: WebRequest, access: Access) -> bytes:
+    """Store the message of a browser without scripts. The page of a refusal has its text."""
+    chat, form = context.cloud.chat, request.form()
+    new = _NewMessage(form.text("id"), form.text("text", ""), form.text("thread", ""))
+    try:
+        message = await chat.messages.post(access, new.text, new.id, thread=new.thread)
+    except (BadMessage, NoSuchMessage) as error:
+        problem, status = str(error), 422
+    except TooManyMessages as error:
+        problem, status = wait_text(error), 429
+    else:
+        await chat.lists.mark_read(access, message.id)
+        place = f"?thread={message.thread}" if message.thread else "#end"
+        return see_other(request, access.channel.url() + place)
+    return await channel_page(
+        context, request, access, refused=new, problem=problem, problem_status=status
+    )
+
+
+class _Posting(Pages):
+    async def post(self, request: WebRequest, name: str) -> bytes:
+        access = await self._open(request, name)
+        if request.wants_page:
+            return await post_form(self._context, request, access)
+        new = request.json(_NewMessage)
+        message = await self._cloud.chat.messages.post(
+            access, new.text, new.id, thread=new.thread, attachments=new.attachments
+        )
+        (html,) = await rendered(self._context, access.channel, [message])
+        return json_response(request, {"id": message.id, "thread": message.thread, "html": html})
+
+    async def source(self, request: WebRequest, name: str, message_id: str) -> bytes:
+        """Return the text of a message as it was typed, for editing."""
+        access = await self._open(request, name)
+        message = await self._cloud.chat.history.get(access.channel.id, message_id)
+        return json_response(request, {"text": message.text})
+
+    async def edit(self, request: WebRequest, name: str, message_id: str) -> bytes:
+        access = await self._open(request, name)
+        await self._cloud.chat.messages.edit(access, message_id, request.json(_Edit).text)
+        return json_response(request, {})
+
+    async def delete(self, request: WebRequest, name: str, message_id: str) -> bytes:
+        await self._cloud.chat.messages.delete(await self._open(request, name), message_id)
+        return json_response(request, {})
+
+    async def react(self, request: WebRequest, name: str, message_id: str) -> bytes:
+        access, reaction = await self._open(request, name), request.json(_Reaction)
+        await self._cloud.chat.messages.react(access, message_id, reaction.emoji, is_on=reaction.on)
+        return json_response(request, {})
+
+    async def pin(self, request: WebRequest, name: str, message_id: str) -> bytes:
+        access = await self._open(request, name)
+        await self._cloud.chat.messages.pin(access, message_id, is_on=request.json(_Pin).on)
+        return json_response(request, {})
+
+    async def _open(self, request: WebRequest, name: str) -> Access:
+        return await self._cloud.chat.channels.open(request.login.name, name)
+
+
+def mount(app: Application, context: WebContext) -> None:
+    pages = _Posting(context)
+    app.route("/chat/c/<name>/messages", methods=["POST"], errors=ERRORS)(pages.post)
+    message = "/chat/c/<name>/messages/<message_id>"
+    app.route(message, errors=ERRORS)(pages.source)
+    app.route(message, methods=["POST"], errors=ERRORS)(pages.edit)
+    app.route(f"{message}/delete", methods=["POST"], errors=ERRORS)(pages.delete)
+    app.route(f"{message}/reactions", methods=["POST"], errors=ERRORS)(pages.react)
+    app.route(f"{message}/pin", methods=["POST"], errors=ERRORS)(pages.pin)
