@@ -41,6 +41,7 @@ EXECUTED_BY = {
     r"penncloud (user import FILE\.csv|user list --csv|settings|audit( --csv)?)": (
         "tests.cli.test_joining.JoiningCommandTests"
     ),
+    r"penncloud (channel .*|group set NAME --channel)": "tests.cli.test_channel.ChannelTests",
     r"penncloud group (set|show) NAME": "tests.cli.test_accounts.GroupSettingsTests",
     r"penncloud token (create|revoke)": "tests.cli.test_accounts.ListTests.test_tokens",
     r"penncloud push list USER": "tests.cli.test_push.PushTests.test_list_and_remove",
