@@ -117,7 +117,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
         await _add_mails(cloud)
         await _add_mail_rules(cloud)
         await add_teams(cloud, PEOPLE)
-        await add_chat(cloud, PEOPLE)
+        await add_chat(cloud, PEOPLE, _picture(2))
     return f"Log in as {PEOPLE[0]} with the password {PASSWORD}"
 
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import struct
+from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 
 from penncloud.cli._demo_team import TEAM, set_back
@@ -32,11 +33,26 @@ class _Conversation:
             await chat.messages.react(access, message.id, emoji, is_on=True)
 
 
-async def add_chat(cloud: Cloud, people: Sequence[str]) -> None:
-    """Add the samples for four users. A channel whose name is taken is left out."""
+async def add_chat(cloud: Cloud, people: Sequence[str], picture: bytes) -> None:
+    """Add the samples for four users, with a PNG picture. A channel whose name is taken is left out."""
     for add in (_add_general, _add_public, _add_private, _add_unjoined, _add_team, _add_direct):
         with suppress(ChannelNameTaken, NoSuchChannel):
             await add(cloud, people)
+    await _add_picture(cloud, people[3], picture)
+
+
+async def _add_picture(cloud: Cloud, author: str, picture: bytes) -> None:
+    async def content() -> AsyncIterator[bytes]:
+        yield picture
+
+    chat = cloud.chat
+    access = await chat.channels.open(author, "general")
+    id = (await chat.attachments.upload(access, "turin.png", content())).attachment.id
+    # The preview is made when it is first shown. It has the proportions in the header of the picture.
+    await chat.attachments.set_preview(access, id, *struct.unpack_from(">II", picture, 16))
+    text = "The view from the *conference* hotel :sunny:"
+    await chat.messages.post(access, text, id, attachments=[id])
+    await chat.lists.mark_read(access)
 
 
 async def _add_general(cloud: Cloud, people: Sequence[str]) -> None:

@@ -7,7 +7,7 @@ One owner's tree
 - `space`: whether a file fits into the quota, and making room for it
 - `aside`: files that a program has set aside while it saves them
 - `path_hints`, `paths`: reading a path with one request
-- `texts`: the words of files
+- `contents`, `texts`: reading the content of a file; the words of files
 - `combined_saves`, `uploads`, `saving`: storing files, also when a program saves one in several steps
 - `file_tree`: all other changes
 - `copying`, `favourites`, `name_search`, `links`, `shares`, `shared_entries`

@@ -143,6 +143,11 @@ MBOXES = [
     b"Subject: c\r\n\r\nd",
 ]
 
+CHAT_TEXTS = [
+    b"**a** _@ada_ ~~#b~~ `c` \\* :+1::skin-tone-2: [d](<https://e.test>) www.f.test/(g) h@i.test",
+    b"## a\n> - b\n>   1. c\nd ```e\nf``` g\n- ```py\n  h\n  ```\ni|j\n--|-:\nk|l",
+]
+
 PEOPLE_LISTS = [
     b'sep=;\r\nTitle\r\n\r\nUsername;Name;E-Mail;Groups\r\nada;"Lovelace, \xc4da";a@b.test;"x,\ny"\r\n',
     b'First Name,Last Name,E-mail 1 - Value\n="A",\'-B,a@b.test ::: c@cloud.test\n',

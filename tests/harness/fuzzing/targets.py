@@ -18,6 +18,7 @@ from penncloud.imap.syntax import BadCommand, Refused
 from penncloud.services.base import addresses, csv_tables, rtf
 from penncloud.services.base.sources import Unreadable
 from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery
+from penncloud.services.chat import markup, messages
 from penncloud.services.files.text_formats import NotEditable, StoredText
 from penncloud.services.joining import people_lists
 from penncloud.services.mail import (
@@ -235,6 +236,13 @@ def search_query(given):
         query.parse_query(_text(given), query.Circumstances(1_800_000_000, "Europe/Berlin"))
 
 
+def chat_text(given):
+    text = messages.clean_text(_text(given))
+    names = dict.fromkeys(markup.mentioned_names(text), "<")
+    assert not re.search(r"<(script|img)|<[^>]* (on\w+|style)=\"", markup.to_html(text, names))
+    markup.plain_text(text)
+
+
 def dav_xml(given):
     request = SimpleNamespace(data=given)
     with suppress(WebError):
@@ -354,6 +362,7 @@ TARGETS = {
         Target(typed_recipients, samples.TYPED, typed_addresses.MAX_TYPED_BYTES),
         Target(people_list, samples.PEOPLE_LISTS, 64 * _KIB),
         Target(search_query, samples.QUERIES, MAX_CHARS),
+        Target(chat_text, samples.CHAT_TEXTS, messages.MAX_CHARACTERS),
         Target(dav_xml, samples.DAV_XML, 128 * _KIB),
         Target(dav_header, samples.DAV_HEADERS, 32 * _KIB),
         Target(form, samples.FORMS, 256 * _KIB),

@@ -1,0 +1,62 @@
+"""Writing in chat: completion, drafts, emoji and files."""
+
+from io import BytesIO
+
+from PIL import Image
+from playwright.sync_api import expect
+
+from tests.journeys.journey import PASSWORD, Journey
+
+PASTE = """(field, bytes) => {
+  const clipboardData = new DataTransfer();
+  clipboardData.items.add(new File([new Uint8Array(bytes)], "freezer.png", { type: "image/png" }));
+  field.dispatchEvent(new ClipboardEvent("paste", { clipboardData, bubbles: true, cancelable: true }));
+}"""
+
+
+class ChatWritingTests(Journey):
+    def test_message_with_a_mention_code_and_a_picture(self):
+        writer = self.new_user("wilma-writes")
+        page = writer.page
+        self.cluster.penncloud("user", "add", "otto-outside", stdin=PASSWORD.encode() + b"\n")
+        self.cluster.penncloud(
+            "channel", "create", "wilmas-lab", "--private", "--members", "wilma-writes"
+        )
+        page.goto(f"{self.origin(writer)}/chat/c/wilmas-lab")
+        field = page.get_by_role("textbox", name="Message", exact=True)
+
+        field.press_sequentially("@otto-o")
+        expect(page.get_by_role("option")).to_contain_text("Not a member")
+        writer.check_accessibility()
+        field.press("Enter")
+        expect(page.get_by_text("otto-outside cannot see this channel")).to_be_visible()
+        field.press_sequentially("**cold** :snowfl")
+        page.get_by_role("option", name=":snowflake:").click()
+        page.get_by_role("button", name="Insert an emoji").click()
+        page.get_by_label("Search emoji").fill("tada")
+        page.keyboard.press("Enter")
+        expect(field).to_have_value("@otto-outside **cold** ❄️ 🎉")
+        picture = BytesIO()
+        Image.new("RGB", (200, 100)).save(picture, "PNG")
+        field.evaluate(PASTE, list(picture.getvalue()))
+        expect(page.locator(".composer-files img")).to_be_visible()
+
+        page.reload()
+        expect(page.get_by_role("button", name="Remove freezer.png")).to_be_visible()
+        field.press("Control+End")
+        field.press("Shift+Enter")
+        field.press_sequentially("```py\nimport os\n```\n")
+        message = page.locator("article.message[data-id]")
+        expect(message.locator(".message-text strong")).to_have_text("cold")
+        expect(message.locator("pre .kn")).to_have_text("import")
+        expect(field).to_have_value("")
+        self.check_page(writer)
+        message.get_by_role("link", name="freezer.png").click()
+        expect(page.get_by_role("dialog").get_by_role("img", name="freezer.png")).to_be_visible()
+        page.keyboard.press("Escape")
+        expect(page.get_by_role("dialog")).to_be_hidden()
+
+        field.fill("x" * 4002)
+        field.press("Enter")
+        expect(page.get_by_text("Remove 2 characters")).to_be_visible()
+        expect(field).to_have_value("x" * 4002)
