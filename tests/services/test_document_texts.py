@@ -77,6 +77,9 @@ class FormatTests(TestCase):
     def test_pictures_in_a_text_are_no_words(self):
         self.assertEqual(words("md", b"a " + b"iVBORw0K" * 100 + b" b"), "a b")
 
+    def test_logs_and_exports_with_control_characters(self):
+        self.assertEqual(words("log", b"\x1b[1;31mfailed\x1b[0m job\0\0\0a\x1fb"), "failed job a b")
+
     def test_problems(self):
         office = b"\xd0\xcf\x11\xe0" + "EncryptedPackage".encode("utf-16-le")
         manifest = {"META-INF/manifest.xml": "<manifest:encryption-data/>", "content.xml": "\1"}

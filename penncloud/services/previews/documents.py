@@ -36,8 +36,11 @@ _ZIP: Final = b"PK\x03\x04"
 _COMPOUND_FILE: Final = b"\xd0\xcf\x11\xe0"
 _FLAT_DOCUMENTS: Final = frozenset({"fodt", "fods", "fodp", "fodg"})
 _CHARSET: Final = re.compile(rb"""<meta[^<>]+charset\s*=\s*["']?([\w:.-]+)""", re.IGNORECASE)
-# Soft hyphens, and PDFium's marks for a hyphen at the end of a line.
-_WITHIN_WORDS: Final = re.compile("[\xad\x02\ufffe](?:\r?\n)?")
+# Exports and logs use single control characters to fill or to separate fields. Binary data has many kinds.
+_CONTROL: Final = re.compile(r"[\0-\x08\x0e-\x1a\x1c-\x1f\x7f]")
+_MAX_KINDS_OF_CONTROLS: Final = 3
+# Soft hyphens, PDFium's mark for a hyphen at the end of a line, and the colours of terminals.
+_WITHIN_WORDS: Final = re.compile(r"[\xad\ufffe]|\x1b\[[0-9;]{0,30}[A-Za-z]")
 # Control characters, and pictures or keys in Base64.
 _NO_WORDS: Final = re.compile(r"[\0-\x1f\x7f-\x9f]|[A-Za-z0-9+/]{200,}")
 _INLINE_TAG: Final = re.compile(
@@ -128,8 +131,7 @@ def _read(extension: str, content: bytes) -> Iterator[str]:
         yield from _read_html(_decode_html(content))
     else:
         text = decode_unlabelled(content, is_cut=len(content) >= MAX_TEXT_BYTES)
-        # Logs have zero bytes where a crash has interrupted them.
-        if "\0" in text[:_HEAD_BYTES]:
+        if len(set(_CONTROL.findall(text[:_HEAD_BYTES]))) > _MAX_KINDS_OF_CONTROLS:
             raise _NoText
         yield text
 
