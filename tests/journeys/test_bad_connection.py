@@ -56,7 +56,7 @@ class BadConnectionJourney(MailCase):
             page.get_by_role("checkbox", name="Select all").check()
             page.get_by_label("Search files").fill("b.t")
         expect(page.get_by_text("2 selected")).to_be_visible()
-        expect(page.get_by_text("1 result")).to_be_visible()
+        expect(page.get_by_role("group", name="Files").get_by_role("option")).to_be_visible()
 
     def test_mail_before_the_scripts_are_loaded(self) -> None:
         """The draft is saved, and the field in which the user writes keeps the focus."""

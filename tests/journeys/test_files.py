@@ -270,12 +270,11 @@ class FilesJourney(Journey):
         page.goto(self.origin(visitor) + "/files/")
         page.keyboard.press("/")
         page.keyboard.type("nice beach")
-        found = page.get_by_role("link", name="Beach in Nice.txt")
+        found = page.get_by_role("option", name="Beach in Nice.txt")
         expect(found).to_be_visible()
-        expect(page.get_by_text("1 result")).to_be_visible()
         self.check_page(visitor)
         page.keyboard.press("ArrowDown")
-        expect(found).to_be_focused()
+        expect(found).to_have_attribute("aria-selected", "true")
         page.keyboard.press("Escape")
         expect(found).to_be_hidden()
         page.keyboard.press("Enter")
@@ -287,7 +286,7 @@ class FilesJourney(Journey):
         page.get_by_role("link", name="Holidays").click()
         expect(self.row(page, "Beach in Nice.txt")).to_be_visible()
         page.get_by_role("link", name="Recent").click()
-        expect(found).to_be_visible()
+        expect(page.get_by_role("link", name="Beach in Nice.txt")).to_be_visible()
         self.check_page(visitor)
 
     def test_sort_copy_and_download_as_zip(self) -> None:

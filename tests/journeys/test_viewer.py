@@ -116,11 +116,6 @@ class ViewerJourney(Journey):
         page.get_by_label("Search files").press("Enter")
         self.heading(page, "Search results")
         check_height()
-        page.get_by_role("link", name="Trash").click()
-        self.heading(page, "Trash")
-        page.get_by_label("Search files").fill("1")
-        expect(page.get_by_text("1 result")).to_be_visible()
-        check_height()
 
     def test_tiles_are_remembered(self) -> None:
         visitor = self.open_folder("quirin", {"1.jpg": photo("red"), "notes.txt": b"x"})

@@ -193,6 +193,21 @@ class MessageTests(SearchCase):
         self.assertNotIn("from:carl", self.terms())
         self.check({"bye": ["bye"], "from:@carl": []})
 
+    def test_segments_that_are_merged_during_a_search(self):
+        for number in range(3):
+            self.post(f"pear {number}")
+            self.run_jobs()
+        self.post("pear 3")
+        changes = self.history.changes
+
+        async def overtaken(*arguments):
+            self.history.changes = changes
+            self.run_jobs()
+            return await changes(*arguments)
+
+        self.history.changes = overtaken
+        self.assertEqual(self.found("pear"), [f"pear {number}" for number in (3, 2, 1, 0)])
+
     def test_pages_have_each_message_once(self):
         self.patch(search, "MAX_EXAMINED", 6)
         self.create("lab")

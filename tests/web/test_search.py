@@ -60,7 +60,7 @@ class PageTests(SearchCase):
         self.assertEqual(re.findall(r"<h2[^>]*>(\w+)", page), headings)
         self.assertIn("A &lt;b&gt;<mark>comet</mark>&lt;/b&gt;!", page)
         self.assertEqual(len(links(page)), 6)
-        for address in links(page)[:4]:
+        for address in links(page):
             self.assertIn("comet", (await self.page(address)).lower())
 
     async def test_suggestions_begin_with_the_feature_of_the_page(self):
@@ -146,11 +146,12 @@ class ApiTests(SearchCase):
         self.assertEqual((await client.call("GET", "/search?q=comet&kind=mail"))["results"], [])
 
     async def test_fields_and_pages(self):
+        await self.cloud.people.update("grace", full_name="Grace Hopper")
         first = await self.ada.call("GET", "/search?q=comet&kind=mail&limit=1")
         cursor = first["kinds"][0]["next_cursor"]
         second = await self.ada.call("GET", f"/search?q=comet&kind=mail&cursor={cursor}")
         result = {"kind": "mail", "title": "Comet 1", "url": "/mail/inbox/1", "snippet": "hello"}
         self.assertEqual(
-            second["results"], [result | {"place": "Grace", "time": "2023-11-14T22:13:22Z"}]
+            second["results"], [result | {"place": "Grace Hopper", "time": "2023-11-14T22:13:22Z"}]
         )
         self.assertEqual(await self.ada.refusal("GET", "/search?q=a&kind=x"), (409, "bad_query"))

@@ -34,6 +34,7 @@ from penncloud.services.chat.indexing import (
 )
 from penncloud.services.chat.lists import Lists
 from penncloud.services.chat.markup import plain_text
+from penncloud.services.chat.messages import MAX_CHARACTERS
 from penncloud.services.chat.model import (
     DIRECTORY,
     GENERAL_ID,
@@ -57,6 +58,7 @@ MAX_EXAMINED: Final = 2000
 # Calls of `History.changes` for one channel.
 _MAX_CATCH_UP: Final = 10
 _NEWEST: Final = 200
+_NAMESAKES: Final = 40
 _AT_ONCE: Final = 16
 
 _INCOMPLETE: Final = "Chat is still being prepared for searches, so older messages may be missing."
@@ -157,11 +159,12 @@ class ChatSearch:
         if end and len(found) < limit:
             note = _INTERRUPTED
         hits = [(channels[parts_of(id_)[0]], message) for (_, id_), message in found]
+        environment = self._common.environment
         people = await self._common.people.get_many(
             name for channel, message in hits for name in (message.author, *channel.people)
         )
         return Found(
-            [_result(channel, message, user, people, query) for channel, message in hits],
+            [_result(*each, user, people, query) async for each in paced(environment, hits)],
             has_more=end is not None,
             next="-".join(map(str, end or ())),
             note=note if candidates.is_complete else _INCOMPLETE,
@@ -177,7 +180,9 @@ class ChatSearch:
             elif text.startswith("@") and await self._common.accounts.exists(name):
                 names.add(name)
             else:
-                found = await self._common.people.search(name, _NEWEST) if "@" not in name else None
+                found = (
+                    await self._common.people.search(name, _NAMESAKES) if "@" not in name else None
+                )
                 people = [x.name for x in found.people if not x.is_group] if found else []
                 names.update([name] if name in people else people or [name])
         return names
@@ -299,12 +304,14 @@ def _result(
     if channel.is_direct:
         others = [people[each].label for each in channel.people if each != user]
         place = f"Conversation with {', '.join(others) or 'yourself'}"
+    text = searched_text(message)
     author = message.shown_as or people[message.author].label
     return Result(
         MESSAGE.name,
         f"{author} (bot)" if message.shown_as and message.author else author,
         channel.url(message.id),
-        snippet(plain_text(searched_text(message)), query),
+        # Imported messages can be much longer, and would take too long to format.
+        snippet(plain_text(text) if len(text) <= MAX_CHARACTERS else text, query),
         place + " · Thread" * bool(message.thread),
         message.sent,
     )

@@ -26,7 +26,7 @@ from penncloud.services.files.service import Files
 from penncloud.services.files.texts import stored_text
 from penncloud.services.files.word_index import document_id, is_complete
 
-RESULTS: Final = ResultKind("file", "Files", "files", page="/file/search")
+RESULTS: Final = ResultKind("file", "Files", "file", page="/file/search")
 STILL_INDEXING: Final = "Some of your files have not been read yet, and are found only by name."
 # Hits in the index of one owner whose places are checked.
 MAX_CANDIDATES: Final = 10_000

@@ -17,7 +17,9 @@ from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
 from penncloud.services.base import addresses, csv_tables, rtf
 from penncloud.services.base.sources import Unreadable
-from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery
+from penncloud.services.base.text_index.highlights import highlight, snippet
+from penncloud.services.base.text_index.index import terms_in
+from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery, parse_search
 from penncloud.services.chat import markup, messages
 from penncloud.services.files.text_formats import NotEditable, StoredText
 from penncloud.services.joining import people_lists
@@ -236,6 +238,16 @@ def search_query(given):
         query.parse_query(_text(given), query.Circumstances(1_800_000_000, "Europe/Berlin"))
 
 
+def search_field(given):
+    text = _text(given)
+    with suppress(BadQuery):
+        parsed = parse_search(text)
+        assert "".join(part for part, _ in highlight(text, parsed)) == text
+        if parsed.is_in(snippet(text, parsed)):
+            terms = terms_in(snippet(text, parsed))
+            assert all(any(x.start <= term < x.stop for term in terms) for x in parsed.ranges)
+
+
 def chat_text(given):
     text = messages.clean_text(_text(given))
     names = dict.fromkeys(markup.mentioned_names(text), "<")
@@ -362,6 +374,7 @@ TARGETS = {
         Target(typed_recipients, samples.TYPED, typed_addresses.MAX_TYPED_BYTES),
         Target(people_list, samples.PEOPLE_LISTS, 64 * _KIB),
         Target(search_query, samples.QUERIES, MAX_CHARS),
+        Target(search_field, samples.QUERIES, MAX_CHARS),
         Target(chat_text, samples.CHAT_TEXTS, messages.MAX_CHARACTERS),
         Target(dav_xml, samples.DAV_XML, 128 * _KIB),
         Target(dav_header, samples.DAV_HEADERS, 32 * _KIB),

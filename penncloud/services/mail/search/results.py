@@ -12,6 +12,8 @@ from penncloud.services.base.text_index.highlights import snippet
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_position
 from penncloud.services.base.text_index.segments import Document
 from penncloud.services.common import Common
+from penncloud.services.identity.profiles import Persons
+from penncloud.services.identity.user_names import user_name
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import DRAFTS
 from penncloud.services.mail.forged_senders import claimed_local_sender
@@ -69,8 +71,9 @@ class MailResults:
         if len(messages) > limit:
             end = shown[-1]
         note = _INTERRUPTED if end and len(shown) < limit else ""
+        people = await self._common.people.get_many(self._colleague(messages[x][1]) for x in shown)
         return Found(
-            [self._result(*messages[each], query) for each in shown],
+            [self._result(*messages[each], people, query) for each in shown],
             has_more=end is not None,
             next="-".join(map(str, end or ())),
             note=note if all(page.is_complete for _, page in pages) else _INCOMPLETE,
@@ -89,12 +92,20 @@ class MailResults:
         except BadQuery as error:
             return error
 
-    def _result(self, access: MailboxAccess, message: MailboxMessage, query: SearchQuery) -> Result:
+    def _colleague(self, message: MailboxMessage) -> str:
+        """Return the user who has sent a message, or ""."""
+        address = next((each.address for each in parse_address_list(message.entry.sender, 1)), "")
+        return "" if message.entry.is_external else user_name(address, self._common.cluster.domains)
+
+    def _result(
+        self, access: MailboxAccess, message: MailboxMessage, people: Persons, query: SearchQuery
+    ) -> Result:
         entry, mailbox = message.entry, f"/mail/@{access.owner}" if access.is_shared else "/mail"
         url = f"{mailbox}/{message.folder}/{message.uid}"
         if message.folder == DRAFTS:
             url += f"?id={quote(entry.message_id)}"
         place = next((x.name or x.address for x in parse_address_list(entry.sender, 1)), "")
+        place = people[self._colleague(message)].full_name or place
         if claimed_local_sender(entry, domains=self._common.cluster.domains):
             place = f"Unverified sender: {entry.sender}"
         if access.is_shared:

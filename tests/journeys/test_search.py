@@ -1,0 +1,59 @@
+"""The search field in a browser."""
+
+from __future__ import annotations
+
+import re
+
+from playwright.sync_api import expect
+
+from tests.journeys.journey import Journey
+
+_MORE_ENTRIES = """() => {
+    const bar = document.querySelector(".apps");
+    for (const label of ["Calendar", "Contacts", "Admin"]) {
+        bar.append(bar.firstElementChild.cloneNode(true));
+        bar.lastElementChild.querySelector("span").textContent = label;
+    }
+}"""
+_FITS = """() => [...document.querySelectorAll(".bar > :not([popover]), .apps a")].every(
+    (each) => each.getBoundingClientRect().right <= innerWidth && each.offsetHeight < 60
+) && document.querySelector('[role="search"]').offsetWidth > 120"""
+
+
+class SearchJourney(Journey):
+    def test_find_a_message_with_the_keyboard(self) -> None:
+        sabine = self.new_user("sabine.seeks")
+        page = sabine.page
+        form = {"text": "The Zürich quokka is back", "id": "quokka-1"}
+        form["csrf"] = page.locator("meta[name=csrf]").get_attribute("content") or ""
+        page.request.post(self.origin(sabine) + "/chat", form=form)
+        held = []
+        page.route(re.compile(r"q=sabine&"), lambda route: held.append(route))  # noqa: PLW0108
+        page.keyboard.press("/")
+        with page.expect_request(re.compile(r"q=sabine&")):
+            page.keyboard.type("sabine")
+        field = page.get_by_role("combobox", name="Search")
+        with page.expect_event("requestfailed"):  # so its answer cannot replace a newer one
+            field.fill("zurich quok")
+        found = page.get_by_role("group", name="Messages").get_by_role("option")
+        expect(found.locator("mark")).to_have_text(["Zürich", "quok"])
+        self.check_page(sabine)
+        page.keyboard.press("Escape")
+        expect(found).to_be_hidden()
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("link", name="quokka is back")).to_be_visible()
+        page.get_by_role("searchbox").fill("sabine.seeks@penncloud")
+        expect(page.get_by_role("heading", name="People")).to_be_visible()
+        self.check_page(sabine)
+
+        page.goto(self.origin(sabine) + "/account")
+        page.evaluate(_MORE_ENTRIES)
+        for width in (320, 710, 1130):
+            page.set_viewport_size({"width": width, "height": 700})
+            self.assertTrue(page.evaluate(_FITS), width)
+        field.fill("quokka")
+        expect(found).to_be_visible()
+        page.keyboard.press("ArrowDown")
+        expect(found).to_have_attribute("aria-selected", "true")
+        page.keyboard.press("Enter")
+        expect(page).to_have_url(re.compile(r"/chat/c/\w+\?m="))
