@@ -83,6 +83,10 @@ async def _add_public(cloud: Cloud, people: Sequence[str]) -> None:
     code = "```python\nfor card in cards[1:]:\n    total += card.value\n```"
     await compiler.say(50, linus, f"This skips the first card:\n{code}")
     await compiler.say(45, grace, f"@{ada} is that on purpose? The sum is off by one.")
+    webhooks = set_back(cloud, 0.7).chat.webhooks
+    _, token = await webhooks.create(access, "Builds", actor=ada)
+    result = {"title": "Build 43 has failed", "text": "`test_sum` expected 55, and got 54."}
+    await webhooks.post(await webhooks.verify(token), {"attachments": [result]})
 
 
 async def _add_private(cloud: Cloud, people: Sequence[str]) -> None:

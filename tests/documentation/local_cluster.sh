@@ -43,6 +43,8 @@ penncloud import mbox ada Archive.mbox --folder "Work/2025"
 TOKEN=$(penncloud token create admin --scope admin --scope mail --days 90)
 curl -H "Authorization: Bearer $TOKEN" http://localhost:8080/api/v1/users --fail-with-body
 curl -H "Authorization: Bearer $TOKEN" http://localhost:8080/api/v1/mail/send --json '{"to": ["ada"], "subject": "Hi", "text": "It works."}' --fail-with-body
+HOOK=$(penncloud webhook create general Freezer --user ada)
+curl "$HOOK" --data '{"text": "<@grace> The freezer is at *-12 °C*"}' --fail-with-body
 
 # Clients
 mkdir ~/Documents

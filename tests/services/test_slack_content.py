@@ -76,9 +76,12 @@ class MarkupTests(SynchronousTestCase):
             "a|b\n-|-\n1|2",
             "<b>&copy;</b> a < b > c",
             "one `tick",
+            r"a\nb`c and\n,@ada https://a.org/x~",
             "a fence ``` alone",
         ]:
-            self.assertEqual(plain_text(to_markdown({"text": text}, NAMES)), text)
+            markdown = to_markdown({"text": text}, NAMES)
+            self.assertEqual(plain_text(markdown).replace("\u200b", ""), text)
+            self.assertEqual(mentioned_names(markdown), [])
 
     def test_only_matched_people_are_mentioned(self):
         text = to_markdown({"text": "<@U1> <@U2> <@U3|eve> @grace <!here> <!everyone>"}, NAMES)
@@ -114,6 +117,10 @@ class BlockTests(SynchronousTestCase):
             section("un", styled("believ", "bold"), "able ", styled("日本", "bold"), "語")
         )
         self.assertEqual(shown(blocks=blocks), "unbelievable <strong>日本</strong>語")
+
+    def test_adjacent_code_is_one_piece(self):
+        blocks = rich(section(styled("a", "code"), styled("b", "code", "bold")))
+        self.assertEqual(shown(blocks=blocks), "<code>ab</code>")
 
     def test_blocks_of_programs(self):
         button = {"type": "button", "text": {"text": "Open"}, "url": "https://ci.org/1"}
@@ -186,5 +193,9 @@ class PayloadTests(SynchronousTestCase):
         self.assertLessEqual(max(map(len, parts)), MAX_CHARACTERS)
 
     def test_a_huge_text_is_cut(self):
-        parts = read_message({"text": "x" * 100_000}, "CI").parts
-        self.assertEqual((len(parts), parts[-1][-1]), (MAX_PARTS, "…"))
+        for payload in (
+            {"text": "x" * 100_000},
+            {"blocks": [{"type": "markdown", "text": "x" * 9000}] * 9},
+        ):
+            parts = read_message(payload, "CI").parts
+            self.assertEqual((len(parts), parts[-1][-1]), (MAX_PARTS, "…"))

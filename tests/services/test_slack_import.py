@@ -6,6 +6,8 @@ from contextlib import closing
 from pathlib import Path
 
 from penncloud.services.base.sources import SourceError
+from penncloud.services.base.text_index.query import parse_search
+from penncloud.services.chat.indexing import INDEXING
 from penncloud.services.chat.model import NoSuchChannel
 from penncloud.services.chat.slack.export import MAX_ITEM_CHARS, Export
 from penncloud.services.chat.slack.importer import Importer
@@ -13,6 +15,7 @@ from penncloud.services.chat.slack.people import BadMapping
 from penncloud.services.chat.slack.writer import BATCH_POSTS
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.store.table import Unavailable
+from tests.harness.jobs import run_due_jobs
 from tests.services.test_chat import ChatCase
 
 LONG_AGO = 1_500_000_000
@@ -191,6 +194,19 @@ class MessageTests(SlackCase):
 
         requests("first", 1)
         self.assertLessEqual(requests("large", 4) - requests("small", 1), 3 * 2)
+
+    def test_search_finds_imported_messages(self):
+        def run_jobs():
+            self.clock.advance(INDEXING.delay_s)
+            self.do(run_due_jobs(self.cloud.jobs, self.table, self.cloud.environment))
+
+        self.say("A pelican here")
+        run_jobs()
+        self.run_import({"general": [post(1, "A pelican"), post(2, "Which pelican?", root=1)]})
+        run_jobs()
+        query = parse_search("pelican")
+        (section,) = self.do(self.cloud.search.find("berta", query, 9, kind="message", after=""))
+        self.assertEqual(len(section.found.results), 3)
 
     def test_a_dry_run_writes_nothing(self):
         self.patch(self.table, "mutate", None)

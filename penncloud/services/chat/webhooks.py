@@ -148,7 +148,8 @@ class Webhooks:
         """Write a message. Raises BadPayload, NoSuchMessage, NotAllowed, TooManyMessages."""
         check_not_archived(sender.access.channel)
         self._flood.take(sender.webhook.id)
-        message = read_message(payload, sender.webhook.name)
+        # A long text with much markup takes some tenths of a second.
+        message = await self._environment.run_in_thread(read_message, payload, sender.webhook.name)
         for _ in message.parts[1:]:
             self._flood.add(sender.webhook.id)
         for text in message.parts:

@@ -12,6 +12,7 @@ from penncloud.web.chat import (
     _live,
     _posting,
     _timeline,
+    _webhooks,
 )
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
@@ -29,3 +30,4 @@ def mount(app: Application, context: WebContext) -> None:
     _posting.mount(app, context)
     _timeline.mount(app, context)
     _live.mount(app, context)
+    _webhooks.mount(app, context)

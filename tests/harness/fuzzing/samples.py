@@ -147,6 +147,15 @@ CHAT_TEXTS = [
     b"**a** _@ada_ ~~#b~~ `c` \\* :+1::skin-tone-2: [d](<https://e.test>) www.f.test/(g) h@i.test",
     b"## a\n> - b\n>   1. c\nd ```e\nf``` g\n- ```py\n  h\n  ```\ni|j\n--|-:\nk|l",
 ]
+SLACK_PAYLOADS = [
+    rb'{"text":"&gt; *a* _b_ `c` <@U1> <http://a.b/_|d>\n- e\\f\n```g```","ts":"1.2","user":"U1",'
+    rb'"thread_ts":1.1,"reactions":[{"name":"+1","users":["U2"]}],"files":[{"name":"\ud83d"}]}',
+    rb'{"ts":"1","blocks":[{"type":"table","rows":[[{"text":"|"}]]},{"type":"rich_text","elements":['
+    rb'{"type":"rich_text_list","indent":1,"elements":[{"elements":[{"text":"a\n","style":{"code":1}},'
+    rb'{"type":"emoji","unicode":"1f44d-1f3fb"},{"url":"http://a.b"}]}]}]}],"icon_emoji":":a:"}',
+    b"payload={'attachments':[{'title':'a','title_link':'b','fields':[{'value':1}]}],'username':'c'}",
+]
+SLACK_DAYS = [b"[\n%b,\n%b\n]" % tuple(SLACK_PAYLOADS[:2])]
 
 PEOPLE_LISTS = [
     b'sep=;\r\nTitle\r\n\r\nUsername;Name;E-Mail;Groups\r\nada;"Lovelace, \xc4da";a@b.test;"x,\ny"\r\n',

@@ -16,11 +16,18 @@ from penncloud.imap.command import parse_command
 from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
 from penncloud.services.base import addresses, csv_tables, rtf
+from penncloud.services.base.file_tree import File
 from penncloud.services.base.sources import Unreadable
 from penncloud.services.base.text_index.highlights import highlight, snippet
 from penncloud.services.base.text_index.index import terms_in
 from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery, parse_search
 from penncloud.services.chat import markup, messages
+from penncloud.services.chat.messages import MAX_CHARACTERS
+from penncloud.services.chat.model import encode_message
+from penncloud.services.chat.slack import payloads
+from penncloud.services.chat.slack.export import Conversation, read_items
+from penncloud.services.chat.slack.mrkdwn import Names
+from penncloud.services.chat.slack.posts import PostReader
 from penncloud.services.files.text_formats import NotEditable, StoredText
 from penncloud.services.joining import people_lists
 from penncloud.services.mail import (
@@ -233,6 +240,22 @@ def people_list(given):
             assert len(each.address.encode()) < 1000
 
 
+def slack_payload(given):
+    with suppress(payloads.BadPayload):
+        message = payloads.read_message(payloads.read_payload(given), "Bot")
+        assert all(0 < len(part.encode().decode()) <= MAX_CHARACTERS for part in message.parts)
+        assert message.shown_as.encode()
+
+
+def slack_day(given):
+    reader = PostReader({}, Names({"U1": "ada"}))
+    conversation = Conversation("C1", "", "lab", "public", "", "", (), False, {}, ())
+    with suppress(Unreadable):
+        for item in read_items(File("day", "day", len(given), None, lambda: iter([given]))):
+            if post := reader.read(item, conversation):
+                assert encode_message(post.message)
+
+
 def search_query(given):
     with suppress(BadQuery):
         query.parse_query(_text(given), query.Circumstances(1_800_000_000, "Europe/Berlin"))
@@ -373,6 +396,8 @@ TARGETS = {
         Target(return_address, samples.RETURN_ADDRESSES, 4 * _KIB),
         Target(typed_recipients, samples.TYPED, typed_addresses.MAX_TYPED_BYTES),
         Target(people_list, samples.PEOPLE_LISTS, 64 * _KIB),
+        Target(slack_payload, samples.SLACK_PAYLOADS, payloads.MAX_PAYLOAD_BYTES),
+        Target(slack_day, samples.SLACK_DAYS, 256 * _KIB),
         Target(search_query, samples.QUERIES, MAX_CHARS),
         Target(search_field, samples.QUERIES, MAX_CHARS),
         Target(chat_text, samples.CHAT_TEXTS, messages.MAX_CHARACTERS),

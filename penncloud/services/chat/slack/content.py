@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from attrs import evolve, frozen
+from attrs import define, evolve
 
 from penncloud.services.chat.slack import mrkdwn
 from penncloud.services.chat.slack.lines import (
@@ -78,17 +78,29 @@ def to_markdown(message: Json, names: Names) -> str:
     body = converter.blocks(message)
     if not body:
         text = text_at(message, "text")
-        body = _plain(text) if message.get("mrkdwn") is False else converter.markup(text)
+        body = converter.plain(text) if message.get("mrkdwn") is False else converter.markup(text)
     attachments = map(converter.attachment, objects_at(message, "attachments"))
     return paragraphs([body, *attachments, "\n".join(map(_file, files_of(message)))])
 
 
-@frozen
+@define
 class _Converter:
+    """Converts one message. The text beyond a limit is not examined, which bounds the work."""
+
     _names: Names
+    _characters_left: int = MAX_TEXT_CHARACTERS + 1
+
+    def _take(self, text: str) -> str:
+        taken = text[: self._characters_left]
+        self._characters_left -= len(taken)
+        return taken + "…" if taken and taken != text else taken
 
     def markup(self, text: str) -> str:
-        return write_lines(mrkdwn.read_lines(text, self._names))
+        return write_lines(mrkdwn.read_lines(self._take(text), self._names))
+
+    def plain(self, text: str) -> str:
+        lines = mrkdwn.unescape(self._take(text)).split("\n")
+        return write_lines(Line([Span(line)]) for line in lines)
 
     def blocks(self, parent: Json) -> str:
         return paragraphs(map(self._block, objects_at(parent, "blocks")))
@@ -120,7 +132,7 @@ class _Converter:
         return paragraphs([pretext, quoted(paragraphs(parts))])
 
     def _bold(self, text: str, url: str = "") -> str:
-        spans = mrkdwn.read_spans(text.replace("\n", " ").strip(), self._names)
+        spans = mrkdwn.read_spans(self._take(text).replace("\n", " ").strip(), self._names)
         if url and text:
             spans = [Span("".join(span.text for span in spans), url=url)]
         return write_spans([evolve(span, styles=span.styles | {BOLD}) for span in spans])
@@ -157,7 +169,7 @@ class _Converter:
             case "mrkdwn":
                 return self.markup(text_at(element, "text"))
             case "plain_text":
-                return _plain(text_at(element, "text"))
+                return self.plain(text_at(element, "text"))
             case "image":
                 return _image(element)
             case "button" if url := text_at(element, "url"):
@@ -218,7 +230,7 @@ class _Converter:
             case "emoji":
                 return Span(_emoji(element))
         text = text_at(element, "text", "fallback", "label", "value")
-        return Span(text, url=text_at(element, "url"))
+        return Span(self._take(text), url=text_at(element, "url"))
 
 
 def _split(spans: list[Span], is_quote: bool) -> Iterator[Line]:
@@ -250,10 +262,6 @@ def _lines(*parts: str) -> str:
     """Return parts below each other. A line directly after a list or quote would belong to it."""
     is_simple = not any(re.search(r"^(?:>|- |\d+\. |```)", part, re.MULTILINE) for part in parts)
     return "\n".join(filter(None, parts)) if is_simple else paragraphs(parts)
-
-
-def _plain(text: str) -> str:
-    return write_lines(Line([Span(line)]) for line in mrkdwn.unescape(text).split("\n"))
 
 
 def _link(label: str, url: str) -> str:

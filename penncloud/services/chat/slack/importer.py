@@ -12,6 +12,7 @@ from attrs import frozen
 from penncloud.services.base.file_tree import File
 from penncloud.services.base.sources import Skipped, Unreadable
 from penncloud.services.chat.feature import ChatFeature
+from penncloud.services.chat.indexing import INDEXING
 from penncloud.services.chat.model import BadChannel, NotAllowed
 from penncloud.services.chat.slack.export import Conversation, Export, SlackUser, read_items
 from penncloud.services.chat.slack.mrkdwn import Names
@@ -114,6 +115,8 @@ class Importer:
                     self._observer.progress(target, writer.counts, number / len(conversation.days))
         if batch:
             await writer.write(batch)
+        if not self._is_dry:
+            await self._common.jobs.schedule(INDEXING, target.channel.id)
         self._observer.finished(target, writer.counts)
         return writer.counts
 

@@ -19,9 +19,11 @@ BARE_URL: Final = r"""\bhttps?://[^\s<>`]{0,2000}[^\s<>`.,;:!?*_~'")\]]"""
 
 _STYLES: Final = (BOLD, STRIKE, ITALIC)
 _SCHEME: Final = re.compile(r"https?://[^/]|mailto:.", re.IGNORECASE)
-# The first group stays as it is: an address, or a word such as a path, in which nothing can be escaped.
-_MARKS: Final = rf"""({BARE_URL} | (?<!\S)(?=\S*?\\[0-9A-Za-z\\])\S+ | ¯\\_\S+)
-    | \\(?=[^\w\s]|_|$) | ` | (?<!\s)\* | \*(?!\s) | (?<![^\W_])_ | _(?![^\W_])
+# The first group stays as it is: an address, or a word such as a path, in which nothing can be escaped. If
+# such a word has marks, its backslashes are kept apart from what follows.
+_MARKS: Final = rf"""({BARE_URL}(?=[.,;:!?'")]*(?:\s|$)) | ¯\\_\S+
+    | (?<!\S)(?=\S*?\\[0-9A-Za-z\\])[^\s`*~@\]]++(?!\S))
+    | (?P<url>{BARE_URL}) | \\(?!\s) | ` | (?<!\s)\* | \*(?!\s) | (?<![^\W_])_ | _(?![^\W_])
     | ~(?=~|$) | (?<![^~])~ | (?<![0-9A-Za-z])@(?=[A-Za-z])"""
 _IN_TEXT: Final = re.compile(rf"{_MARKS} | \](?=\()", re.VERBOSE)
 _IN_LABEL: Final = re.compile(rf"{_MARKS} | [\[\]]", re.VERBOSE)
@@ -105,19 +107,22 @@ def _backticks(code: str, least: int) -> str:
 
 def write_spans(spans: Sequence[Span]) -> str:
     """Return one line of Markdown, which begins no list or other block."""
-    merged = [
-        Span("".join(span.text for span in group).replace("\n", " "), *key)
-        for key, group in groupby(spans, lambda span: (span.kind, span.styles, span.url))
-    ]
-    merged = [span for span in merged if span.text or span.url]
+    merged = []
+    # Two pieces of code in a row would share their backticks.
+    for _, run in groupby(spans, lambda x: (x.kind, x.kind == "code" or x.styles, x.url)):
+        first, *others = run
+        text = "".join(span.text for span in (first, *others)).replace("\n", " ")
+        if text or first.url:
+            merged.append(Span(text, first.kind, first.styles, first.url))
     texts = ["", *(span.text or span.url for span in merged), ""]
     parts = [
         Span(_unstyled(span, before, after), "markdown", span.styles)
         for before, span, after in zip(texts, merged, texts[2:], strict=False)
     ]
-    for style in _STYLES:
+    styles = [style for style in _STYLES if any(style in span.styles for span in parts)]
+    for style in styles:
         parts = _around_words(parts, style)
-    line = _styled(parts, _STYLES).rstrip()
+    line = _styled(parts, styles).rstrip()
     start = _BLOCK_START.match(line)
     return f"{start[0]}\\{line[start.end() :]}" if start else line
 
@@ -185,12 +190,14 @@ def _link(span: Span, before: str, after: str) -> str:
     url = re.sub(r"[\s<>\\`()]", lambda found: quote(found[0]), span.url)
     if span.kind == "code":
         return f"[{_code(label)}]({url})"
-    # Within an address, the parser would not see a bracket or backslash.
-    label = re.sub(BARE_URL, lambda x: re.sub(r"[\[\]]", lambda y: quote(y[0]), x[0]), label)
-    return f"[{_IN_LABEL.sub(_escape, label)}]({url})"
+    # An address in a label would take the backslash of an escape for its own.
+    label = re.sub(r"(?<=:)(?=//\S{0,2000}[\\`\[\]])", _ZERO_WIDTH_SPACE, label)
+    return f"[{_IN_LABEL.sub(lambda x: x['url'] or _escape(x), label)}]({url})"
 
 
 def _escape(found: re.Match[str]) -> str:
-    if found[0] == "\\":  # It cannot be escaped, so it is kept apart from the mark that follows.
+    if found[0] == "\\":  # It cannot be escaped.
         return "\\" + _ZERO_WIDTH_SPACE
+    if found["url"]:  # It would not end where the next mark begins.
+        return _link(Span("", url=found["url"]), "", "*")
     return found[1] or "\\" + found[0]
