@@ -73,7 +73,7 @@ class MailListJourney(MailCase):
 
     def expect_only_list(self, page: Page) -> None:
         expect(page).to_have_url(re.compile("/mail$"))
-        expect(page).to_have_title(re.compile("^Inbox"))
+        expect(page).to_have_title(re.compile(r"^(\(\d+\) )?Inbox"))
         expect(page.locator("#message")).to_have_count(0)
         expect(page.locator(".message-row").first).to_be_visible()
 
@@ -81,7 +81,7 @@ class MailListJourney(MailCase):
         """The message is shown, and selected in the list next to it."""
         expect(page.get_by_role("heading", name=subject, exact=True)).to_be_visible()
         expect(page).to_have_url(re.compile(f"/mail/inbox/{uid}$"))
-        expect(page).to_have_title(f"{subject} · PennCloud")
+        expect(page).to_have_title(re.compile(rf"^(\(\d+\) )?{subject} · PennCloud$"))
         expect(page.locator('.message-row [aria-current="true"] .subject')).to_have_text(subject)
 
     def test_messages_are_dragged_to_a_folder(self) -> None:

@@ -1,0 +1,59 @@
+"""Notifications in two browsers."""
+
+from __future__ import annotations
+
+from playwright.sync_api import expect
+
+from tests.journeys.browser import wait_for
+from tests.journeys.mail_case import MailCase
+
+# Makes the pages act as if they were in the background. Reports each alert to the test.
+_WATCH_ALERTS = """
+document.hasFocus = () => false;
+globalThis.Notification = class extends Notification {
+  constructor(title, options) {
+    super(title, options);
+    alerted(`${title}: ${options.body}`);
+  }
+};
+"""
+
+
+class NotificationJourney(MailCase):
+    needs_full_browser = True
+
+    def test_what_is_new_reaches_every_tab_once_and_reading_clears_it(self) -> None:
+        yara, yusuf = self.new_user("yara"), self.new_user("yusuf")
+        alerts: list[str] = []
+        yara.context.grant_permissions(["notifications"])
+        yara.context.expose_function("alerted", alerts.append)
+        yara.context.add_init_script(_WATCH_ALERTS)
+        page, other = yara.page, yara.context.new_page()
+        page.goto(self.origin(yara) + "/notifications/settings")
+        page.locator("#notifications-switch").click()
+        expect(page.locator("#notifications-state")).to_be_visible()
+        self.check_page(yara)
+        page.get_by_role("link", name="Back to notifications").click()
+        other.goto(self.origin(yara) + "/files/")
+
+        self.deliver("yara@penncloud", ["Invoice"])
+        yusuf.page.goto(self.origin(yusuf) + "/chat")
+        yusuf.page.locator("textarea").fill("@yara freezer alarm!")
+        yusuf.page.keyboard.press("Enter")
+        expect(page).to_have_title("(2) Notifications · PennCloud")
+        expect(other.locator(".apps [data-count=chat]")).to_have_text("1")
+        wait_for(page, lambda: len(alerts) >= 2, "alerts")
+        self.check_page(yara)
+        self.assertEqual(
+            alerts,
+            [
+                "nils@example.org: Invoice · Text",
+                "yusuf mentioned you in #general: @yara freezer alarm!",
+            ],
+        )
+
+        page.get_by_role("button", name="Clear: nils").click()
+        expect(other.locator(".bell [data-count]")).to_have_text("1")
+        other.get_by_role("link", name="Chat").click()
+        expect(page.get_by_text("Nothing new")).to_be_visible()
+        expect(page).to_have_title("Notifications · PennCloud")
