@@ -54,6 +54,7 @@ class FormattingTests(SynchronousTestCase):
             "setup.py README.md git@github.com:a/b.git ada@box.local:~$ react@18.2.0",
             "[a]: http-less\n[x](javascript:alert(1)) [y](//other) [ ] [INFO]",
             "type ``` for code",
+            "a\n\t```words",
             *[">>> 1 + 1", ">_<", ">= 5", ">", "-", "+ 1", "42.", "2024. What a year", "- - -"],
         ]:
             self.assertEqual(html(text), f"<p>{escape(text)}</p>".replace("\n", "<br>"))

@@ -119,6 +119,12 @@ def _only_at(beginning: str, rule: _BlockRule) -> _BlockRule:
     )
 
 
+def _fence(state: StateBlock, line: int, end: int, is_silent: bool) -> bool:
+    """Parse a block of code, unless that would hide words after its opening fence."""
+    info = _line(state, line).lstrip("`").strip()
+    return (not info or is_language(info)) and rules_block.fence(state, line, end, is_silent)
+
+
 def _list(state: StateBlock, line: int, end: int, is_silent: bool) -> bool:
     is_diff = _line(state, line)[0] == "-" and re.search(r"^(?:\+|@@ )", state.src, re.MULTILINE)
     return not is_diff and rules_block.list_block(state, line, end, is_silent)
@@ -258,7 +264,7 @@ def _create_parser() -> MarkdownIt:
     parser.enable(["escape", "backticks", "link", "emphasis", "strikethrough"])
     blocks, inline = parser.block.ruler, parser.inline.ruler
     for name, rule in {
-        "fence": _only_at("```", rules_block.fence),
+        "fence": _only_at("```", _fence),
         "blockquote": _only_at(r">(?: +\S|[^\W\d_]{2})", rules_block.blockquote),
         "list": _only_at(r"(?:[-*]|\d{1,3}[.)]) +(?![-*+] |\d+[.)] )\S", _list),
         "heading": _only_at(r"#{2,4} +[^\s#].*(?<!#)$", rules_block.heading),

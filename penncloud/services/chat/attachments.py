@@ -141,7 +141,7 @@ class Attachments:
         return file
 
     async def find(self, access: Access, id: str) -> StoredFile:
-        """Return a file of a message, or an own one that is not sent yet. Raises NoSuchAttachment."""
+        """Return a sent file, or an unsent file of the same user. Raises NoSuchAttachment."""
         if _ID.fullmatch(id):
             columns = [_FILE + id.encode(), _UNSENT + id.encode()]
             sent, unsent = await self._table.get_many(access.channel.row, columns)

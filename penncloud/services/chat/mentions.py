@@ -1,4 +1,4 @@
-"""What the names after `@` and `#` in a message stand for, and which names somebody may want to type."""
+"""Finds the users, groups and channels that a message names, and suggests channels."""
 
 from __future__ import annotations
 

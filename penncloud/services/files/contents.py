@@ -1,4 +1,4 @@
-"""Reading the content of a file whose entry is known. Downloads and previews need nothing else."""
+"""Reads the content of a file, for downloads and previews."""
 
 from __future__ import annotations
 

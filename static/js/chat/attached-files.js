@@ -104,6 +104,8 @@ export class AttachedFiles extends EventTarget {
     const upload = this.#lastUpload.then(() => this.#persist(item, transfer));
     this.#lastUpload = upload.catch(() => {});
     this.#form.elements.text.focus();
+    const warn = (event) => event.preventDefault();
+    addEventListener("beforeunload", warn);
     try {
       const stored = await upload;
       if (!this.#items.includes(item)) {
@@ -116,6 +118,8 @@ export class AttachedFiles extends EventTarget {
         this.#remove(item);
         this.#cancel(`“${file.name}” was not attached. ${error.message}`);
       }
+    } finally {
+      removeEventListener("beforeunload", warn);
     }
     this.dispatchEvent(new Event("change"));
     return Boolean(item.stored);

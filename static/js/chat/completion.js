@@ -113,7 +113,7 @@ export class Completion {
       this.#close();
     } else if (isPlain && (event.key === "Tab" || event.key === "Enter")) {
       const beginning = this.#beginning;
-      if (event.key === "Enter" && options[index].dataset.value === beginning.toLowerCase()) {
+      if (event.key === "Enter" && options[index].dataset.value === beginning.toLowerCase().replace(/\.+$/, "")) {
         this.#close(); // The name is complete, so Enter has its usual meaning.
         return;
       }

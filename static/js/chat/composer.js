@@ -53,7 +53,8 @@ class Composer {
     });
     this.#files.addEventListener("change", () => {
       this.#changed();
-      if (this.#sendsAfterUploads) {
+      // If the thread was closed meanwhile, nobody would get the event. The message stays a draft.
+      if (this.#sendsAfterUploads && form.isConnected) {
         this.#send();
       }
     });

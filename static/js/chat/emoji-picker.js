@@ -17,7 +17,8 @@ class Picker {
     this.search = element("input", { type: "search", placeholder: "Search emoji", ariaLabel: "Search emoji", autocomplete: "off" });
     this.list = element("div", { className: "emoji-list" });
     this.dialog = element("dialog", { className: "emoji-picker", ariaLabel: "Emoji" }, this.search, this.list);
-    this.sections = null; // of all emoji, without the recent ones
+    this.waiting = []; // Groups are added while scrolling, because 2,000 buttons take long to lay out.
+    this.list.addEventListener("scroll", () => this.addGroup());
     this.search.addEventListener("input", () => this.fill());
     this.dialog.addEventListener("keydown", (event) => this.onKey(event));
     this.dialog.addEventListener("click", ({ target }) => {
@@ -51,31 +52,26 @@ class Picker {
 
   async fill() {
     const text = this.search.value;
-    let parts;
+    let groups = [];
+    let problem = "No emoji found.";
     try {
-      parts = await (text.trim() ? this.found(text) : this.all());
+      groups = await (text.trim() ? foundGroups(text) : allGroups());
     } catch (error) {
-      parts = [element("p", { role: "alert" }, error.message)];
+      problem = error.message;
     }
     if (text === this.search.value) {
-      this.list.replaceChildren(...parts);
+      this.list.replaceChildren(...(groups.length ? groups.slice(0, 2).map(section) : [element("p", { role: "alert" }, problem)]));
+      this.waiting = groups.slice(2);
       this.list.scrollTop = 0;
       this.list.querySelector("button")?.removeAttribute("tabindex");
     }
   }
 
-  async all() {
-    const groups = await emojiGroups();
-    const named = ({ emoji, names }) => ({ emoji, name: names[0] });
-    const all = groups.flatMap((group) => group.emoji);
-    this.sections ??= groups.map(({ label, emoji }) => section(label, emoji.map(named)));
-    const recent = recentEmoji().flatMap((emoji) => all.find((each) => each.emoji === emoji) ?? []);
-    return [section("Often used", recent.map(named)), ...this.sections];
-  }
-
-  async found(text) {
-    const found = (await findEmoji(text)).slice(0, MAX_FOUND);
-    return [found.length ? section("Results", found) : element("p", { role: "status" }, "No emoji found.")];
+  addGroup() {
+    const { scrollHeight, scrollTop, clientHeight } = this.list;
+    if (this.waiting.length && scrollHeight - scrollTop < 2 * clientHeight) {
+      this.list.append(section(this.waiting.shift()));
+    }
   }
 
   async onKey(event) {
@@ -105,7 +101,22 @@ class Picker {
   }
 }
 
-function section(label, choices) {
+async function allGroups() {
+  const groups = (await emojiGroups()).map(({ label, emoji: all }) => ({
+    label,
+    choices: all.map(({ emoji, names }) => ({ emoji, name: names[0] })),
+  }));
+  const all = groups.flatMap((group) => group.choices);
+  const recent = recentEmoji().flatMap((emoji) => all.find((each) => each.emoji === emoji) ?? []);
+  return [{ label: "Often used", choices: recent }, ...groups];
+}
+
+async function foundGroups(text) {
+  const choices = (await findEmoji(text)).slice(0, MAX_FOUND);
+  return choices.length ? [{ label: "Results", choices }] : [];
+}
+
+function section({ label, choices }) {
   const buttons = choices.map(({ emoji, name }) => element(
     "button",
     { type: "button", value: emoji, title: `:${name}:`, ariaLabel: name.replaceAll("_", " "), tabIndex: -1 },
