@@ -118,11 +118,13 @@ class MessageTests(SlackCase):
             self.say(text)
             self.clock.advance(100)
         cursor = self.do(self.history.position(self.open().channel.id))
+        news = self.do(self.cloud.notifications.news("berta"))
         day = [post(int(start) + second, f"{second} <@UBERTA>") for second in (150, -50, 50)]
         self.run_import({"general": day})
         expected = ["-50 @berta", "first here", "50 @berta", "second here", "150 @berta"]
         self.assertEqual(self.read("general"), expected)
         self.assertEqual(self.unread("berta"), {"general": 2})
+        self.assertEqual(self.do(self.cloud.notifications.news("berta")), news)
         changes = self.do(self.history.changes(self.target.id, cursor))
         self.assertEqual((changes.is_reset, changes.new), (True, ()))
         self.say("later")
@@ -294,6 +296,11 @@ class PeopleTests(SlackCase):
                 (stored,) = self.stored(name)
                 self.assertEqual((stored.author, stored.shown_as), ("carl", ""))
                 self.assertEqual((stored.text, stored.reactions), ("I am @carl", {"🎉": ("carl",)}))
+
+    def test_a_header_tells_the_columns_of_a_mapping(self):
+        for mapping in ("Name,User,Slack name\nB,berta,carl", ",carl,,berta"):
+            report = self.run_files(self.files({}), mapping, is_dry=True)
+            self.assertEqual((report.accounts["UCARL"], report.accounts["UBERTA"]), ("berta",) * 2)
 
     def test_a_wrong_mapping_is_refused_with_its_line(self):
         self.run_import({"lab": []})

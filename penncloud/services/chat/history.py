@@ -113,6 +113,13 @@ class History:
         messages = tuple(map(decode_message, page.cells[:limit]))
         return MessagePage(messages, page.more or len(page.cells) > limit)
 
+    async def skip_imported(self, channel_id: str, last: str) -> str:
+        """Return the id of the last imported message that directly follows `last`, or else `last`."""
+        stop = MESSAGE + b"%016x" % (int(last[:16] or NO_ID, 16) + 1)
+        row = channel_row(channel_id)
+        page = await self._table.scan(row, MESSAGE, stop, limit=1, reverse=True, max_value=0)
+        return max([last, *(message_id(cell.col) for cell in page.cells)])
+
     async def pinned(self, channel_id: str) -> list[Message]:
         cells = scan_all(self._table, channel_row(channel_id), PIN)
         ids = [cell.col.removeprefix(PIN).decode() async for cell in cells]

@@ -85,12 +85,19 @@ async def timeline_values(
     ]
     window, panel, listed, can_moderate = await gather(reads)
     people = await people_of(context, [*window.messages, *(panel.messages if panel else ())])
+    read_id = listed.entry.read_id
+    # Imported messages count as read, also if they stand after the position.
+    is_later = window.older > read_id or any(
+        "." in x.id and x.id > read_id for x in window.messages
+    )
+    if listed.unread and is_later:
+        read_id = await chat.history.skip_imported(channel_id, read_id)
     return _form_values(context, access) | {
         "window": evolve(window, people=people),
         "panel": panel and evolve(panel, people=people),
         "cursor": cursor,
         "linked": linked,
-        "read_id": listed.entry.read_id,
+        "read_id": read_id,
         "unread": listed.unread if access.is_member else 0,
         "is_member": access.is_member,
         "can_moderate": can_moderate,

@@ -8,7 +8,8 @@ has the address of a deleted user as an alias.
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from typing import Final
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.csv_tables import decode_table, read_rows, unguarded
@@ -18,6 +19,7 @@ from penncloud.services.identity.user_names import bare_address, user_name
 
 # Returns the user who was invited at an address, or "".
 FindInvited = Callable[[str], Awaitable[str]]
+_MAX_TITLE_ROWS: Final = 5
 
 
 class BadMapping(PennCloudError):
@@ -52,20 +54,17 @@ async def match_people(
 async def _read_mapping(
     common: Common, users: Mapping[str, SlackUser], data: bytes
 ) -> dict[str, str]:
-    """Return the usernames in the second column, or "" for nobody, by the people in the first."""
+    """Return the usernames, or "" for nobody, by Slack's ids."""
     ids: dict[str, list[str]] = {}
     for user in users.values():
         for key in {user.id.lower(), user.handle.lower(), bare_address(user.address)} - {""}:
             ids.setdefault(key, []).append(user.id)
     accounts: dict[str, str] = {}
-    for row in read_rows(decode_table(data)):
-        person, typed, *_ = (unguarded(cell).strip() for cell in [*row.cells, ""])
-        if person.startswith("#"):
-            continue
+    for line, person, typed in _pairs(data):
         found = ids.get(bare_address(person).removeprefix("@")) or _outsider(person)
         name = user_name(typed, common.cluster.domains)
         is_account = await _is_account(common, name)
-        where = f"line {row.line} of the mapping"
+        where = f"line {line} of the mapping"
         if not found and not is_account and not accounts:
             continue  # a title or the header
         if not found:
@@ -83,6 +82,29 @@ async def _read_mapping(
             " username here"
         )
     return accounts
+
+
+def _pairs(data: bytes) -> Iterator[tuple[int, str, str]]:
+    """Yield line, person and account. They are the first two columns, unless a header names others."""
+    rows = [row for row in read_rows(decode_table(data)) if not row.cells[0].startswith("#")]
+    used = {index for row in rows for index, cell in enumerate(row.cells) if cell.strip()}
+    columns = sorted(used)[:2] if len(used) > 1 else [0, 1]
+    for row in rows[:_MAX_TITLE_ROWS]:
+        kinds = [_heading(cell) for cell in row.cells]
+        if "slack" in kinds and "here" in kinds:
+            columns = [kinds.index("slack"), kinds.index("here")]
+            break
+    for row in rows:
+        cells = dict(enumerate(row.cells))
+        person, account = (unguarded(cells.get(index, "")).strip() for index in columns)
+        yield row.line, person, account
+
+
+def _heading(cell: str) -> str:
+    words = set(re.split(r"[\s_-]+", cell.strip().lower()))
+    if "slack" in words:
+        return "slack"
+    return "here" if words & {"user", "username", "account", "here", "penncloud"} else ""
 
 
 def _outsider(person: str) -> list[str]:
