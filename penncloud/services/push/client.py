@@ -104,7 +104,7 @@ class PushClient:
     async def _post(self, to: Subscription, headers: Mapping[str, str], body: bytes) -> _Answer:
         for address in await self._allowed_addresses(to):
             kind = TCP4ClientEndpoint if address.version == 4 else TCP6ClientEndpoint
-            endpoint = kind(self._reactor, str(address), to.port, _CONNECT_TIMEOUT_S)
+            endpoint: Any = kind(self._reactor, str(address), to.port, _CONNECT_TIMEOUT_S)
             if to.is_encrypted:
                 tls = ClientTLSOptions(self._tls_options._makeTLSConnection, to.host)
                 endpoint = wrapClientTLS(tls, endpoint)
