@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import struct
 import zlib
+from io import BytesIO
 from typing import Final
+from zipfile import ZipFile
 
 from penncloud.cli._demo_chat import add_chat
 from penncloud.cli._demo_team import add_teams, set_back
@@ -14,6 +16,7 @@ from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base.addresses import NamedAddress
+from penncloud.services.base.media_types import media_type
 from penncloud.services.cloud import Cloud
 from penncloud.services.files.entries import ROOT
 from penncloud.services.identity.profiles import ProfileChange
@@ -56,6 +59,27 @@ def _picture(number: int) -> bytes:
     return b"\x89PNG\r\n\x1a\n" + b"".join(parts)
 
 
+def _word_document(*paragraphs: str) -> bytes:
+    """Return a document whose words the search finds."""
+    schemas = "http://schemas.openxmlformats.org"
+    body = "".join(f"<p><r><t>{each}</t></r></p>" for each in paragraphs)
+    parts = {
+        "[Content_Types].xml": f'<Types xmlns="{schemas}/package/2006/content-types">'
+        '<Default Extension="rels" ContentType="application/vnd.openxmlformats-package.relationships+xml"/>'
+        f'<Default Extension="xml" ContentType="{media_type(".docx")}.main+xml"/></Types>',
+        "_rels/.rels": f'<Relationships xmlns="{schemas}/package/2006/relationships">'
+        f'<Relationship Id="a" Type="{schemas}/officeDocument/2006/relationships/officeDocument"'
+        ' Target="word/document.xml"/></Relationships>',
+        "word/document.xml": f'<document xmlns="{schemas}/wordprocessingml/2006/main">'
+        f"<body>{body}</body></document>",
+    }
+    output = BytesIO()
+    with ZipFile(output, "w") as archive:
+        for name, xml in parts.items():
+            archive.writestr(name, '<?xml version="1.0" encoding="UTF-8"?>' + xml)
+    return output.getvalue()
+
+
 def _sample_files() -> tuple[tuple[int, str, dict[str, bytes]], ...]:
     """Return (age in hours, folder, files), oldest first, as the home page lists uploads in their order."""
     return (
@@ -70,6 +94,11 @@ def _sample_files() -> tuple[tuple[int, str, dict[str, bytes]], ...]:
             },
         ),
         (40, "Letters", {"to-charles.txt": b"Dear Charles,\n\nplease see my Note G.\n\nAda\n"}),
+        (
+            30,
+            "Drafts",
+            {"note-g.docx": _word_document("Note G", "How to compute Bernoulli numbers.")},
+        ),
         (20, "Photos", {f"turin-{number}.png": _picture(number) for number in range(1, 5)}),
         (4, "Thesis", {"chapter-1.md": b"# On numbers\n", "chapter-2.md": b"# On machines\n"}),
     )
