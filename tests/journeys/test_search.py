@@ -7,6 +7,8 @@ import re
 from playwright.sync_api import expect
 
 from tests.journeys.journey import Journey
+from tests.long import long_test
+from tests.services.test_document_texts import sample
 
 _MORE_ENTRIES = """() => {
     const bar = document.querySelector(".apps");
@@ -57,3 +59,24 @@ class SearchJourney(Journey):
         expect(found).to_have_attribute("aria-selected", "true")
         page.keyboard.press("Enter")
         expect(page).to_have_url(re.compile(r"/chat/c/\w+\?m="))
+
+    @long_test  # The job begins ten seconds after the upload.
+    def test_find_a_document_by_its_words(self) -> None:
+        dora = self.new_user("dora.documents")
+        page = dora.page
+        headers = {"x-csrf-token": page.locator("meta[name=csrf]").get_attribute("content") or ""}
+        address = self.origin(dora) + "/file/content?folder=root&name=report.pdf"
+        self.assertTrue(page.request.put(address, data=sample("report.pdf"), headers=headers).ok)
+        address = self.origin(dora) + "/file/search?q=centrifuge"
+        page.wait_for_function(
+            "async (url) => { while (!(await (await fetch(url)).text()).includes('report.pdf'))"
+            " await new Promise((done) => setTimeout(done, 500)); return true; }",
+            arg=address,
+            timeout=0,
+        )
+        page.get_by_role("combobox", name="Search").fill("centrifuge")
+        found = page.get_by_role("group", name="Files").get_by_role("option")
+        expect(found.locator("mark")).to_have_text("centrifuge")
+        page.goto(address)
+        expect(page.locator(".found mark")).to_have_text("centrifuge")
+        self.check_page(dora)

@@ -88,6 +88,21 @@ class FindingTests(SearchCase):
         self.assertTrue((await self.search("sam", "freezer", limit=2)).has_more)
         self.assertFalse((await self.search("sam", "freezer", limit=3)).has_more)
 
+    async def test_long_text(self):
+        filler = "and so on " * 1000
+        await self.put("sam", "a.txt", f"Zürich {filler} cold room {filler} preheat".encode())
+        for text, is_found in {"zurich room": 1, "room -zurich": 0, '"room cold"': 0}.items():
+            self.assertEqual(len(await self.paths("sam", text)), is_found, text)
+        [result] = (await self.search("sam", "ROOM")).results
+        self.assertRegex(result.snippet, "^….* on cold room and .*…$")
+
+    async def test_search_that_gives_up_says_so(self):
+        self.patch(word_search, "MAX_TEXTS", 2)
+        for name in "abc":
+            await self.put("sam", f"{name}.txt", b"room cold")
+        await self.wait()
+        self.assertIn("Only the newest", await self.words("sam", "/file/search?q=%22cold+room%22"))
+
     async def test_follows_overwrites_versions_copies_and_renaming(self):
         home = self.cloud.files.home("sam")
         await self.put("sam", "a.txt", b"helium")

@@ -118,7 +118,7 @@ class WordIndex:
 
     @retry_on_conflict
     async def scan_again(self) -> None:
-        """Have the job look at all files, after changes that have no records."""
+        """Request a scan of all files. Changes without records need this."""
         state = await self.index.read_state()
         if state.version:
             await self._store(state, replace(_decode(state), tree_scan="", index_scan=""))
@@ -126,7 +126,7 @@ class WordIndex:
             await self._jobs.schedule(INDEXING, self._tree.user)
 
     async def rebuild(self) -> None:
-        """Have the job create the index again, from the stored texts where there are any."""
+        """Request a new index. The job uses the stored texts for it."""
         # The job deletes the other cells, since it may be adding some right now.
         await self._table.delete(self._row, STATE)
         await self.scan_again()
@@ -200,7 +200,7 @@ class WordIndex:
         return list(ids), progress
 
     async def _read_records(self, prefix: bytes, last: str, ids: dict[str, None]) -> str:
-        """Add the files of the records after the column `last` to `ids`. Return the last one that fits."""
+        """Add the files in the next records to `ids`. Return the column of the last record that fits."""
         row = self._tree.row
         for cell in await scan_after(self._table, row, last.encode(), _FILES_PER_STEP, prefix):
             if prefix == RECENT:
@@ -233,7 +233,7 @@ class WordIndex:
         return await last(RECENT), await last(CHANGES)
 
     async def _read_files(self, ids: Sequence[str]) -> dict[str, Entry]:
-        """Return those of the files that belong into the index. One that is moved meanwhile has a record."""
+        """Return the files that belong in the index. If this misses a moved file, its record follows."""
         locations = await Locator(self._tree).locations(ids)
         files = {key: each for key, each in locations.items() if each.kind == "file"}
         entries = await read_entries(self._tree, list(files.values()))

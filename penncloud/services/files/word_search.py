@@ -28,6 +28,7 @@ from penncloud.services.files.word_index import document_id, is_complete
 
 RESULTS: Final = ResultKind("file", "Files", "file", page="/file/search")
 STILL_INDEXING: Final = "Some of your files have not been read yet, and are found only by name."
+TOO_MANY_TEXTS: Final = "Only the newest files with these words were searched. Please add a word."
 # Hits in the index of one owner whose places are checked.
 MAX_CANDIDATES: Final = 10_000
 # Texts that a search reads for phrases and snippets, and their total length.
@@ -36,6 +37,7 @@ MAX_TEXT_CHARS: Final = 10_000_000
 _MIN_PAGE: Final = 16
 _MAX_PAGE: Final = 250
 _TEXTS_AT_ONCE: Final = 8
+_PART_CHARS: Final = 1000
 
 _T = TypeVar("_T")
 # What an owner shares with the user, by id, as the user sees it in the root.
@@ -53,11 +55,11 @@ class Hit:
 
 @frozen
 class Hits:
-    """`is_indexing`: the words of the user's own files are still being read."""
+    """`note` tells the user why files may be missing."""
 
     hits: Sequence[Hit]
     has_more: bool = False
-    is_indexing: bool = False
+    note: str = ""
 
 
 async def search_files(files: Files, user: str, query: SearchQuery, limit: int) -> Hits:
@@ -79,8 +81,7 @@ async def find_results(files: Files, user: str, query: SearchQuery, limit: int) 
     if query.filters:
         return Found()
     found = await search_files(files, user, query, limit)
-    note = STILL_INDEXING if found.is_indexing else ""
-    return Found([_result(each) for each in found.hits], found.has_more, note=note)
+    return Found([_result(each) for each in found.hits], found.has_more, note=found.note)
 
 
 def _result(hit: Hit) -> Result:
@@ -111,13 +112,13 @@ async def _search_words(
         some = await _take(candidates, min(_TEXTS_AT_ONCE, limit + 1 - len(hits)))
         if not some:
             is_indexing = not is_complete(own_state) and await files.tree(user).exists()
-            return Hits(hits, is_indexing=is_indexing)
+            return Hits(hits, note=STILL_INDEXING if is_indexing else "")
         read = [
             each or "" for each in await gather(stored_text(files.table, e.entry) for e in some)
         ]
         hits += await files.environment.run_in_thread(_matching, some, read, query)
         texts, chars = texts + len(read), chars + sum(map(len, read))
-    return Hits(hits[:limit], has_more=True)
+    return Hits(hits[:limit], True) if len(hits) > limit else Hits(hits, note=TOO_MANY_TEXTS)
 
 
 async def _read_state(files: Files, owner: str) -> State:
@@ -196,8 +197,22 @@ async def _take(items: AsyncIterator[_T], count: int) -> list[_T]:
 
 
 def _matching(candidates: Sequence[Hit], texts: Sequence[str], query: SearchQuery) -> list[Hit]:
-    return [
-        Hit(each.folder, each.entry, snippet(text, query))
-        for each, text in zip(candidates, texts, strict=True)
-        if query.is_in(f"{each.entry.name} {text}")
-    ]
+    hits = []
+    for each, text in zip(candidates, texts, strict=True):
+        for part in (*_likely_part(text, query), text):
+            if query.is_in(f"{each.entry.name} {part}"):
+                hits.append(Hit(each.folder, each.entry, snippet(part, query)))
+                break
+    return hits
+
+
+def _likely_part(text: str, query: SearchQuery) -> list[str]:
+    """Return the part of a long text around a word of the search. Folding all of it takes much longer."""
+    if len(text) < 4 * _PART_CHARS or query.excluded:
+        return []
+    at = text.lower().find(max(query.words, key=len).lower())
+    if at < 0:
+        return []
+    start = text.rfind(" ", 0, max(0, at - _PART_CHARS)) + 1
+    stop = text.find(" ", at + _PART_CHARS)
+    return [text[start : stop if stop >= 0 else None]]

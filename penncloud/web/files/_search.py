@@ -7,7 +7,7 @@ from typing import Any, Final
 from penncloud.services.base.text_index.highlights import highlight
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_search
 from penncloud.services.files.entries import Entry, Folder
-from penncloud.services.files.word_search import STILL_INDEXING, search_files
+from penncloud.services.files.word_search import search_files
 from penncloud.web.core.request import WebRequest
 from penncloud.web.files._entries import FilePages, describe, url_of
 
@@ -40,7 +40,7 @@ class SearchPages(FilePages):
             query=text,
             entries=entries,
             has_more=found.has_more,
-            note=STILL_INDEXING if found.is_indexing else "",
+            note=found.note,
             has_contents=self._context.cloud.cluster.search_file_contents,
         )
 
