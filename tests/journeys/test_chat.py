@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 from playwright.sync_api import expect
 
 from tests.journeys.browser import PHONE
@@ -57,7 +55,7 @@ def texts(place):
 
 
 def choose(place, text, action):
-    message(place, text).click(position={"x": 5, "y": 5})
+    message(place, text).locator(".message-content").click()
     place.get_by_role("button", name="More actions").click()
     place.locator("#message-menu").get_by_role("button", name=action).click()
 
@@ -151,11 +149,12 @@ class ChatJourney(Journey):
         fritz.reload()
         expect(fritz.locator(".new-line + .message")).to_contain_text("Lunch?")
 
-        with visitor.ignoring("422"):
-            field(emil).evaluate("(field) => field.removeAttribute('maxlength')")
-            post(emil, "long " * 1000)
-            expect(emil.get_by_role("alert").filter(has_text="at most")).to_be_visible()
-            expect(field(emil)).to_have_value(re.compile("(long ){999}"))
+        with visitor.ignoring("429"):
+            refusal = {"status": 429, "json": {"error": "Too fast."}}
+            emil.route("**/messages", lambda route: route.fulfill(**refusal), times=1)
+            post(emil, "precious")
+            expect(emil.get_by_role("alert").filter(has_text="Too fast.")).to_be_visible()
+            expect(field(emil)).to_have_value("precious")
 
         root = message(emil, "Lunch?").get_attribute("data-id")
         emil.evaluate(_POST_MANY, [[f"reply {number}." for number in range(80)], root])

@@ -12,7 +12,6 @@ from penncloud.web.chat._rendering import rendered
 from penncloud.web.chat._timeline import ERRORS
 from penncloud.web.core.application import Application, json_response, see_other
 from penncloud.web.core.context import Pages, WebContext
-from penncloud.web.core.errors import wait_text
 from penncloud.web.core.request import WebRequest
 
 
@@ -45,7 +44,7 @@ async def post_form(context: WebContext, request: WebRequest, access: Access) ->
     except (BadMessage, NoSuchMessage) as error:
         problem, status = str(error), 422
     except TooManyMessages as error:
-        problem, status = wait_text(error), 429
+        problem, status = error.advice, 429
     else:
         await chat.lists.mark_read(access, message.id)
         place = f"?thread={message.thread}" if message.thread else "#end"
