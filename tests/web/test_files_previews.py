@@ -6,6 +6,7 @@ import re
 from io import BytesIO
 
 from PIL import Image
+from twisted.internet import reactor
 from twisted.internet.task import Clock
 
 from penncloud.services.base.blobs import GRACE_S, PREVIEW_ROWS
@@ -40,7 +41,9 @@ class ThumbnailTests(FilesCase):
         await self.client.post("/file/delete", {"folder": ROOT, "items": [{"name": "a.png"}]})
         tree = cloud_on(self.table, environment_for(Clock())).files.tree("ann")
         await tree.trash.empty()
-        later = cloud_on(self.table, environment_for(None, lambda: 1_700_000_001 + GRACE_S)).files
+        later = cloud_on(
+            self.table, environment_for(reactor, lambda: 1_700_000_001 + GRACE_S)
+        ).files
         await later.clean_up("ann")
         self.assertIsNone(await self.table.get(row, b"thumbnail"))
 
