@@ -32,6 +32,7 @@ penncloud alias set info@example.org ada sales
 penncloud alias set '*' ada
 penncloud mail queue
 penncloud mail reindex ada
+penncloud search ada "freezer in:#general"
 penncloud folder reindex ada
 mkdir -p /home/ada/Maildir/{cur,new,tmp}
 printf 'Subject: One\n\nHello\n' >/home/ada/Maildir/new/1

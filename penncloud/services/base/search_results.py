@@ -1,4 +1,4 @@
-"""What `Feature.search` is asked, and what it answers."""
+"""The kinds of results and the answers of `Feature.search`."""
 
 from __future__ import annotations
 

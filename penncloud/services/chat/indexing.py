@@ -157,7 +157,7 @@ class Indexer:
     async def _read_older(
         self, channel_id: str, unread: dict[str, str], messages: list[Message]
     ) -> dict[str, str]:
-        """Fill `messages` up with those that are `unread`, and return what is unread then."""
+        """Add older messages to `messages` until a segment is full. Return the new `Progress.unread`."""
         unread = dict(unread)
         while unread and len(messages) < _PER_SEGMENT:
             prefix, stop = min(unread.items())

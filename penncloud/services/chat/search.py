@@ -70,7 +70,7 @@ _TOO_MANY: Final = (
 
 @frozen
 class _Wanted:
-    """What a message has to be like. `authors` are usernames, or the names under which others write."""
+    """The conditions for a message. `authors` are usernames, or the names under which others write."""
 
     query: SearchQuery
     authors: Collection[str]

@@ -1,4 +1,4 @@
-"""What a user enters into the search field, such as `"cold room" -test from:@grace`. No I/O.
+"""Parses the text of the search field, such as `"cold room" -test from:@grace`. No I/O.
 
 Results appear while the user types. So the last word also matches longer words unless a space follows, and a
 missing quotation mark is no error.
@@ -68,7 +68,7 @@ class SearchQuery:
 
     @property
     def ranges(self) -> list[TermRange]:
-        """Of each of these, a matching text has a term."""
+        """The ranges to look up. A matching text has a term in each of them."""
         found = {
             beginning_with(word) if each.is_prefix and word == each.words[-1] else only(word)
             for each in self.phrases
