@@ -3,6 +3,7 @@
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._demo import PEOPLE
+from penncloud.cli._demo_chat import add_chat
 from penncloud.cli._demo_team import add_teams
 from penncloud.services.base.addresses import parse_address
 from penncloud.services.files.entries import ROOT
@@ -21,7 +22,12 @@ class SampleGroupTests(SynchronousTestCase):
         await cloud.files.home("ada").create_folder(ROOT, "Photos")
         office = await cloud.groups.create("office", members=["bob"])
         await cloud.mail.aliases.put("press", ["bob"])
+        await cloud.chat.channels.create("bob", "hiring")
         await add_teams(cloud, PEOPLE)
+        await add_chat(cloud, PEOPLE, bytes(24))
+        self.assertEqual((await cloud.chat.channels.open("bob", "hiring")).count, 0)
+        unread = {each.channel.name: each.unread for each in await cloud.chat.lists.of("ada")}
+        self.assertEqual((unread["compiler"], unread["lab"]), (2, 1))
         self.assertEqual(await cloud.groups.get("office"), office)
         press = await cloud.mail.delivery.resolve(parse_address("press@penncloud"))
         self.assertEqual((press.owners, press.outside), (["bob"], []))

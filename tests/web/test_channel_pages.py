@@ -4,6 +4,7 @@ import html
 import re
 
 from tests.harness.chat import say
+from tests.harness.costs import CostCase
 from tests.web.api.case import ApiCase
 
 
@@ -107,3 +108,24 @@ class ChannelPageTests(ApiCase):
         self.assertIn('value="grace"', (await self.ada.get(answer.header("location"))).text)
         self.assertEqual(await self.sidebar(self.ada), {"general": 0})
         self.assertEqual((await self.ada.get("/chat/with/nobody")).status, 404)
+
+
+class ChannelCostTests(CostCase):
+    async def add(self, number):
+        channels, name = self.cloud.chat.channels, f"user{number:03}"
+        if number == 0:
+            await channels.create(self.user, "lab")
+        await self.cloud.accounts.create_without_password(name)
+        await channels.create(name, f"of-{name}")
+        await channels.add(await channels.open(self.user, "lab"), [name])
+
+    async def requests(self):
+        return {
+            "channel": ("Members and settings", "GET", "/chat/c/lab"),
+            "members": ("More members", "GET", "/chat/c/lab/details"),
+            "everybody": ("More members", "GET", "/chat/c/general/details"),
+            "browse": ("More channels", "GET", "/chat/channels"),
+        }
+
+    async def test_pages_read_as_much_with_more_members_and_channels(self):
+        await self.check_costs(102, 115)

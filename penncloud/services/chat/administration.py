@@ -1,4 +1,4 @@
-"""What administrators do with any channel, also with private ones. It is written to the audit log."""
+"""Changes of any channel by administrators, which are written to the audit log."""
 
 from __future__ import annotations
 
