@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from penncloud.platform.long_work import paced
 from penncloud.services.chat.model import Channel, Message
-from penncloud.services.identity.people import Persons
+from penncloud.services.identity.profiles import Persons
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.time_zones import reader_zone
 

@@ -19,7 +19,7 @@ from penncloud.services.chat.model import (
     NotAllowed,
     is_message_id,
 )
-from penncloud.services.identity.people import Persons
+from penncloud.services.identity.profiles import Persons
 from penncloud.web.chat._rendering import people_of, rendered
 from penncloud.web.core.application import Application, ErrorStatuses, json_response, see_other
 from penncloud.web.core.context import Pages, WebContext
