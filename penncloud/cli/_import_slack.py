@@ -52,7 +52,7 @@ def _import(arguments: argparse.Namespace) -> int:
     output = _Output(is_dry=arguments.dry_run)
 
     async def run(cloud: Cloud) -> int:
-        importer = Importer(cloud, export, output, is_dry=arguments.dry_run)
+        importer = Importer(cloud, cloud.chat, export, output, is_dry=arguments.dry_run)
         find_invited = cloud.feature(JoiningFeature).addresses.user_at
         output.report(export, await importer.run(find_invited, mapping, actor=actor()))
         return FAILED if output.has_failures else DONE

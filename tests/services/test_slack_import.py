@@ -57,7 +57,7 @@ class SlackCase(ChatCase):
         self.problems = []
         with closing(Export(write_zip(self.mktemp(), files))) as export:
             invited = self.cloud.feature(JoiningFeature).addresses.user_at
-            importer = Importer(self.cloud, export, self, is_dry=is_dry)
+            importer = Importer(self.cloud, self.cloud.chat, export, self, is_dry=is_dry)
             return self.do(importer.run(invited, mapping.encode(), actor="test"))
 
     def run_import(self, days, mapping="", **lists):

@@ -18,7 +18,9 @@ class ImportedMessageTests(ApiCase):
         files = export_files("elsewhere.org", {"general": [post(1, "Long ago", "UCARL")]})
         with closing(Export(write_zip(self.mktemp(), files))) as export:
             invited = self.cloud.feature(JoiningFeature).addresses.user_at
-            await Importer(self.cloud, export, Mock(), is_dry=False).run(invited, actor="admin")
+            await Importer(self.cloud, self.cloud.chat, export, Mock(), is_dry=False).run(
+                invited, actor="admin"
+            )
 
     async def test_the_line_of_new_messages_follows_the_imported_ones(self):
         await say(self.cloud, "grace", "Just now")

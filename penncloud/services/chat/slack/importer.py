@@ -11,8 +11,9 @@ from attrs import frozen
 
 from penncloud.services.base.file_tree import File
 from penncloud.services.base.sources import Skipped, Unreadable
-from penncloud.services.chat.feature import ChatFeature
+from penncloud.services.chat.channels import Channels
 from penncloud.services.chat.indexing import INDEXING
+from penncloud.services.chat.lists import Lists
 from penncloud.services.chat.model import BadChannel, NotAllowed
 from penncloud.services.chat.slack.export import Conversation, Export, SlackUser, read_items
 from penncloud.services.chat.slack.mrkdwn import Names
@@ -25,6 +26,13 @@ from penncloud.services.common import Common
 
 # A day is not always in order. Sorted, the first message of a thread needs no stand-in.
 _SORTED_POSTS: Final = 1000
+
+
+class Chat(Protocol):
+    """The parts of `ChatFeature` that an import uses."""
+
+    channels: Channels
+    lists: Lists
 
 
 class Observer(Protocol):
@@ -49,9 +57,11 @@ class Report:
 class Importer:
     """One import. With `is_dry`, it writes nothing, and reports what it would do."""
 
-    def __init__(self, common: Common, export: Export, observer: Observer, *, is_dry: bool) -> None:
+    def __init__(
+        self, common: Common, chat: Chat, export: Export, observer: Observer, *, is_dry: bool
+    ) -> None:
         self._common = common
-        self._chat = common.feature(ChatFeature)
+        self._chat = chat
         self._export = export
         self._observer = observer
         self._is_dry = is_dry

@@ -30,7 +30,7 @@ _CHARACTERS: Final = {"amp": "&", "lt": "<", "gt": ">"}
 
 @frozen
 class Names:
-    """What Slack's ids stand for.
+    """The names for Slack's ids of people and channels.
 
     accounts: usernames here.
     people: the names of people without an account.

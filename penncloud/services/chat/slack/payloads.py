@@ -1,4 +1,4 @@
-"""What programs send to an incoming webhook."""
+"""Reads the requests that programs send to an incoming webhook."""
 
 from __future__ import annotations
 

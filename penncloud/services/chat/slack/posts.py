@@ -28,7 +28,6 @@ from penncloud.services.chat.slack.mrkdwn import Names
 from penncloud.services.chat.slack.payloads import shown_name
 
 _MAX_REACTORS: Final = 200
-_NOTICES: Final = "Notices that somebody joined, left or changed a channel"
 _NOTICE_KINDS: Final = ("channel_", "group_", "bot_add", "bot_remove", "pinned_", "unpinned_")
 _HISTORY_KINDS: Final = ("message_changed", "message_deleted", "message_replied", "tombstone")
 
@@ -40,6 +39,15 @@ class Post:
     time: int
     root_time: int
     message: Message
+
+
+def _unwanted(item: Json, kind: str) -> str:
+    """Return the description of an entry that is not a message to import, or ""."""
+    if kind.startswith(_NOTICE_KINDS):
+        return "Notices that somebody joined, left or changed a channel"
+    if kind in _HISTORY_KINDS or item.get("hidden") is True:
+        return "Deleted messages, and earlier versions of edited ones"
+    return ""
 
 
 class PostReader:
@@ -61,15 +69,11 @@ class PostReader:
     def read(self, item: Json, conversation: Conversation) -> Post | None:
         """Return a message, or None if it is left out."""
         time, kind = microseconds(text_at(item, "ts")), text_at(item, "subtype")
-        if kind.startswith(_NOTICE_KINDS):
-            return self._leave_out(_NOTICES)
-        if kind in _HISTORY_KINDS or item.get("hidden") is True:
-            return self._leave_out("Deleted messages, and earlier versions of edited ones")
-        if not time:
-            return self._leave_out("Entries without a valid time")
-        text = self._text(item, kind)
+        unwanted = _unwanted(item, kind) if time else "Entries without a valid time"
+        text = "" if unwanted else self._text(item, kind)
         if not text:
-            return self._leave_out("Messages without text, such as calls")
+            self.left_out[unwanted or "Messages without text, such as calls"] += 1
+            return None
         author, shown_as = self._author(item)
         pinned_by = conversation.pins.get(time)
         if pinned_by is None and conversation.id in texts_at(item, "pinned_to"):
@@ -88,15 +92,14 @@ class PostReader:
         root_time = microseconds(text_at(item, "thread_ts"))
         return Post(time, 0 if root_time == time else root_time, message)
 
-    def _leave_out(self, what: str) -> None:
-        self.left_out[what] += 1
-
     def _text(self, item: Json, kind: str) -> str:
         text = clean_text(to_markdown(item, self._names))
         if files := files_of(item):
             self.left_out["Files, of which an export has only links to Slack"] += len(files)
         if len(text) > MAX_TEXT_CHARACTERS:
-            self._leave_out(f"Ends of messages with more than {MAX_TEXT_CHARACTERS:,} characters")
+            self.left_out[
+                f"Ends of messages with more than {MAX_TEXT_CHARACTERS:,} characters"
+            ] += 1
             return text[: MAX_TEXT_CHARACTERS - 1] + "…"
         return "*A huddle took place.*" if kind == "huddle_thread" and not text else text
 

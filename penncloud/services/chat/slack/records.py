@@ -1,17 +1,19 @@
-"""What earlier imports have done, so that a later one continues it and undoes nothing that users did."""
+"""The matched people and the channels of earlier imports, from which a later import continues."""
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 from attrs import frozen
 
 from penncloud.services.base.declarations import RowKind
-from penncloud.services.chat.slack.export import Conversation, SlackUser
 from penncloud.store.table import DeleteCell, PutCell, Table, scan_all
+
+if TYPE_CHECKING:  # Servers load this module, and need no readers of archives.
+    from penncloud.services.chat.slack.export import Conversation, SlackUser
 
 IMPORTS_ROW: Final = RowKind(
     "slack-imports",

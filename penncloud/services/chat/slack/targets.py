@@ -175,7 +175,7 @@ class Targets:
             await self._channels.update(access, managers=(self._accounts[creator],))
 
     async def _complete_people(self, conversation: Conversation, channel: Channel) -> Channel:
-        """Let those into a conversation who had no account at an earlier import."""
+        """Replace the names of unmatched people in a conversation by their new accounts."""
         people = self._people(conversation)
         if not set(filter(_is_username, people)) > set(filter(_is_username, channel.people)):
             return channel

@@ -278,7 +278,7 @@ class Writer:
         return operations
 
     async def _note_people(self, messages: Iterable[Message]) -> None:
-        """Let the export and the deletion of an account find its name here, also if it is no member."""
+        """Record this channel for each user in the messages. Exports and deletions of accounts need that."""
         people = set()
         for message in messages:
             people |= {message.author, message.pinned_by, *message.mentions}
