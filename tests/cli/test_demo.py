@@ -27,7 +27,7 @@ class SampleGroupTests(SynchronousTestCase):
         await add_chat(cloud, PEOPLE, bytes(24))
         self.assertEqual((await cloud.chat.channels.open("bob", "hiring")).count, 0)
         unread = {each.channel.name: each.unread for each in await cloud.chat.lists.of("ada")}
-        self.assertEqual((unread["compiler"], unread["lab"]), (2, 1))
+        self.assertEqual((unread["compiler"], unread["lab"]), (3, 1))
         self.assertEqual(await cloud.groups.get("office"), office)
         press = await cloud.mail.delivery.resolve(parse_address("press@penncloud"))
         self.assertEqual((press.owners, press.outside), (["bob"], []))
