@@ -11,7 +11,7 @@ from penncloud.services.base.text_index.highlights import highlight, snippet
 from penncloud.services.base.text_index.query import BadQuery, parse_search
 from penncloud.services.base.text_index.segments import decode_block
 from penncloud.services.chat import indexing, search
-from penncloud.services.chat.indexing import INDEXING, index_row
+from penncloud.services.chat.indexing import INDEXING, author_term, index_row
 from penncloud.services.chat.model import (
     ANY_CHANGES,
     CHANGE,
@@ -133,7 +133,7 @@ class MessageTests(SearchCase):
         self.do(self.messages.delete(self.open(), second.id))
         self.check({"red": ["red reply"], "apple": ["green apple"], "gree": ["green apple"]})
         self.assertEqual(self.find("reply").results[0].url, GENERAL.url(reply.id))
-        self.assertEqual(self.terms(), {"green", "apple", "red", "reply", "from:anna"})
+        self.assertEqual(self.terms(), {"green", "apple", "red", "reply", author_term("anna")})
 
     def test_only_what_the_user_may_read_now(self):
         private = self.create("board", is_private=True)
@@ -180,7 +180,7 @@ class MessageTests(SearchCase):
         self.do(self.table.put(BACKUP_ROW, b"restored", b"1.0"))
         self.post("later")
         self.run_jobs()
-        self.assertEqual(self.terms(), {"later", "from:anna"})
+        self.assertEqual(self.terms(), {"later", author_term("anna")})
 
     def test_deleted_account_leaves_the_index(self):
         notes = self.do(self.channels.direct("carl", [])).channel
@@ -190,7 +190,7 @@ class MessageTests(SearchCase):
         self.do(self.chat.delete("carl"))
         self.run_jobs()
         self.assertEqual(self.terms(notes), set())
-        self.assertNotIn("from:carl", self.terms())
+        self.assertNotIn(author_term("carl"), self.terms())
         self.check({"bye": ["bye"], "from:@carl": []})
 
     def test_segments_that_are_merged_during_a_search(self):

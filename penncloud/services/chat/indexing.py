@@ -9,6 +9,7 @@ messages first. It also does after a restore, because a backup can have an index
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -101,7 +102,8 @@ def searched_text(message: Message) -> str:
 
 
 def author_term(name: str) -> str:
-    return f"from:{fold(name)}"[:100]
+    """A digest, so that the index has no name while it waits for its job after the deletion of an account."""
+    return "from:" + hashlib.sha256(fold(name).encode()).hexdigest()[:12]
 
 
 class Indexer:
