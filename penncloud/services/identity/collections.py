@@ -395,7 +395,8 @@ class Collections:
     async def _forget_deletions(self, collection: Collection) -> float | None:
         """Return when the next one is due."""
         row, prefix = self.rows.row(collection.owner), _prefix("log", collection)
-        kept_s, expired, due = TOMBSTONE_DAYS * 24 * 3600, [], None
+        kept_s, due = TOMBSTONE_DAYS * 24 * 3600, None
+        expired: list[bytes] = []
         async for cell in scan_all(
             self.table, row, prefix, start=_log_column(collection, collection.floor)
         ):

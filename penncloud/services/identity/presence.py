@@ -20,7 +20,6 @@ from penncloud.store.table import (
     DeleteCell,
     PutCell,
     StorageFailed,
-    SubOperation,
     Table,
     Unavailable,
     scan_all,
@@ -124,9 +123,8 @@ class Presence:
         try:
             if is_due or (own.active, own.away) != (old.active, old.away):
                 found = await self._read() if is_due else {}
-                changes: list[SubOperation] = [
-                    DeleteCell(column) for column, x in found.items() if x.expires <= self._now()
-                ][:100]
+                expired = [column for column, x in found.items() if x.expires <= self._now()]
+                changes = [DeleteCell(column) for column in expired[:100]]
                 put = PutCell(self._column, msgspec.json.encode(own))
                 await self._table.mutate(
                     ROW, [*changes, put if is_anybody_here else DeleteCell(self._column)]

@@ -157,6 +157,8 @@ def mount(app: Application, context: WebContext) -> None:
     context.events.add("channel", _ChannelTopic(context, _ChannelFeed))
     context.events.add("typing", _ChannelTopic(context, _TypingFeed))
     context.events.add("channels", _ListTopic(context.cloud.chat.unread))
-    routes, errors = _Routes(context), {NoSuchChannel: 404}
-    app.route("/chat/c/<channel>/changes", errors=errors)(routes.changes)
-    app.route("/chat/c/<channel>/typing", methods=["POST"], errors=errors)(routes.typing)
+    routes = _Routes(context)
+    app.route("/chat/c/<channel>/changes", errors={NoSuchChannel: 404})(routes.changes)
+    app.route("/chat/c/<channel>/typing", methods=["POST"], errors={NoSuchChannel: 404})(
+        routes.typing
+    )
