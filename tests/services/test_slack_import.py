@@ -156,7 +156,8 @@ class MessageTests(SlackCase):
         self.do(self.messages.react(access, ids[2], "tada", is_on=False))
         self.do(self.messages.pin(access, ids[2], is_on=False))
         edited = post(3, "edited there", edited={"ts": "1600000000"})
-        later = [*day[:3], edited, post(4, "new"), post(5, "late answer", root=0)]
+        both = day[1] | {"text": "edited there, too", "edited": {"ts": "9000000000"}}
+        later = [day[0], both, day[2], edited, post(4, "new"), post(5, "late answer", root=0)]
         counts = self.run_import({"lab": later}).counts
         self.assertEqual((counts.added, counts.updated, counts.present), (2, 1, 3))
         self.run_import({"lab": day})
