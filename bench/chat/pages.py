@@ -26,7 +26,8 @@ from tests.processes.cluster import RunningCluster
 # Channels whose unread counts a person follows, besides `general`.
 _JOINED: Final = 5
 # As in the page's script.
-_MARK_READ_S: Final = 5.0
+_PAUSE_S: Final = 5.0
+_MAX_PAUSES: Final = 6
 _RETRY_S: Final = 0.2
 _MAX_ATTEMPTS: Final = 1000
 _LOST: Final = (OSError, asyncio.IncompleteReadError, WrongAnswer, ValueError)
@@ -125,13 +126,17 @@ class Page:
 
     async def read_along(self) -> None:
         """Report the read position until the task is cancelled."""
-        await asyncio.sleep(random.random() * _MARK_READ_S)
+        await asyncio.sleep(random.random() * _PAUSE_S * _MAX_PAUSES)
         read = NO_ID.encode()
         while True:
             if self._unread > read:
                 read = self._unread
                 await self._post("read", {"message": read.decode()})
-            await asyncio.sleep(_MARK_READ_S)
+            for _ in range(_MAX_PAUSES):
+                earlier = self._unread
+                await asyncio.sleep(_PAUSE_S)
+                if self._unread == earlier:
+                    break
 
     async def say(self, number: int, text: str) -> None:
         await self._post("messages", {"id": f"message-{number}", "text": text})

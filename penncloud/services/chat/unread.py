@@ -34,6 +34,8 @@ from penncloud.store.table import StorageFailed, Table, Unavailable
 
 # A user gets new counts at most so often.
 INTERVAL_S: Final = 1.0
+# With more followers in a process, the interval for new messages is longer.
+_UPDATES_PER_SECOND: Final = 200
 # The members of a large channel are told one after the other, so that messages do not wait for all of them.
 _USERS_PER_SECOND: Final = 2000
 _RETRY_S: Final = 1.0
@@ -58,10 +60,21 @@ class _Refresher:
         self._is_requested = self._is_running = self._is_stopped = False
 
     def request(self, delay_s: float = 0.0) -> None:
+        """Run after at most this delay, or after the present run."""
         self._is_requested = True
-        if self._is_running or self._is_stopped or (self._timer and self._timer.active()):
+        if self._is_running or self._is_stopped:
             return
-        self._timer = self._reactor.callLater(delay_s, lambda: Deferred.fromCoroutine(self._run()))
+        if self._timer is None or not self._timer.active():
+            self._timer = self._reactor.callLater(delay_s, self._start)
+        elif self._timer.getTime() > self._reactor.seconds() + delay_s:
+            self._timer.reset(delay_s)
+
+    @property
+    def is_waiting(self) -> bool:
+        return self._is_requested
+
+    def _start(self) -> None:
+        Deferred.fromCoroutine(self._run())
 
     def stop(self) -> None:
         self._is_stopped = True
@@ -139,18 +152,24 @@ class Follower:
     def is_member(self, channel_id: str) -> bool:
         return channel_id in self._checked
 
-    def update(self, delay_s: float = 0.0) -> None:
-        self._refresher.request(max(delay_s, self._told_at_s + INTERVAL_S - self._clock.seconds()))
+    def update(self, delay_s: float) -> None:
+        """Count again because of a change in a channel."""
+        if not self._refresher.is_waiting:
+            self._request(delay_s, max(INTERVAL_S, self._unread.followers / _UPDATES_PER_SECOND))
+
+    def _request(self, delay_s: float, interval_s: float) -> None:
+        self._refresher.request(max(delay_s, self._told_at_s + interval_s - self._clock.seconds()))
 
     def stop(self) -> None:
         self._is_stopped = True
+        self._unread.followers -= 1
         self._watch.stop()
         self._refresher.stop()
         self._follow({})
 
     def _list_changed(self, version: int) -> None:
         self._is_list_current = False
-        self.update()
+        self._request(0.0, INTERVAL_S)
 
     def _follow(self, entries: dict[str, Entry]) -> None:
         for channel_id in self._heads.keys() - entries.keys():
@@ -213,11 +232,13 @@ class UnreadCounts:
     def __init__(self, table: Table, environment: Environment, lists: Lists) -> None:
         self.table = table
         self.lists = lists
+        self.followers = 0
         self._environment = environment
         self._heads: dict[str, _Head] = {}
 
     def follow(self, user: str, changed: Callable[[], None]) -> Follower:
         """Call `changed` whenever the counts of a user are new, until the follower is stopped."""
+        self.followers += 1
         return Follower(self, user, changed, self._environment)
 
     def attach(self, channel_id: str, follower: Follower) -> _Head:

@@ -4,8 +4,9 @@ import { subscribe } from "../events.js";
 import { clearSeen } from "../notifications.js";
 import { ask, channelUrl } from "./requests.js";
 
-// At most one request in this time.
+// At most one request in this time. While the position keeps moving, as in a busy channel, several pauses follow each other.
 const PAUSE_MS = 5000;
+const MAX_PAUSES = 6;
 const BEFORE_ALL = "0000000000000000";
 
 export class Reading {
@@ -140,7 +141,10 @@ export class Reading {
     this.#request = ask(channelUrl(this.#channel, "read"), { message, thread: this.#list.thread }, { keepalive: true })
       .then(() => true, (error) => !error.retryable);
     const isDone = await this.#request;
-    await new Promise((resolve) => { setTimeout(resolve, PAUSE_MS); });
+    for (let pauses = 0, earlier = null; pauses < MAX_PAUSES && earlier !== this.#seen; pauses += 1) {
+      earlier = this.#seen;
+      await new Promise((resolve) => { setTimeout(resolve, PAUSE_MS); });
+    }
     if (!isDone && this.#stored === message) {
       this.#stored = before;
     }
