@@ -13,6 +13,7 @@ from penncloud.platform.environment import Environment
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.feature import BaseFeature
 from penncloud.services.base.migrator import Migrator
+from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.common import Common
@@ -35,6 +36,7 @@ FEATURES: Final = (
     FilesFeature,
     MailFeature,
     ChatFeature,
+    CalendarsFeature,
     NotificationsFeature,
     PushFeature,
     ClusterFeature,
@@ -78,6 +80,7 @@ class Cloud(Common):
         self.files = self.feature(FilesFeature).files
         self.mail = self.feature(MailFeature)
         self.chat = self.feature(ChatFeature)
+        self.calendars = self.feature(CalendarsFeature).calendars
         self.deletions = self.feature(LeavingFeature).deletions
         self.exports = self.feature(LeavingFeature).exports
         self.sharing = Sharing(self, self.files, self.mail.notices.send_to_user)

@@ -82,6 +82,7 @@ class Group(msgspec.Struct, frozen=True, omit_defaults=True):
     has_folder: bool = False
     has_mailbox: bool = False  # its mail stays there, and is not copied to the members
     has_channel: bool = False
+    has_calendar: bool = False
     members_only: bool = False  # it accepts mail only from members
     name: str = ""
 

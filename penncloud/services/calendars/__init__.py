@@ -1,0 +1,1 @@
+"""Calendars: events, tasks and journal entries in the format iCalendar."""

@@ -1,0 +1,54 @@
+"""When somebody is busy (RFC 4791, 7.10)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from datetime import UTC, tzinfo
+from typing import NamedTuple
+
+from penncloud.services.calendars.components import Component
+from penncloud.services.calendars.view import CalendarView
+
+
+class Busy(NamedTuple):
+    start_s: float
+    end_s: float
+    kind: str  # BUSY or BUSY-TENTATIVE
+
+
+def busy_kind(event: Component, addresses: Collection[str] = ()) -> str:
+    """Return how an event occupies the person with some mail addresses in small letters, or ""."""
+    answers = {
+        each.parameter("PARTSTAT").upper() or "NEEDS-ACTION"
+        for each in event.all("ATTENDEE")
+        if each.value.strip().lower().removeprefix("mailto:") in addresses
+    }
+    status = event.word("STATUS")
+    if event.word("TRANSP") == "TRANSPARENT" or status == "CANCELLED" or "DECLINED" in answers:
+        return ""
+    is_open = status == "TENTATIVE" or answers & {"TENTATIVE", "NEEDS-ACTION"}
+    return "BUSY-TENTATIVE" if is_open else "BUSY"
+
+
+async def busy_times(
+    views: Iterable[CalendarView],
+    start_s: float,
+    end_s: float,
+    zone: tzinfo = UTC,
+    addresses: Collection[str] = (),
+) -> list[Busy]:
+    """Return the busy times within a range, in order and merged. Raises TooManyRepetitions."""
+    found = []
+    for view in views:
+        for each in await view.occurrences(start_s, end_s, zone):
+            if each.end_s > each.start_s and (
+                kind := busy_kind(each.occurrence.component, addresses)
+            ):
+                found.append(Busy(max(each.start_s, start_s), min(each.end_s, end_s), kind))
+    merged: list[Busy] = []
+    for busy in sorted(found, key=lambda each: (each.kind, each.start_s)):
+        if merged and merged[-1].kind == busy.kind and busy.start_s <= merged[-1].end_s:
+            merged[-1] = merged[-1]._replace(end_s=max(busy.end_s, merged[-1].end_s))
+        else:
+            merged.append(busy)
+    return sorted(merged)

@@ -1,0 +1,194 @@
+"""The calendars of users and groups, and the one check of who may open them.
+
+A grant names a calendar by its id, so it does not pass to a later one with the same name. `Grants` knows the
+rights to read and to edit; the right to see only busy times is a grant of a second item, see `busy_item`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from penncloud.services.base.concurrency import both, gather, retry_on_conflict
+from penncloud.services.base.declarations import RowKind
+from penncloud.services.base.jobs import JobKind
+from penncloud.services.calendars.components import CONTROLS
+from penncloud.services.calendars.view import (
+    COLOR,
+    SEPARATOR,
+    Access,
+    CalendarView,
+    NotAllowed,
+    Scheduler,
+)
+from penncloud.services.common import Common
+from penncloud.services.identity.accounts import is_valid_name
+from penncloud.services.identity.collections import (
+    COLUMNS,
+    DEFAULT,
+    BadCollection,
+    Collection,
+    Collections,
+    NoSuchCollection,
+)
+from penncloud.services.identity.grants import Right
+from penncloud.services.identity.groups import Group, find_group
+
+FEATURE: Final = "calendars"
+CALENDAR_ROWS: Final = RowKind(
+    "calendars/{owner}", "The calendars of an owner.", COLUMNS, is_counted=True
+)
+CLEANUP: Final = JobKind(
+    "calendars-cleanup", "Removes deleted calendars, and forgets old deletions.", is_per_owner=True
+)
+MAX_TITLE_CHARACTERS: Final = 200
+_COLOR: Final = re.compile(r"#[0-9a-fA-F]{6}(?:[0-9a-fA-F]{2})?")
+
+
+def busy_item(collection: Collection) -> str:
+    """Return the item whose grant shows only the busy times of a calendar."""
+    return f"{collection.id}:busy"
+
+
+class Calendars:
+    """Every method raises Unavailable. `scheduler` takes part in each `put` and `delete` of a view."""
+
+    def __init__(self, common: Common) -> None:
+        self._common = common
+        self.scheduler: Scheduler | None = None
+        self.collections = Collections(
+            common.table,
+            common.environment,
+            common.quotas,
+            common.jobs,
+            FEATURE,
+            CALENDAR_ROWS,
+            CLEANUP,
+            "Calendar",
+        )
+
+    async def of(self, user: str) -> list[CalendarView]:
+        """Return all that a user sees: the own ones, the default first, and then those of others."""
+        own, shared = await both(self.owned_by(user), self._shared_with(user))
+        return own + shared
+
+    async def owned_by(self, owner: str) -> list[CalendarView]:
+        """Return the calendars of a user or group with all rights, as their owner sees them."""
+        return [self._view(owner, x, Access.MANAGE) for x in await self.collections.all(owner)]
+
+    async def open(self, user: str, key: str = DEFAULT) -> CalendarView:
+        """Return the calendar with a `CalendarView.key`. Raises NoSuchCollection."""
+        owner, separator, name = key.partition(SEPARATOR)
+        if not separator:
+            return self._view(user, await self.collections.get(user, key), Access.MANAGE)
+        if owner != user and is_valid_name(owner):
+            try:
+                collection = await self.collections.get(owner, name)
+            except NoSuchCollection:
+                pass  # The answer is the same as without a right.
+            else:
+                if view := await self._shared(user, collection):
+                    return view
+        raise NoSuchCollection(f"“{key}” does not exist")
+
+    async def create(
+        self,
+        user: str,
+        title: str,
+        *,
+        name: str = "",
+        description: str = "",
+        properties: Mapping[str, str] | None = None,
+    ) -> CalendarView:
+        """Create a calendar of the user. Raises BadCollection."""
+        if SEPARATOR in name:
+            raise BadCollection(f"the name of a calendar cannot contain “{SEPARATOR}”")
+        collection = await self.collections.create(
+            user,
+            name,
+            title=_checked_title(title or name),
+            description=CONTROLS.sub("", description),
+            properties=_checked_properties(properties or {}),
+        )
+        return self._view(user, collection, Access.MANAGE)
+
+    @retry_on_conflict
+    async def update(
+        self,
+        view: CalendarView,
+        *,
+        title: str | None = None,
+        description: str | None = None,
+        properties: Mapping[str, str | None] | None = None,
+    ) -> None:
+        """Change what is given; None removes a property. Raises NotAllowed, BadCollection."""
+        _require_managing(view)
+        old = await self.collections.refreshed(view.collection)
+        view.collection = await self.collections.update(
+            old,
+            title=old.title if title is None else _checked_title(title),
+            description=old.description if description is None else CONTROLS.sub("", description),
+            properties=_checked_properties({**old.properties, **(properties or {})}),
+        )
+
+    async def delete(self, view: CalendarView) -> None:
+        """Delete a calendar with its objects and shares. Raises NotAllowed, BadCollection."""
+        _require_managing(view)
+        await self.collections.delete(view.collection)
+        for grant in await self._common.grants.given(FEATURE, view.owner):
+            if grant.item in (view.collection.id, busy_item(view.collection)):
+                await self._common.grants.revoke(FEATURE, view.owner, grant.item, grant.grantee)
+
+    async def _shared_with(self, user: str) -> list[CalendarView]:
+        groups, grants = await both(
+            self._common.groups.of(user), self._common.grants.received(FEATURE, user)
+        )
+        joined = {x.name for x in await self._common.groups.find_all(groups) if x.has_calendar}
+        granted = {(grant.owner, grant.item.partition(":")[0]) for grant in grants}
+        owners = sorted((joined | {owner for owner, _ in granted}) - {user})
+        views = await gather(
+            self._shared(user, each)
+            for found in await gather(map(self.collections.all, owners))
+            for each in found
+            if each.owner in joined or (each.owner, each.id) in granted
+        )
+        return [view for view in views if view is not None]
+
+    async def _shared(self, user: str, collection: Collection) -> CalendarView | None:
+        grants, owner = self._common.grants, collection.owner
+        right, group = await both(
+            grants.right(FEATURE, owner, collection.id, user), find_group(self._common.table, owner)
+        )
+        if right >= Right.EDIT:
+            access = Access.MANAGE if group and user in group.managers else Access.WRITE
+        elif right == Right.READ:
+            access = Access.READ
+        elif await grants.right(FEATURE, owner, busy_item(collection), user):
+            access = Access.FREE_BUSY
+        else:
+            return None
+        return self._view(user, collection, access, group)
+
+    def _view(
+        self, user: str, collection: Collection, access: Access, group: Group | None = None
+    ) -> CalendarView:
+        return CalendarView(self.collections, self.scheduler, user, collection, access, bool(group))
+
+
+def _require_managing(view: CalendarView) -> None:
+    if view.access < Access.MANAGE:
+        raise NotAllowed(f"only its owner can do this with the calendar “{view.title}”")
+
+
+def _checked_title(text: str) -> str:
+    title = " ".join(CONTROLS.sub("", text).split())
+    if not 0 < len(title) <= MAX_TITLE_CHARACTERS:
+        raise BadCollection(f"the name of a calendar has 1 to {MAX_TITLE_CHARACTERS} characters")
+    return title
+
+
+def _checked_properties(properties: Mapping[str, str | None]) -> dict[str, str]:
+    if (color := properties.get(COLOR)) and not _COLOR.fullmatch(color):
+        raise BadCollection("a color is written like #3366cc")
+    return {key: value for key, value in properties.items() if value is not None}
