@@ -17,6 +17,7 @@ from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.common import Common
+from penncloud.services.contacts.feature import ContactsFeature
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.link_administration import LinkAdministration
 from penncloud.services.files.sharing import Sharing
@@ -37,6 +38,7 @@ FEATURES: Final = (
     MailFeature,
     ChatFeature,
     CalendarsFeature,
+    ContactsFeature,
     NotificationsFeature,
     PushFeature,
     ClusterFeature,
@@ -81,6 +83,7 @@ class Cloud(Common):
         self.mail = self.feature(MailFeature)
         self.chat = self.feature(ChatFeature)
         self.calendars = self.feature(CalendarsFeature).calendars
+        self.address_books = self.feature(ContactsFeature).books
         self.deletions = self.feature(LeavingFeature).deletions
         self.exports = self.feature(LeavingFeature).exports
         self.sharing = Sharing(self, self.files, self.mail.notices.send_to_user)

@@ -146,7 +146,8 @@ class ProfileTests(ApiCase):
         await self.cloud.deletions.start("ada", actor="admin")
         await self.cloud.deletions.complete("ada")
         cells = (await self.frontend.table.scan(PEOPLE)).cells
-        self.assertEqual({each.col.rpartition(b"/")[2] for each in cells}, {b"admin", b"grace"})
+        names = {each.col.rpartition(b"/")[2] for each in cells if each.value}
+        self.assertEqual(names, {b"admin", b"grace"})
         self.assertIsNone(await self.cloud.people.photo("ada", is_large=False))
 
     async def test_chat_shows_authors(self):

@@ -306,6 +306,37 @@ class Collections:
             key, _, name = cell.col.removeprefix(prefix).decode().partition("\0")
             yield key, name, cell.value
 
+    async def index_after(
+        self,
+        collection: Collection,
+        prefix: str,
+        position: str,
+        limit: int,
+        *,
+        is_inclusive: bool = False,
+    ) -> list[tuple[str, str, bytes]]:
+        """Return up to `limit` entries like `index`, whose keys have a prefix. Fewer mean that they are all.
+
+        They follow `position`, which is empty or has the rest of a key, a NUL and a name. The keys that are
+        returned lack the prefix, too.
+        """
+        start = _prefix("index", collection) + prefix.encode()
+        last = start + position.encode("utf-8", "replace")
+        if is_inclusive and position:
+            last = last[:-1] + bytes((max(last[-1] - 1, 0), 0xFF))
+        cells = await scan_after(self.table, self.rows.row(collection.owner), last, limit, start)
+        parts = ((x.col.removeprefix(start).decode().partition("\0"), x.value) for x in cells)
+        return [(key, name, value) for (key, _, name), value in parts]
+
+    async def index_values(
+        self, collection: Collection, key: str, names: Sequence[str]
+    ) -> dict[str, bytes]:
+        """Return the values that some objects have for a key of the index, by their names."""
+        names = list(filter(_is_name, names))
+        columns = [_index_column(collection, key, name) for name in names]
+        cells = await self.table.get_many(self.rows.row(collection.owner), columns) if names else []
+        return {name: x.value for name, x in zip(names, cells, strict=True) if x is not None}
+
     async def changes(self, collection: Collection, token: str, limit: int) -> Changes:
         """Return up to `limit` changes after a token; for "", all objects. Raises UnknownToken."""
         match = _TOKEN.fullmatch(token or f"{collection.epoch}-0-{collection.floor}")
@@ -343,7 +374,7 @@ class Collections:
         """
         owner, puts = collection.owner, [each for each in changes if isinstance(each, Put)]
         for put in puts:
-            _check(put)
+            check_put(put)
         columns = [_prefix("object", collection) + each.name.encode() for each in changes]
         columns += [_uid_column(collection, put.uid) for put in puts]
         cells, usage = await both(
@@ -481,7 +512,8 @@ def _apply(
     ), operations
 
 
-def _check(put: Put) -> None:
+def check_put(put: Put) -> None:
+    """Raise BadObject if `change` would refuse an object in any collection."""
     if len(put.data) > MAX_OBJECT_BYTES:
         raise ObjectTooLarge(
             f"it has {len(put.data):,} bytes, and the limit is {MAX_OBJECT_BYTES:,}"

@@ -37,9 +37,11 @@ from penncloud.services.identity.accounts import (
 )
 from penncloud.services.identity.names import GROUPS
 from penncloud.services.identity.profiles import (
+    CHANGED,
     PEOPLE,
     PERSON_PREFIX,
     PROFILE,
+    REMOVED,
     WORD_PREFIX,
     Person,
     Persons,
@@ -69,6 +71,8 @@ DIRECTORY_ROWS: Final = RowKind(
     {
         "person/NAME": "JSON: a copy of the profile, and whether it is a group or disabled",
         "word/WORD/NAME": "the same, for each word of the names, without case and accents",
+        "changed": "empty; written with each change",
+        "removed": "empty; written when a user is removed",
     },
 )
 FOLLOW_PROFILE: Final = JobKind(
@@ -205,6 +209,9 @@ class People:
         copies = dict.fromkeys(directory_columns(name, new.full_name), new.encoded) if new else {}
         gone = [x for x in directory_columns(name, old.full_name) if x not in copies] if old else []
         changes: list[SubOperation] = [*map(DeleteCell, gone), *starmap(PutCell, copies.items())]
+        changes.append(PutCell(CHANGED, b""))
+        if old and not old.is_group and (new is None or new.is_group):
+            changes.append(PutCell(REMOVED, b""))
         await self._table.mutate(PEOPLE, [IfVersion(column, copy.version if copy else 0), *changes])
 
     async def _present(self, name: str) -> Person | None:

@@ -23,6 +23,9 @@ PROFILE: Final = b"profile"  # the column in the row of the account
 PEOPLE: Final = b"people"  # the row of the directory
 PERSON_PREFIX: Final = b"person/"
 WORD_PREFIX: Final = b"word/"
+# The versions of these cells tell when the directory last changed, and when it last lost somebody.
+CHANGED: Final = b"changed"
+REMOVED: Final = b"removed"
 MAX_FULL_NAME_CHARS: Final = 100
 # The old and the new words of a person are changed in one mutation.
 _MAX_WORDS: Final = 60
@@ -178,6 +181,6 @@ def directory_columns(name: str, full_name: str = "") -> list[bytes]:
 async def add_to_directory(table: Table, name: str) -> None:
     """Enter a user without a profile, unless the directory has the name already."""
     columns = directory_columns(name)
-    copies = (PutCell(each, Person().encoded) for each in columns)
+    copies = [*(PutCell(each, Person().encoded) for each in columns), PutCell(CHANGED, b"")]
     with suppress(Conflict):
         await table.mutate(PEOPLE, [IfVersion(columns[0], 0), *copies])

@@ -1,0 +1,1 @@
+"""Contacts: address books of vCards."""

@@ -1,0 +1,263 @@
+"""Address books as a user may use them. Pages, the API, CardDAV and imports all open them here.
+
+A view has the collection as it was when the view was opened or last changed something.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import AsyncIterator, Callable, Sequence
+from typing import Any, Final
+
+import msgspec
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.concurrency import both, retry_on_conflict
+from penncloud.services.base.declarations import RowKind
+from penncloud.services.base.jobs import JobKind
+from penncloud.services.common import Common
+from penncloud.services.contacts.index import SUMMARY, Summary, group_id, put_of
+from penncloud.services.contacts.people_cards import PEOPLE_KEY, PeopleCards
+from penncloud.services.contacts.vcard import Card, Line, read_card
+from penncloud.services.identity.collections import (
+    COLUMNS,
+    BadCollection,
+    Changes,
+    Collection,
+    CollectionExists,
+    Collections,
+    Delete,
+    Entry,
+    Put,
+    StoredObject,
+    etag_of,
+)
+from penncloud.store.table import SubOperation
+
+CONTACT_ROWS: Final = RowKind(
+    "contacts/{owner}",
+    "The address books of a user.",
+    COLUMNS | {"undo": "a line of JSON, and the card that was last deleted in the pages"},
+    is_counted=True,
+)
+CLEANUP: Final = JobKind(
+    "contacts-cleanup", "Removes deleted address books and contacts.", is_per_owner=True
+)
+MAX_TITLE_CHARS: Final = 100
+MAX_GROUPS: Final = 200
+# The property of a collection with the name and size of each group in CATEGORIES, by `group_id`.
+_CATEGORIES: Final = "categories"
+
+# Gets the present object or None, and raises an error to prevent the change.
+Condition = Callable[[StoredObject | None], object]
+
+
+class ReadOnlyBook(PennCloudError):
+    """The address book of the cloud's people follows their profiles."""
+
+    def __init__(self) -> None:
+        super().__init__("this address book lists the people of the cloud, and cannot be changed")
+
+
+class AddressBook:
+    """An address book of the user. The methods raise Unavailable, and changes NoSuchCollection."""
+
+    may_write = True
+
+    def __init__(self, collections: Collections, collection: Collection) -> None:
+        self.collections = collections
+        self.collection = collection
+        self.key = collection.name
+
+    @property
+    def title(self) -> str:
+        return self.collection.title or self.key
+
+    def entries(self) -> AsyncIterator[Entry]:
+        return self.collections.entries(self.collection)
+
+    async def objects(self, names: Sequence[str]) -> list[StoredObject]:
+        return await self.collections.objects(self.collection, names)
+
+    def all_objects(self) -> AsyncIterator[StoredObject]:
+        return self.collections.all_objects(self.collection)
+
+    async def changes(self, token: str, limit: int) -> Changes:
+        """Raises UnknownToken."""
+        return await self.collections.changes(self.collection, token, limit)
+
+    async def summaries(self, names: Sequence[str]) -> list[Summary]:
+        """Return those of some cards that exist and are no groups."""
+        values = await self.collections.index_values(self.collection, SUMMARY, names)
+        return [
+            msgspec.structs.replace(_SUMMARY.decode(value), book=self.key, name=name)
+            for name, value in values.items()
+        ]
+
+    async def put(
+        self, name: str, data: bytes, condition: Condition | None = None
+    ) -> tuple[StoredObject, bool]:
+        """Store a card, and return it and whether it is new.
+
+        Its bytes are kept, unless it is of 2.1, is damaged or has no UID. Raises BadObject, QuotaExceeded.
+        """
+        card = read_card(data)
+        if not card.text("UID"):
+            uid = uuid.uuid5(uuid.NAMESPACE_URL, f"{self.collection.id}/{name}")
+            card = card.replacing("UID", Line("UID", str(uid)))
+        put = put_of(name, card, data if card.is_clean else card.encode())
+        old = await self.replace(put, condition)
+        now = self.collections.environment.now()
+        return StoredObject(name, put.uid, etag_of(put.data), now, put.data, {}), old is None
+
+    async def delete(self, name: str, condition: Condition | None = None) -> bool:
+        """Delete a card, and return whether it existed."""
+        return await self.replace(Delete(name), condition) is not None
+
+    @retry_on_conflict
+    async def replace(
+        self,
+        change: Put | Delete,
+        condition: Condition | None = None,
+        operations: Sequence[SubOperation] = (),
+    ) -> StoredObject | None:
+        """Change one card, and return what it was."""
+        await self.refresh()
+        found, summaries = await both(self.objects([change.name]), self.summaries([change.name]))
+        old = found[0] if found else None
+        if condition is not None:
+            condition(old)
+        if old is not None or isinstance(change, Put):
+            await self.change([change], summaries, operations)
+        return old
+
+    async def change(
+        self,
+        changes: Sequence[Put | Delete],
+        replaced: Sequence[Summary] = (),
+        operations: Sequence[SubOperation] = (),
+        *,
+        ignores_quota: bool = False,
+    ) -> None:
+        """Call `Collections.change`. `replaced`: the summaries of the cards among them that exist."""
+        stored = (each.index.get(SUMMARY) for each in changes if isinstance(each, Put))
+        sizes = self.categories()
+        for step, summaries in (-1, replaced), (1, map(_SUMMARY.decode, filter(None, stored))):
+            for group in (group for each in summaries for group in each.groups):
+                title, size = sizes.pop(group_id(group), (group, 0))
+                if size + step > 0 and len(sizes) < MAX_GROUPS:
+                    sizes[group_id(group)] = title, size + step
+        counted = {_CATEGORIES: msgspec.json.encode(list(sizes.values())).decode()}
+        collection = msgspec.structs.replace(
+            self.collection, properties=self.collection.properties | counted
+        )
+        self.collection = await self.collections.change(
+            collection, changes, operations, ignores_quota=ignores_quota
+        )
+
+    def categories(self) -> dict[str, tuple[str, int]]:
+        """Return the name and size of each group in CATEGORIES, by its `group_id`."""
+        text = self.collection.properties.get(_CATEGORIES, "[]")
+        return {group_id(x[0]): x for x in msgspec.json.decode(text, type=list[tuple[str, int]])}
+
+    @retry_on_conflict
+    async def update(self, **settings: Any) -> None:
+        """Set `title`, `description` or all `properties` that apps store. Raises BadCollection."""
+        await self.refresh()
+        if "properties" in settings:
+            counted = self.collection.properties.get(_CATEGORIES, "[]")
+            settings["properties"] = {**settings["properties"], _CATEGORIES: counted}
+        self.collection = await self.collections.update(self.collection, **_checked(settings))
+
+    async def remove(self) -> None:
+        """Delete the address book with its cards. Raises BadCollection."""
+        await self.collections.delete(self.collection)
+
+    async def refresh(self) -> None:
+        self.collection = await self.collections.refreshed(self.collection)
+
+    def new_card(self) -> Card:
+        uid = uuid.UUID(bytes=self.collections.environment.entropy(16), version=4)
+        return Card("3.0", [Line("UID", str(uid))])
+
+
+class PeopleBook(AddressBook):
+    """The enabled users of the cloud. Every change raises ReadOnlyBook."""
+
+    may_write = False
+
+    def __init__(
+        self, collections: Collections, collection: Collection, cards: PeopleCards
+    ) -> None:
+        super().__init__(collections, collection)
+        self.cards = cards
+
+    async def entries(self) -> AsyncIterator[Entry]:
+        async for each in self.cards.all():
+            yield Entry(each.name, each.etag, len(each.data), each.modified)
+
+    async def objects(self, names: Sequence[str]) -> list[StoredObject]:
+        return await self.cards.named(names)
+
+    def all_objects(self) -> AsyncIterator[StoredObject]:
+        return self.cards.all()
+
+    async def changes(self, token: str, limit: int) -> Changes:
+        return await self.cards.changes(self.collection, token, limit)
+
+    async def refresh(self) -> None:
+        raise ReadOnlyBook  # Each change begins with this.
+
+    async def remove(self) -> None:
+        raise ReadOnlyBook
+
+
+class AddressBooks:
+    """The address books of all users. The methods raise Unavailable."""
+
+    def __init__(self, common: Common) -> None:
+        self.collections = Collections(
+            common.table,
+            common.environment,
+            common.quotas,
+            common.jobs,
+            "contacts",
+            CONTACT_ROWS,
+            CLEANUP,
+            "Contacts",
+        )
+        self._people = PeopleCards(common.table, common.cluster.domain)
+
+    async def of(self, user: str) -> list[AddressBook]:
+        """Return the user's own address books, and then that of the cloud's people."""
+        own, people = await both(self.own(user), self.open(user, PEOPLE_KEY))
+        return [*own, people]
+
+    async def own(self, user: str) -> list[AddressBook]:
+        """Return the default address book, and then the others by their titles."""
+        default, *others = (
+            AddressBook(self.collections, x) for x in await self.collections.all(user)
+        )
+        return [default, *sorted(others, key=lambda each: each.title.casefold())]
+
+    async def open(self, user: str, key: str) -> AddressBook:
+        """Raises NoSuchCollection."""
+        if key == PEOPLE_KEY:
+            return PeopleBook(self.collections, await self._people.collection(), self._people)
+        return AddressBook(self.collections, await self.collections.get(user, key))
+
+    async def create(self, user: str, key: str = "", **settings: Any) -> AddressBook:
+        """Create an address book, see `AddressBook.update`. Raises BadCollection."""
+        if key == PEOPLE_KEY:
+            raise CollectionExists(f"“{key}” exists already")
+        created = await self.collections.create(user, key, **_checked(settings))
+        return AddressBook(self.collections, created)
+
+
+_SUMMARY: Final = msgspec.json.Decoder(Summary)
+
+
+def _checked(settings: dict[str, Any]) -> dict[str, Any]:
+    if len(settings.get("title", "")) > MAX_TITLE_CHARS:
+        raise BadCollection(f"the name of an address book has at most {MAX_TITLE_CHARS} characters")
+    return settings

@@ -1,0 +1,262 @@
+"""Shows, edits and deletes single contacts, for the pages and the API."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final, TypeVar
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.concurrency import both, gather, retry_on_conflict
+from penncloud.services.contacts.books import CONTACT_ROWS, AddressBook, AddressBooks, ReadOnlyBook
+from penncloud.services.contacts.dates import iso_date
+from penncloud.services.contacts.fields import (
+    Fields,
+    Labelled,
+    PostalAddress,
+    fields_of,
+    is_group,
+    with_fields,
+    with_photo,
+)
+from penncloud.services.contacts.groups import CardGroups
+from penncloud.services.contacts.index import (
+    MAX_GROUPS_OF_CONTACT,
+    MAX_LABEL_CHARS,
+    group_id,
+    mail_key,
+    put_of,
+)
+from penncloud.services.contacts.vcard import Card, read_card
+from penncloud.services.identity.collections import DEFAULT, BadObject, Delete, StoredObject
+from penncloud.store.table import DeleteCell, IfVersion, PutCell
+
+UNDO_S: Final = 3600
+MAX_ITEMS: Final = 100
+_UNDO: Final = b"undo"
+_ADDRESS: Final = re.compile(r'(?:"[^"\n]++"|[^\s@<>,;"]++)@[^\s@<>,;"]++')
+_Item = TypeVar("_Item", Labelled, PostalAddress)
+
+
+class NoSuchContact(PennCloudError):
+    """The contact does not exist."""
+
+    def __init__(self, text: str = "this contact does not exist") -> None:
+        super().__init__(text)
+
+
+class StaleContact(PennCloudError):
+    """The contact has changed since the user has read it."""
+
+    def __init__(self) -> None:
+        super().__init__("this contact has been changed elsewhere in the meantime")
+
+
+@frozen
+class Contact:
+    """A card in an address book. The groups in `fields` include those that are cards."""
+
+    book: AddressBook
+    name: str
+    etag: str
+    card: Card
+    fields: Fields
+
+
+class _Deleted(msgspec.Struct, frozen=True):
+    book: str
+    name: str
+    time: float
+
+
+@frozen
+class Contacts:
+    """The methods raise Unavailable and NoSuchCollection, and changes ReadOnlyBook and QuotaExceeded."""
+
+    _books: AddressBooks
+
+    async def get(self, user: str, key: str, name: str) -> Contact:
+        """Raises NoSuchContact."""
+        book = await self._books.open(user, key)
+        found, groups = await both(book.objects([name]), CardGroups.read(book))
+        if not found or is_group(card := read_card(found[0].data)):
+            raise NoSuchContact
+        return _contact(book, found[0], card, groups)
+
+    async def add(self, user: str, key: str, fields: Fields, photo: bytes = b"") -> Contact:
+        """Raises BadObject."""
+        book = await self._books.open(user, key)
+        card = book.new_card()
+        return await self._save(
+            Contact(book, f"{card.text('UID')}.vcf", "", card, Fields()), fields, photo
+        )
+
+    async def edit(
+        self, old: Contact, etag: str, fields: Fields, photo: bytes | None = None
+    ) -> Contact:
+        """Change a contact that still has an ETag. An empty `photo` removes it, and None keeps it.
+
+        Raises BadObject, StaleContact.
+        """
+        if etag != old.etag:
+            raise StaleContact
+        return await self._save(old, fields, photo)
+
+    async def move(self, user: str, contact: Contact, key: str) -> Contact:
+        """Move a contact to another address book, with its groups. Raises BadObject, StaleContact."""
+        if key == contact.book.key:
+            return contact
+        if not contact.book.may_write:
+            raise ReadOnlyBook
+        book, uid = await self._books.open(user, key), contact.card.text("UID")
+        if await book.collections.names_of(book.collection, [uid]):
+            raise BadObject(f"“{book.title}” has this contact already")
+        name = f"{book.new_card().text('UID')}.vcf"
+        moved = await self._save(
+            Contact(book, name, "", contact.card, contact.fields), contact.fields, None
+        )
+        await contact.book.delete(contact.name, partial(_require, contact.etag))
+        return moved
+
+    async def delete(self, contact: Contact) -> None:
+        """Delete a contact. `undo` brings back the last one. Raises StaleContact."""
+        book = contact.book
+        stored = await book.objects([contact.name])
+        _require(contact.etag, next(iter(stored), None))
+        deleted = _Deleted(book.key, contact.name, book.collections.environment.now())
+        kept = PutCell(_UNDO, msgspec.json.encode(deleted) + b"\n" + stored[0].data)
+        # Groups that are cards keep its UID, so it is in them again after `undo`.
+        await book.replace(Delete(contact.name), partial(_require, contact.etag), [kept])
+
+    async def undo(self, user: str, key: str, name: str) -> Contact:
+        """Bring back the contact that was deleted last. Raises NoSuchContact, BadObject."""
+        book = await self._books.open(user, key)
+        if not await book.objects([name]):
+            cell = await book.collections.table.get(CONTACT_ROWS.row(user), _UNDO)
+            line, _, data = cell.value.partition(b"\n") if cell else (b"", b"", b"")
+            deleted = msgspec.json.decode(line, type=_Deleted) if line else None
+            if deleted is None or (deleted.book, deleted.name) != (key, name):
+                raise NoSuchContact("only the contact that was deleted last can be brought back")
+            put = put_of(name, read_card(data), data)
+            with suppress(StaleContact):
+                await book.replace(put, partial(_require, ""), [DeleteCell(_UNDO)])
+        return await self.get(user, key, name)
+
+    async def with_address(self, user: str, address: str) -> tuple[str, str] | None:
+        """Return the key of the address book and the name of a contact with a mail address."""
+        books, prefix = await self._books.own(user), mail_key(address)
+        pages = await gather(x.collections.index_after(x.collection, prefix, "", 1) for x in books)
+        return next(
+            ((x.key, page[0][1]) for x, page in zip(books, pages, strict=True) if page), None
+        )
+
+    async def add_sender(self, user: str, full_name: str, address: str) -> Contact:
+        """Return the contact with an address, which is added if there is none. Raises BadObject."""
+        if known := await self.with_address(user, address):
+            return await self.get(user, *known)
+        full_name = " ".join(full_name[:MAX_LABEL_CHARS].strip("'\" ").split())
+        if "@" in full_name:
+            full_name = ""
+        first, _, last = full_name.rpartition(" ")
+        if "," in full_name:
+            last, _, first = full_name.partition(",")
+        first, last = (first, last) if first else (last, "")
+        fields = Fields(full_name, last, first, emails=(Labelled(address),))
+        return await self.add(user, DEFAULT, fields)
+
+    @retry_on_conflict
+    async def clean_up(self, owner: str) -> float | None:
+        """Forget the deleted contact when it is due, and call `Collections.clean_up`."""
+        collections, row = self._books.collections, CONTACT_ROWS.row(owner)
+        due = [await collections.clean_up(owner)]
+        if cell := await collections.table.get(row, _UNDO):
+            end = msgspec.json.decode(cell.value.partition(b"\n")[0], type=_Deleted).time + UNDO_S
+            if end > collections.environment.now():
+                due.append(end)
+            else:
+                await collections.table.mutate(
+                    row, [IfVersion(_UNDO, cell.version), DeleteCell(_UNDO)]
+                )
+        return min(filter(None, due), default=None)
+
+    async def _save(self, old: Contact, fields: Fields, photo: bytes | None) -> Contact:
+        book, fields = old.book, _checked(fields, old.fields)
+        groups, uid = await CardGroups.read(book), old.card.text("UID")
+        categories = groups.categories_for(fields.groups, fields_of(old.card).groups)
+        card = with_fields(old.card, msgspec.structs.replace(fields, groups=categories))
+        if photo is not None:
+            card = with_photo(card, photo)
+        stored, _ = await book.put(old.name, card.encode(), partial(_require, old.etag))
+        await groups.set_memberships(uid, fields.groups, categories)
+        return _contact(book, stored, card, await CardGroups.read(book))
+
+
+def _contact(book: AddressBook, stored: StoredObject, card: Card, groups: CardGroups) -> Contact:
+    fields = fields_of(card)
+    names = {group_id(each): each for each in (*groups.of(stored.uid), *fields.groups)}
+    fields = msgspec.structs.replace(fields, groups=tuple(names.values()))
+    return Contact(book, stored.name, stored.etag, card, fields)
+
+
+def _require(etag: str, present: StoredObject | None) -> None:
+    if etag != (present.etag if present else ""):
+        raise StaleContact
+
+
+def _checked(new: Fields, old: Fields) -> Fields:
+    """Return what was typed without superfluous spaces and empty items. Raises BadObject.
+
+    What has not changed is accepted as it is, because apps store anything.
+    """
+    typed = msgspec.structs.asdict(new).items()
+    new = msgspec.structs.replace(new, **{key: _text(x) for key, x in typed if isinstance(x, str)})
+    if max(map(len, (new.emails, new.phones, new.addresses, new.websites))) > MAX_ITEMS:
+        raise BadObject(f"a contact has at most {MAX_ITEMS} entries of one kind")
+    groups = {group_id(x): " ".join(x.split()) for x in new.groups if x.strip()}
+    if len(groups) > max(MAX_GROUPS_OF_CONTACT, len(old.groups)):
+        raise BadObject(f"a contact is in at most {MAX_GROUPS_OF_CONTACT} groups")
+    if any(len(x) > MAX_LABEL_CHARS and x not in old.groups for x in groups.values()):
+        raise BadObject(f"the name of a group has at most {MAX_LABEL_CHARS} characters")
+    if new.birthday and not iso_date(new.birthday):
+        raise BadObject(f"“{new.birthday[:40]}” is not a date such as 1980-03-22 or --03-22")
+    known = {each.value for each in old.emails}
+    new = msgspec.structs.replace(
+        new,
+        emails=tuple(x if x.value in known else _email(x) for x in _items(new.emails)),
+        phones=_items(new.phones),
+        addresses=_items(new.addresses),
+        websites=_items(new.websites),
+        birthday=iso_date(new.birthday),
+        groups=tuple(groups.values()),
+    )
+    is_composed = old.full_name in (old.composed_name, f"{old.first_name} {old.last_name}".strip())
+    if is_composed and new.full_name == old.full_name and new.composed_name != old.composed_name:
+        new = msgspec.structs.replace(new, full_name="")  # It follows its parts.
+    if not new.full_name and not new.composed_name:
+        raise BadObject("enter a name, an organization, a mail address or a phone number")
+    return new
+
+
+def _text(typed: str) -> str:
+    return re.sub(r"\r\n?", "\n", typed).strip()
+
+
+def _items(items: Sequence[_Item]) -> tuple[_Item, ...]:
+    cleaned = (type(each)(*map(_text, msgspec.structs.astuple(each))) for each in items)
+    return tuple(x for x in cleaned if (x.value if isinstance(x, Labelled) else any(x.parts)))
+
+
+def _email(item: Labelled) -> Labelled:
+    """Accept what people paste, such as `Ada <ada@example.org>`."""
+    text = re.sub("[\u200b-\u200f\u202a-\u202e\u2060\ufeff]", "", item.value[:1000]).rstrip(",; ")
+    if text.endswith(">") and text.count("<") == 1:
+        text = text[text.index("<") + 1 : -1].strip()
+    text = re.sub(r"(?i)\Amailto:", "", text)
+    if not _ADDRESS.fullmatch(text):
+        raise BadObject(f"“{item.value[:100]}” is not one mail address")
+    return Labelled(text, item.label)

@@ -1,0 +1,111 @@
+"""The declaration of contacts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator, Mapping
+from typing import Final
+from urllib.parse import quote
+
+from penncloud.platform.long_work import Pace
+from penncloud.services.base.declarations import ExportedFile, Feature
+from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.base.search_results import Found, Result, ResultKind
+from penncloud.services.base.text_index.query import SearchQuery
+from penncloud.services.common import Common
+from penncloud.services.contacts.books import (
+    CLEANUP,
+    CONTACT_ROWS,
+    MAX_TITLE_CHARS,
+    AddressBook,
+    AddressBooks,
+)
+from penncloud.services.contacts.contacts import Contacts
+from penncloud.services.contacts.exports import as_vcards
+from penncloud.services.contacts.finding import MAX_CANDIDATES, search_contacts
+from penncloud.services.contacts.imports import ImportReport, add_missing
+from penncloud.services.contacts.index import Summary, put_of
+from penncloud.services.contacts.vcard import read_card
+from penncloud.services.identity.collections import (
+    DEFAULT,
+    BadCollection,
+    CollectionExists,
+    Put,
+    etag_of,
+)
+
+CONTACT: Final = ResultKind("contact", "Contacts", "account", page="/contacts")
+
+
+class ContactsFeature(Feature):
+    """Address books."""
+
+    name = "contacts"
+    rows = (CONTACT_ROWS,)
+
+    def __init__(self, common: Common) -> None:
+        super().__init__(common.table)
+        self.books = AddressBooks(common)
+        self.contacts = Contacts(self.books)
+
+    def jobs(self) -> Mapping[JobKind, Handler | None]:
+        return {CLEANUP: self.contacts.clean_up}
+
+    async def search(
+        self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
+    ) -> Found:
+        if query.filters or not query.words:
+            return Found()
+        books = await self.books.own(user)
+        listing = await search_contacts(books, " ".join(query.words), MAX_CANDIDATES)
+        found = [x for x in listing.contacts if not query.excludes(" ".join(x.words))]
+        return Found([_result(each) for each in found[:limit]], len(found) > limit)
+
+    async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
+        taken = set[str]()
+        for book in await self.books.own(owner):
+            if book.collection.count:
+                stem = name = file_stem(book)
+                if stem.casefold() in taken:
+                    name = f"{stem} {book.collection.id}"
+                taken.add(name.casefold())
+                yield ExportedFile(f"{name}.vcf", as_vcards(book))
+
+    async def hand_over(self, owner: str, heir: str) -> None:
+        for book in await self.books.own(owner):
+            if book.collection.count:
+                key = etag_of(f"{owner}/{book.collection.id}".encode())[:16]
+                title = f"{book.title[: MAX_TITLE_CHARS - len(owner) - 3]} ({owner})"
+                try:
+                    target = await self.books.create(heir, key, title=title)
+                except CollectionExists:
+                    target = await self.books.open(heir, key)
+                except BadCollection:  # The heir has too many.
+                    keys = {each.key: each for each in await self.books.own(heir)}
+                    target = keys.get(key, keys[DEFAULT])
+                await add_missing(target, _puts(book), ImportReport(), ignores_quota=True)
+
+    async def repair_restored(self, row: bytes) -> None:
+        await self.books.collections.invalidate_tokens(row.decode().partition("/")[2])
+
+
+def file_stem(book: AddressBook) -> str:
+    """Return a name for a file with the address book."""
+    return re.sub(r'[\0-\x1f/\\:*?"<>|]', "_", book.title[:50]).strip(". ") or "Contacts"
+
+
+def contact_path(key: str, name: str) -> str:
+    return f"/contacts/books/{quote(key, safe='')}/cards/{quote(name, safe='')}"
+
+
+def _result(contact: Summary) -> Result:
+    details = filter(None, (*contact.emails[:1], contact.phone, contact.organization))
+    url = contact_path(contact.book, contact.name)
+    return Result(CONTACT.name, contact.label, url, place=" · ".join(details))
+
+
+async def _puts(book: AddressBook) -> AsyncIterator[Put]:
+    pace = Pace(book.collections.environment)
+    async for each in book.all_objects():
+        yield put_of(each.name, read_card(each.data), each.data)
+        await pace.step()

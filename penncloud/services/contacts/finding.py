@@ -1,0 +1,141 @@
+"""Lists and searches of contacts. They read only the index, and as much of it in any address book."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.base.concurrency import gather, gather_limited
+from penncloud.services.base.folding import fold
+from penncloud.services.contacts.books import AddressBook
+from penncloud.services.contacts.groups import card_members, group_titles
+from penncloud.services.contacts.index import BY_NAME, Summary, group_prefix, word_key
+from penncloud.services.identity.profiles import is_match, words_of
+
+# Entries of the index that a search reads for each word.
+MAX_CANDIDATES: Final = 200
+MAX_SUGGESTIONS: Final = 8
+# A larger group is not suggested, because a message cannot have so many recipients.
+MAX_SUGGESTED_MEMBERS: Final = 100
+_MAX_TYPED_WORDS: Final = 3
+_MAX_TYPED_CHARS: Final = 100
+_PARALLEL_BOOKS: Final = 8
+
+
+@frozen
+class Listing:
+    """Contacts by their names. `next` continues the list. `is_incomplete`: others may match, too."""
+
+    contacts: Sequence[Summary]
+    next: str = ""
+    is_incomplete: bool = False
+
+
+@frozen
+class Recipients:
+    """A contact or a group that somebody may mean: its name, and each name and address to write to."""
+
+    label: str
+    addresses: Sequence[tuple[str, str]]
+    is_group: bool = False
+
+
+async def list_contacts(
+    books: Sequence[AddressBook], after: str, limit: int, group: str = ""
+) -> Listing:
+    """Return the contacts of some address books, or only those in a group."""
+    after = after.replace("\t", "\0")
+    pages = await gather_limited(
+        _PARALLEL_BOOKS, (_page(x, after, limit + 1, group) for x in books)
+    )
+    return _listing([each for page in pages for each in page], after, limit)
+
+
+async def search_contacts(
+    books: Sequence[AddressBook], text: str, limit: int, after: str = ""
+) -> Listing:
+    """Return the contacts in whose names, addresses or numbers each word of a text begins a word."""
+    results = await _search(books, text, MAX_CANDIDATES)
+    listing = _listing([x for found, _ in results for x in found], after.replace("\t", "\0"), limit)
+    return Listing(listing.contacts, listing.next, not all(is_all for _, is_all in results))
+
+
+async def all_groups(books: Sequence[AddressBook]) -> list[str]:
+    found = await gather_limited(_PARALLEL_BOOKS, map(group_titles, books))
+    return sorted({key: title for each in found for key, title in each.items()}.values(), key=fold)
+
+
+async def suggest_recipients(books: Sequence[AddressBook], text: str) -> list[Recipients]:
+    """Return what completes a text in a field for recipients."""
+    books = [each for each in books if each.collection.count]
+    typed, start = words_of(text[:_MAX_TYPED_CHARS]), fold(text[:_MAX_TYPED_CHARS]).strip()
+    if not typed:
+        return []
+    suggested = []
+    for group in [each for each in await all_groups(books) if is_match(typed, each)][:2]:
+        members = await list_contacts(books, "", MAX_SUGGESTED_MEMBERS, group)
+        addresses = [(x.label, usable[0]) for x in members.contacts if (usable := _usable(x))]
+        if addresses and not members.next:
+            suggested.append(Recipients(group, addresses, is_group=True))
+    contacts = [x for found, _ in await _search(books, text, 5 * MAX_SUGGESTIONS) for x in found]
+    contacts.sort(key=lambda each: (not fold(each.label).startswith(start), each.position))
+    single: dict[str, Recipients] = {}
+    for contact in contacts:
+        usable = _usable(contact)
+        matching = [each for each in usable if is_match(typed, contact.label, each)]
+        for address in matching or usable:
+            single.setdefault(
+                address.lower(), Recipients(contact.label, [(contact.label, address)])
+            )
+    return [*suggested, *single.values()][:MAX_SUGGESTIONS]
+
+
+def _usable(contact: Summary) -> list[str]:
+    return [each for each in contact.emails if "@" in each and each.isprintable()]
+
+
+def _listing(found: list[Summary], after: str, limit: int) -> Listing:
+    following = {x.position: x for x in found if x.position > after}
+    contacts = [following[each] for each in sorted(following)]
+    last = contacts[limit - 1].position.replace("\0", "\t") if len(contacts) > limit else ""
+    return Listing(contacts[:limit], last)
+
+
+async def _page(book: AddressBook, after: str, limit: int, group: str) -> list[Summary]:
+    if not book.collection.count:
+        return []
+    prefix = group_prefix(group) if group else BY_NAME
+    position, _, key = after.rpartition("\0")
+    # A later address book can have an entry at the same position.
+    entries = await book.collections.index_after(
+        book.collection, prefix, position, limit, is_inclusive=key < book.key
+    )
+    names = [name for _, name, _ in entries] + (await card_members(book, group) if group else [])
+    return await book.summaries(names)
+
+
+async def _search(
+    books: Sequence[AddressBook], text: str, limit: int
+) -> list[tuple[list[Summary], bool]]:
+    typed = words_of(text[:_MAX_TYPED_CHARS])
+    searches = (_search_book(x, typed, limit) for x in books if typed and x.collection.count)
+    return await gather_limited(_PARALLEL_BOOKS, searches)
+
+
+async def _search_book(
+    book: AddressBook, typed: list[str], limit: int
+) -> tuple[list[Summary], bool]:
+    """Return matching contacts, and whether they are all."""
+    longest = sorted(typed, key=len, reverse=True)[:_MAX_TYPED_WORDS]
+    # The joined words narrow the search when many contacts share each single word.
+    words = list(dict.fromkeys((*longest, "".join(typed))))
+    pages = await gather(
+        book.collections.index_after(book.collection, word_key(each), "", limit) for each in words
+    )
+    names = [{name for _, name, _ in page} for page in pages]
+    complete = [names[i] for i, x in enumerate(words) if x in longest and len(pages[i]) < limit]
+    candidates = (set.intersection(*complete) if complete else names[0]) | names[-1]
+    found = await book.summaries(sorted(candidates))
+    return [x for x in found if x.matches(typed) or x.matches(["".join(typed)])], bool(complete)

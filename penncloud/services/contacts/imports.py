@@ -1,0 +1,187 @@
+"""Adds the contacts in a vCard or CSV file to an address book.
+
+A card whose UID the address book has is left as it is. A card without a UID gets one that follows from its
+content. So an import that is repeated, or continued after an interruption, adds only what is missing.
+"""
+
+from __future__ import annotations
+
+import re
+import uuid
+from collections.abc import AsyncIterator, Iterable, Iterator
+from datetime import UTC, datetime
+from typing import Final
+
+import msgspec
+from attrs import evolve
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import paced
+from penncloud.services.base.charsets import guess_codec
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.csv_tables import NotATable, decode_table
+from penncloud.services.contacts.books import AddressBook
+from penncloud.services.contacts.csv_reader import NoHeadings, read_table
+from penncloud.services.contacts.fields import fields_of, with_fields
+from penncloud.services.contacts.index import put_of
+from penncloud.services.contacts.vcard import Card, Line, read_card, split_cards
+from penncloud.services.identity.collections import BadObject, Put, batches, check_put, etag_of
+
+MAX_IMPORT_BYTES: Final = 50_000_000
+MAX_TABLE_BYTES: Final = 10_000_000
+MAX_PROBLEMS: Final = 100
+_CHUNK_CARDS: Final = 100
+# These change with each export.
+_VOLATILE: Final = frozenset({"REV", "PRODID", "UID"})
+
+
+class BadImport(PennCloudError):
+    """The file has no contacts that can be read. The text tells what to do."""
+
+
+class ImportReport(msgspec.Struct):
+    """`known` were there already. `problems` names the first that `failed`, and what was not understood."""
+
+    added: int = 0
+    known: int = 0
+    failed: int = 0
+    problems: list[str] = []
+
+    def note(self, problem: str) -> None:
+        if len(self.problems) < MAX_PROBLEMS:
+            self.problems.append(problem)
+
+
+async def import_contacts(book: AddressBook, data: bytes) -> ImportReport:
+    """Raises BadImport, NoSuchCollection, ReadOnlyBook and QuotaExceeded, after which a part is imported."""
+    await book.refresh()
+    environment, report = book.collections.environment, ImportReport()
+    year = datetime.fromtimestamp(environment.now(), UTC).year
+
+    async def puts() -> AsyncIterator[Put]:
+        async for put in paced(environment, read_file(data, report, year)):
+            if put is not None:
+                yield put
+
+    await add_missing(book, puts(), report)
+    return report
+
+
+async def add_missing(
+    book: AddressBook,
+    puts: AsyncIterator[Put],
+    report: ImportReport,
+    *,
+    ignores_quota: bool = False,
+) -> None:
+    """Add the cards whose UIDs the address book does not have."""
+
+    @retry_on_conflict
+    async def add(batch: list[Put]) -> None:
+        await book.refresh()
+        known = await book.collections.names_of(book.collection, [each.uid for each in batch])
+        new = {each.uid: each for each in batch if each.uid not in known}
+        # An app can have stored another card under such a name.
+        taken = {each.name for each in await book.objects([x.name for x in new.values()])}
+        if changes := [
+            evolve(x, name=f"{book.new_card().text('UID')}.vcf") if x.name in taken else x
+            for x in new.values()
+        ]:
+            await book.change(changes, ignores_quota=ignores_quota)
+        report.added += len(new)
+        report.known += len(batch) - len(new)
+
+    waiting: list[Put] = []
+    async for put in puts:
+        waiting.append(put)
+        if len(waiting) >= _CHUNK_CARDS:
+            *full, waiting = batches(waiting)
+            for batch in full:
+                await add(batch)
+    for batch in batches(waiting):
+        await add(batch)
+
+
+def read_file(data: bytes, report: ImportReport, year: int) -> Iterator[Put | None]:
+    """Yield each card in a file, and None after other steps of the work. `year` is the present one.
+
+    Raises BadImport.
+    """
+    if len(data) > MAX_IMPORT_BYTES:
+        raise BadImport(f"a file can have up to {MAX_IMPORT_BYTES // 10**6} MB; divide it")
+    seen: dict[str, str] = {}
+    for line, read, own in _cards(data, report, year):
+        if read is None:
+            yield None
+            continue
+        card = _completed(read, seen)
+        name = f"{uuid.uuid5(uuid.NAMESPACE_URL, card.text('UID'))}.vcf"
+        put = put_of(name, card, own + b"\r\n" if card.is_clean else card.encode())
+        try:
+            check_put(put)
+        except BadObject as error:
+            _fail(report, line, fields_of(card).label, error)
+        else:
+            yield put
+
+
+def _completed(card: Card, seen: dict[str, str]) -> Card:
+    """Return a card with a UID and a name. `seen` has a hash of the content for each UID so far."""
+    kept = (each.encode() for each in card.lines if each.name not in _VOLATILE)
+    content, uid = etag_of(b"".join(kept)), card.text("UID")
+    # Some programs give different contacts the same UID.
+    if not uid or seen.setdefault(uid, content) != content:
+        card = card.replacing("UID", Line("UID", str(uuid.UUID(content, version=5))))
+    if not card.text("FN") or (card.version == "3.0" and not card.all("N")):
+        card = with_fields(card, fields_of(card))
+    return card
+
+
+def _cards(
+    data: bytes, report: ImportReport, year: int
+) -> Iterable[tuple[int, Card | None, bytes]]:
+    """Return the line number of each card, the card unless it cannot be read, and its bytes."""
+    codec = guess_codec(data[:1_000_000], is_cut=len(data) > 1_000_000)
+    text = (
+        data.decode(codec, "replace").encode() if codec.startswith(("utf-16", "utf-32")) else data
+    )
+    if re.search(
+        rb"(?im)^(\xef\xbb\xbf)?[ \t]*+BEGIN: ?VCARD", text[:100_000].replace(b"\r", b"\n")
+    ):
+        return _vcards(text, codec, report)
+    if len(data) > MAX_TABLE_BYTES:
+        raise BadImport(f"a CSV file can have up to {MAX_TABLE_BYTES // 10**6} MB; divide it")
+    return _rows(data, report, year)
+
+
+def _vcards(
+    data: bytes, codec: str, report: ImportReport
+) -> Iterator[tuple[int, Card | None, bytes]]:
+    for line, own in split_cards(data):
+        try:
+            yield line, read_card(own, "" if codec == "utf-8" else codec), own
+        except BadObject as error:
+            name = re.search(rb"[\r\n]FN:([^\r\n]{1,100})", own[:10_000])
+            _fail(report, line, name[1].decode(errors="replace") if name else "", error)
+            yield line, None, b""
+
+
+def _rows(data: bytes, report: ImportReport, year: int) -> Iterator[tuple[int, Card | None, bytes]]:
+    if data.startswith(b"PK\x03\x04"):
+        raise BadImport("this is an archive or a workbook; unpack it, or save it as CSV")
+    try:
+        for line, fields in read_table(decode_table(data), year, report.note):
+            card = None
+            if fields is not None:
+                try:
+                    card = read_card(with_fields(Card("3.0", []), fields).encode())
+                except BadObject as error:
+                    _fail(report, line, fields.label, error)
+            yield line, card, b""
+    except (NotATable, NoHeadings) as error:
+        raise BadImport(f"{error}; choose a vCard file (.vcf) or a CSV file of contacts") from error
+
+
+def _fail(report: ImportReport, line: int, label: str, error: BadObject) -> None:
+    report.failed += 1
+    report.note(f"Line {line}{f' ({label[:100]})' if label else ''} is not imported: {error}.")

@@ -1,0 +1,135 @@
+"""What an address book's index has about a card, so that lists and searches read no cards. No I/O.
+
+    summary             `Summary` as JSON
+    name/ORDER          empty; all contacts by their names
+    word/WORD           empty; the words of names, addresses, numbers and the organization
+    mail/HASH           empty; its mail addresses
+    in/HASH/ORDER       empty; the contacts with a value of CATEGORIES, by their names
+    born/MM-DD          `Birthday` as JSON
+
+A card that is a group has only these:
+
+    group               its name
+    members             the `bare_uid` of each member, between line breaks
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from typing import Final
+
+import msgspec
+
+from penncloud.services.base.folding import fold
+from penncloud.services.contacts.fields import fields_of, is_group, members_of, photo_of
+from penncloud.services.contacts.vcard import Card
+from penncloud.services.identity.collections import Put, etag_of
+from penncloud.services.identity.profiles import search_words
+
+SUMMARY: Final = "summary"
+BY_NAME: Final = "name/"
+BY_WORD: Final = "word/"
+BY_BIRTHDAY: Final = "born/"
+GROUP_CARDS: Final = "group"
+GROUP_MEMBERS: Final = "members"
+MAX_GROUPS_OF_CONTACT: Final = 30
+MAX_LABEL_CHARS: Final = 100
+_MAX_WORDS: Final = 50
+_MAX_WORD_CHARS: Final = 40
+_MAX_EMAILS: Final = 10
+_MAX_EMAIL_CHARS: Final = 254
+
+
+class Summary(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A contact in a list. `photo` changes with the photo."""
+
+    label: str
+    emails: tuple[str, ...] = ()
+    phone: str = ""
+    organization: str = ""
+    photo: str = ""
+    groups: tuple[str, ...] = ()
+    words: tuple[str, ...] = ()
+    # Not stored:
+    book: str = ""
+    name: str = ""
+
+    @property
+    def position(self) -> str:
+        """Its place in a list."""
+        return f"{_order(self.label)}\0{self.name}\0{self.book}"
+
+    def matches(self, typed: list[str]) -> bool:
+        """Return whether each of the `words_of` a search begins one of its words."""
+        return all(any(x.startswith(each[:_MAX_WORD_CHARS]) for x in self.words) for each in typed)
+
+
+class Birthday(msgspec.Struct, frozen=True, array_like=True):
+    label: str
+    date: str  # see `dates`
+
+
+def word_key(word: str) -> str:
+    return BY_WORD + word[:_MAX_WORD_CHARS]
+
+
+def mail_key(address: str) -> str:
+    return f"mail/{_hash(address.lower())}"
+
+
+def group_prefix(group: str) -> str:
+    return f"in/{_hash(group_id(group))}/"
+
+
+def group_id(group: str) -> str:
+    """Return the name of a group in the form in which it is compared."""
+    return " ".join(group.split())[:MAX_LABEL_CHARS].casefold()
+
+
+def summary_of(card: Card) -> Summary:
+    fields, photo = fields_of(card), photo_of(card)
+    emails = tuple(each.value[:_MAX_EMAIL_CHARS] for each in fields.emails[:_MAX_EMAILS])
+    phones = [each.value[:MAX_LABEL_CHARS] for each in fields.phones[:_MAX_EMAILS]]
+    texts = [fields.label, fields.first_name, fields.last_name, fields.nickname, *emails]
+    words = search_words(*(each[:MAX_LABEL_CHARS] for each in (*texts, fields.organization)))
+    # People type a number with or without its country and area.
+    numbers = [x for each in phones for x in _endings(re.findall("[0-9]+", each)[:5])]
+    kept = dict.fromkeys(x[:_MAX_WORD_CHARS] for x in (*words[:35], *numbers, *words[35:]))
+    groups = {group_id(each): each[:MAX_LABEL_CHARS] for each in fields.groups}
+    return Summary(
+        fields.label[:MAX_LABEL_CHARS],
+        emails,
+        next(iter(phones), ""),
+        fields.organization[:MAX_LABEL_CHARS],
+        etag_of(photo)[:12] if photo else "",
+        tuple(groups.values())[:MAX_GROUPS_OF_CONTACT],
+        tuple(kept)[:_MAX_WORDS],
+    )
+
+
+def put_of(name: str, card: Card, data: bytes) -> Put:
+    """Return the change that stores a card with a UID, whose bytes are `data`."""
+    summary, uid = summary_of(card), card.text("UID")
+    if is_group(card):
+        members = "\n".join(["", *members_of(card), ""]).encode()
+        return Put(name, uid, data, {GROUP_CARDS: summary.label.encode(), GROUP_MEMBERS: members})
+    order = _order(summary.label)
+    keys = [BY_NAME + order, *map(word_key, summary.words), *map(mail_key, summary.emails)]
+    keys += [group_prefix(each) + order for each in summary.groups]
+    index = dict.fromkeys(keys, b"") | {SUMMARY: msgspec.json.encode(summary)}
+    if born := fields_of(card).birthday:
+        index[BY_BIRTHDAY + born[-5:]] = msgspec.json.encode(Birthday(summary.label, born))
+    return Put(name, uid, data, index)
+
+
+def _endings(parts: list[str]) -> list[str]:
+    return ["".join(parts[start:]) for start in range(len(parts))]
+
+
+def _order(label: str) -> str:
+    return "".join(filter(str.isprintable, fold(label)))[:_MAX_WORD_CHARS]
+
+
+def _hash(text: str) -> str:
+    return hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()[:20]

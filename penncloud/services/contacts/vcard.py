@@ -1,0 +1,304 @@
+"""Reads vCard 2.1, 3.0 (RFC 2426) and 4.0 (RFC 6350) as programs really write it, and writes 3.0 and 4.0.
+
+A card is a list of lines, so properties that nothing here knows are kept. The encodings and charsets of 2.1
+are undone while reading, and such a card becomes one of 3.0. No I/O.
+"""
+
+from __future__ import annotations
+
+import binascii
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Final
+
+from attrs import field, frozen
+
+from penncloud.services.base.charsets import guess_codec
+from penncloud.services.identity.collections import MAX_OBJECT_BYTES, BadObject, ObjectTooLarge
+
+# A card is read in one step. A group has a line for each member.
+MAX_LINES: Final = 5000
+_MAX_FOLDED_LINES: Final = 30_000
+_MAX_HEAD_BYTES: Final = 4000
+_MAX_PARAMETERS: Final = 20_000
+_LINE_BYTES: Final = 75
+_NEWLINE: Final = re.compile(rb"\r{0,2}\n|\r")
+# It begins with the colon, which is found quickly.
+_MARK: Final = re.compile(
+    rb":(?:(?<=(BEGIN):)|(?<=(END):))[ \t]?VCARD"
+    rb"(?=[ \t]*+(?:[\r\n\x1a\0]|\Z|(?:\xef\xbb\xbf)?BEGIN:))",
+    re.IGNORECASE,
+)
+# Joined files can have a byte order mark, or no line break, between two cards.
+_BEFORE_MARK: Final = re.compile(rb"(?:\A|[\r\n]|\xef\xbb\xbf|END:VCARD)\Z", re.IGNORECASE)
+_HEAD: Final = re.compile(rb'(?:([\w-]++)\.)?([\w-]++)[ \t]*+((?:;(?:"[^"]*+"|[^:;])*+)*+):')
+_PARAMETER: Final = re.compile(r';((?:"[^"]*+"|[^;])*+)')
+_PARAMETER_VALUE: Final = re.compile(r'"([^"]*+)"|([^,]++)')
+_BASE64_LINE: Final = re.compile(rb"[A-Za-z0-9+/=]+\s*")
+_CONTROL: Final = re.compile("[\0-\x08\x0b-\x1f\x7f\ud800-\udfff\ufffe\uffff]")
+_ESCAPE: Final = re.compile(r'\\([nN\\,;:"])')
+_ENCODINGS: Final = frozenset({"QUOTED-PRINTABLE", "BASE64", "B", "8BIT", "7BIT"})
+# In 2.1, a comma in these is text.
+_TEXTS: Final = frozenset({"FN", "N", "ORG", "ADR", "NOTE", "TITLE", "ROLE", "LABEL"})
+_STRUCTURED: Final = frozenset({"N", "ORG", "ADR"})
+
+
+class BadCard(BadObject):
+    """The data is not one vCard. The text gives the reason."""
+
+
+@frozen
+class Line:
+    """A property. `name` and the names of `params` are in capitals, and `value` is still escaped."""
+
+    name: str
+    value: str
+    params: Mapping[str, Sequence[str]] = field(factory=dict)
+    group: str = ""
+
+    @property
+    def text(self) -> str:
+        return unescape(self.value)
+
+    @property
+    def types(self) -> list[str]:
+        return [each.lower() for each in self.params.get("TYPE", ())]
+
+    def param(self, name: str) -> str:
+        return next(iter(self.params.get(name, ())), "")
+
+    def parts(self, separator: str = ";") -> list[str]:
+        """Return the texts of a value that has several."""
+        pattern = rf"(?:\A|{separator})((?:\\.?|[^\\{separator}])*+)"
+        # Without the space, an empty first part would take the place of the second.
+        first, *others = re.findall(pattern, " " + self.value)
+        return [unescape(each) for each in (first[1:], *others)]
+
+    def encode(self) -> bytes:
+        head = f"{self.group}.{self.name}" if self.group else self.name
+        for name, values in self.params.items():
+            head += f";{name}=" + ",".join(map(_quoted, values))
+        return _folded(f"{head}:{self.value}".encode())
+
+
+@frozen
+class Card:
+    """The lines between BEGIN and END, without VERSION.
+
+    is_clean: the bytes that were read are UTF-8 of this `version`, and needed no repair.
+    """
+
+    version: str
+    lines: Sequence[Line]
+    is_clean: bool = False
+
+    def all(self, *names: str) -> list[Line]:
+        return [each for each in self.lines if each.name in names]
+
+    def first(self, *names: str) -> Line | None:
+        """Return the first line with one of these names that has a value."""
+        return next((x for x in self.lines if x.name in names and x.value.strip(" ;")), None)
+
+    def text(self, *names: str) -> str:
+        line = self.first(*names)
+        return line.text.strip() if line else ""
+
+    def with_lines(self, lines: Iterable[Line]) -> Card:
+        return Card(self.version, list(lines))
+
+    def replacing(self, name: str, *lines: Line) -> Card:
+        """Return the card with these lines in place of all that have a name."""
+        return self.with_lines([*(each for each in self.lines if each.name != name), *lines])
+
+    def encode(self) -> bytes:
+        start = f"BEGIN:VCARD\r\nVERSION:{self.version}\r\n".encode()
+        return start + b"".join(each.encode() for each in self.lines) + b"END:VCARD\r\n"
+
+
+def escape(text: str) -> str:
+    text = _CONTROL.sub("", re.sub(r"\r\n?", "\n", text))
+    return re.sub(r"[\\,;]", r"\\\g<0>", text).replace("\n", "\\n")
+
+
+def unescape(value: str) -> str:
+    """Google also escapes colons and quotes. A backslash before anything else is text."""
+    return _ESCAPE.sub(lambda found: "\n" if found[1] in "nN" else found[1], value)
+
+
+def split_cards(data: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield the line number and the bytes of each card in a file, also of one that lacks its end."""
+    start, depth, line, counted = None, 0, 1, 0
+    for mark in _MARK.finditer(data):
+        at = mark.start(mark.lastindex or 0)
+        before = data[max(0, at - 12) : at]
+        if not _BEFORE_MARK.search(before.rstrip(b" \t") if start is None else before):
+            continue
+        if mark[2] and depth:
+            depth -= 1
+        elif mark[2]:
+            if start is not None:
+                yield line, data[start : mark.end()]
+            start = None
+        elif start is not None and before.rstrip().upper().endswith(b"AGENT:"):
+            depth += 1  # In 2.1, the value of AGENT is a card.
+        else:
+            if start is not None:
+                yield line, data[start:at]
+            start, depth = at, 0
+            line += data.count(b"\n", counted, at) or data.count(b"\r", counted, at)
+            counted = at
+    if start is not None:
+        yield line, data[start:]
+
+
+def read_card(data: bytes, codec: str = "") -> Card:
+    """Read exactly one card. `codec` is that of lines that are not UTF-8 and name no charset.
+
+    Raises BadCard, ObjectTooLarge.
+    """
+    if len(data) > MAX_OBJECT_BYTES:
+        raise ObjectTooLarge(f"it has {len(data):,} bytes, and the limit is {MAX_OBJECT_BYTES:,}")
+    cards = split_cards(data)
+    _, own = next(cards, (0, b""))
+    if not own or next(cards, None):
+        raise BadCard("this is more than one vCard" if own else "this is not a vCard")
+    physical = _NEWLINE.split(own, _MAX_FOLDED_LINES)
+    if len(physical) > _MAX_FOLDED_LINES:
+        raise BadCard(f"a card can have at most {_MAX_FOLDED_LINES:,} lines")
+    if not physical[-1].upper().startswith(b"END:"):
+        raise BadCard("the card is cut off: END:VCARD is missing")
+    is_old = re.search(rb"[\r\n]VERSION: ?2", own, re.IGNORECASE) is not None
+    is_clean = not is_old and own == data.strip() and _is_text(data)
+    if not codec and not _is_text(own):
+        codec = guess_codec(own.replace(b"\0", b""))
+    version, lines, parameters = "", list[Line](), 0
+    for head, value, is_repaired in _unfolded(physical[1:-1]):
+        parameters += head[3].count(b";") + head[3].count(b",")
+        if len(lines) == MAX_LINES or parameters > _MAX_PARAMETERS:
+            raise BadCard(f"a card can have at most {MAX_LINES:,} properties")
+        line, is_decoded = _line(head, value, codec or "utf-8", is_old=is_old)
+        is_clean = is_clean and not is_repaired and not is_decoded
+        if line.name == "VERSION":
+            version = version or line.value.strip()
+        elif line.name in ("BEGIN", "END"):
+            is_clean = False
+        else:
+            lines.append(line)
+    is_clean = is_clean and version in ("3.0", "4.0")
+    return Card("4.0" if version.startswith("4") else "3.0", lines, is_clean)
+
+
+def _is_text(data: bytes) -> bool:
+    try:
+        return _CONTROL.search(data.decode().replace("\r\n", "")) is None
+    except UnicodeDecodeError:
+        return False
+
+
+def _unfolded(physical: Sequence[bytes]) -> Iterator[tuple[re.Match[bytes], bytes, bool]]:
+    """Yield the head and value of each property, and whether its lines break a rule."""
+    index, count = 0, len(physical)
+    while index < count:
+        pieces, is_repaired = [physical[index]], False
+        index += 1
+        head = _HEAD.match(pieces[0], 0, _MAX_HEAD_BYTES)
+        is_quoted = head is not None and b"QUOTED-PRINTABLE" in head[3].upper()
+        is_base64 = head is not None and re.search(rb"(?i)BASE64|ENCODING=B", head[3]) is not None
+        is_agent = pieces[0].upper().rstrip() == b"AGENT:"
+        while index < count:
+            following = physical[index]
+            if is_agent:
+                pieces.append(following.replace(b";", b"\\;") + b"\\n")
+                is_agent, is_repaired = not following.upper().startswith(b"END:"), True
+            elif is_quoted and pieces[-1].endswith(b"="):
+                pieces[-1:] = [pieces[-1][:-1], following]
+            elif following.startswith((b" ", b"\t")):
+                pieces.append(following[1:])
+            elif not following:
+                pass
+            elif is_base64 and _BASE64_LINE.fullmatch(following):
+                pieces.append(following)
+                is_repaired = True
+            elif head is not None and not _starts_property(physical, index):
+                pieces.append(b"\\n" + following)  # a line break that was not escaped
+                is_repaired = True
+            else:
+                break
+            index += 1
+        whole = b"".join(pieces).lstrip()
+        if head := _HEAD.match(whole, 0, _MAX_HEAD_BYTES):
+            yield head, whole[head.end() :], is_repaired
+        elif whole:
+            raise BadCard(f"“{whole[:40].decode('ascii', 'replace')}” is not a property")
+
+
+def _starts_property(physical: Sequence[bytes], index: int) -> bool:
+    """The parameters, and even the name, can continue in the next line."""
+    if re.match(rb"[\w.-]++(?::(?!//)|;\S|;\Z)", physical[index]):
+        return True
+    is_folded = index + 1 < len(physical) and physical[index + 1].startswith((b" ", b"\t"))
+    return is_folded and re.fullmatch(rb"[\w.-]+", physical[index]) is not None
+
+
+def _line(head: re.Match[bytes], data: bytes, codec: str, *, is_old: bool) -> tuple[Line, bool]:
+    """Return a property, and whether an encoding or charset had to be undone."""
+    name, params = head[2].decode().upper(), _parameters(_decoded(head[3], "", codec))
+    charset = "".join(params.pop("CHARSET", ()))
+    encoding = "".join(params.pop("ENCODING", ())).upper()
+    if is_quoted := encoding == "QUOTED-PRINTABLE":
+        data = binascii.a2b_qp(data)
+    value = _decoded(data, charset, codec)
+    if encoding in ("B", "BASE64"):
+        params["ENCODING"], value = ["b"], "".join(value.split())
+    elif is_old and name in _TEXTS:
+        # 2.1 escapes only semicolons, and only between components.
+        parts = re.split(r"(?<!\\);", value) if name in _STRUCTURED else [value]
+        value = ";".join(escape(each.replace("\\;", ";").replace("\\,", ",")) for each in parts)
+    value = _CONTROL.sub("", re.sub(r"\r\n?|\n", r"\\n", value) if is_quoted else value)
+    line = Line(name, value, params, (head[1] or b"").decode())
+    return line, is_quoted or (charset.lower() not in ("", "utf-8") and not data.isascii())
+
+
+def _decoded(data: bytes, charset: str, codec: str) -> str:
+    """Text that is valid UTF-8 is that, whatever its label: editors convert files and leave the labels."""
+    if b"\x1b" not in data:
+        with suppress(UnicodeDecodeError):
+            return data.decode()
+    label = {"iso-8859-1": "cp1252", "shift_jis": "cp932", "gb2312": "gb18030"}.get(
+        charset.lower(), charset
+    )
+    if re.fullmatch(r"(?i)(utf-?8|iso|windows|cp|euc|gb|big5|koi8|ks_|mac|tis|sjis)[\w-]*", label):
+        with suppress(LookupError):
+            return data.decode(label, "replace")
+    return data.decode("cp1252" if codec.startswith("utf") else codec, "replace")
+
+
+def _parameters(text: str) -> dict[str, list[str]]:
+    params: dict[str, list[str]] = {}
+    for each in _PARAMETER.findall(_CONTROL.sub("", text)):
+        name, has_name, values = each.partition("=")
+        if not has_name:  # 2.1 has values without names.
+            name, values = "ENCODING" if each.upper() in _ENCODINGS else "TYPE", each
+        name = name.strip().upper()
+        found = [(a or b).replace('"', "") for a, b in _PARAMETER_VALUE.findall(values)]
+        if name == "TYPE":
+            found = [part.strip() for value in found for part in value.split(",")]
+        if (found := list(filter(None, found))) and re.fullmatch(r"[A-Z0-9_-]+", name):
+            params.setdefault(name, []).extend(found)
+    return params
+
+
+def _quoted(value: str) -> str:
+    return f'"{value}"' if re.search("[,;:]", value) else value
+
+
+def _folded(line: bytes) -> bytes:
+    pieces, start = [], 0
+    while len(line) - start > (room := _LINE_BYTES - bool(start)):
+        stop = start + room
+        while line[stop] & 0xC0 == 0x80:  # within a character
+            stop -= 1
+        pieces.append(line[start:stop])
+        start = stop
+    return b"\r\n ".join([*pieces, line[start:]]) + b"\r\n"
