@@ -20,6 +20,15 @@ STAMP = VENDOR / "stamp.txt"
 # For each folder of static/vendor/, its npm package, and where each file is in that package.
 LIBRARIES = {
     "dompurify": ("dompurify", {"purify.min.js": "dist/purify.min.js"}),
+    "event-calendar": (
+        "@event-calendar/build",
+        {
+            "event-calendar.min.css": "dist/event-calendar.min.css",
+            "event-calendar.min.js": "dist/event-calendar.min.js",
+            # The package has no other file that names its licence.
+            "LICENSE.txt": "package.json",
+        },
+    ),
     "inter": (
         "@fontsource-variable/inter",
         {

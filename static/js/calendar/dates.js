@@ -1,0 +1,45 @@
+// Times on the clock of the reader, as the server and the fields of forms write them: 2027-01-31T09:30.
+
+export const DAY_MINUTES = 24 * 60;
+
+const digits = (number, length = 2) => String(number).padStart(length, "0");
+// UTC has no summer time, so its arithmetic is that of a clock.
+const asUtc = (clock) => new Date(`${clock}Z`);
+
+/** Return what the browser's clock shows at a Date. The grid gives its times in this way. */
+export function clockOf(date) {
+  const day = `${digits(date.getFullYear(), 4)}-${digits(date.getMonth() + 1)}-${digits(date.getDate())}`;
+  return `${day}T${digits(date.getHours())}:${digits(date.getMinutes())}`;
+}
+
+export function later(clock, minutes) {
+  return new Date(asUtc(clock).getTime() + minutes * 60_000).toISOString().slice(0, 16);
+}
+
+/** NaN if one of the times is incomplete. */
+export function minutesBetween(start, end) {
+  return (asUtc(end) - asUtc(start)) / 60_000;
+}
+
+/** 0 is Sunday. */
+export function weekdayOf(clock) {
+  return asUtc(clock).getUTCDay();
+}
+
+export function clockText(clock, options, locale = undefined) {
+  return new Intl.DateTimeFormat(locale, { timeZone: "UTC", ...options }).format(asUtc(clock));
+}
+
+/** Return the days and times of an event in the browser's language. */
+export function spanText({ start, end, allDay }) {
+  const time = allDay ? {} : { hour: "numeric", minute: "2-digit" };
+  const format = new Intl.DateTimeFormat(undefined, { timeZone: "UTC", weekday: "short", day: "numeric", month: "short", ...time });
+  return format.formatRange(asUtc(start), asUtc(allDay ? later(end, -DAY_MINUTES) : end));
+}
+
+/** Return the day on which weeks begin in the browser's region. */
+export function firstWeekday() {
+  const locale = new Intl.Locale(new Intl.DateTimeFormat().resolvedOptions().locale);
+  const week = locale.getWeekInfo?.() ?? locale.weekInfo;
+  return week ? week.firstDay % 7 : Number(!["US", "CA", "BR", "JP"].includes(locale.maximize().region));
+}
