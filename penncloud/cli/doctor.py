@@ -32,7 +32,7 @@ from penncloud.cli._command import (
     format_table,
     run_command,
 )
-from penncloud.cli.mail import record_checker, smtp_section
+from penncloud.cli.mail import record_checker, smtp_section, web_url
 from penncloud.cli.oidc import check_provider, http_section
 from penncloud.deploy import health_checks
 from penncloud.deploy.health_checks import UNREACHABLE_ADVICE, Finding, ServerReport
@@ -256,7 +256,7 @@ async def _check_mail(
         for domain in (cluster.domain, *cluster.other_domains):
             hostname = smtp.hostname or cluster.domain
             checker = record_checker(cloud, arguments, domain, hostname)
-            checking = Deferred.fromCoroutine(_check_records(checker, domain))
+            checking = Deferred.fromCoroutine(_check_records(checker, domain, web_url(arguments)))
             findings += await checking.addTimeout(_DNS_TIMEOUT_S, environment.reactor)
     except DeferredTimeout:
         advice = "check the name servers, or `resolver` in [smtp]"
@@ -286,7 +286,7 @@ async def check_spam_filter(reactor: Any, smtp: Smtp) -> list[Finding]:
     return [Finding("ok", "spam", f"rspamd answers at {smtp.rspamd}")]
 
 
-async def _check_records(checker: RecordChecker, domain: str) -> list[Finding]:
+async def _check_records(checker: RecordChecker, domain: str, url: str) -> list[Finding]:
     problems = [
         f"{each.type} {each.name} ({each.status})"
         for each in await checker.check()
@@ -295,6 +295,12 @@ async def _check_records(checker: RecordChecker, domain: str) -> list[Finding]:
     findings = [
         Finding("warn", domain, "other servers may refuse mail", each)
         for each in await checker.advice()
+    ]
+    # Without these, users only have to type the server's name. Wrong ones send their apps elsewhere.
+    problems += [
+        f"{each.type} {each.name} (wrong)"
+        for each in await checker.check_calendar_records(url)
+        if each.status == "wrong"
     ]
     if problems:
         advice = f"`penncloud mail dns --domain {domain}` shows the records to add"

@@ -229,12 +229,14 @@ def _run_dns(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> int:
         checker = record_checker(cloud, arguments, domain, hostname)
         checks = await checker.check()
+        has_all_for_mail = all(each.status == "ok" for each in checks)
+        checks += await checker.check_calendar_records(web_url(arguments))
         advice = await checker.advice()
         if arguments.json:
             print(format_json(records=checks, advice=advice))
         else:
             print(records_as_text(checks, advice))
-        return DONE if all(each.status == "ok" for each in checks) else FAILED
+        return DONE if has_all_for_mail else FAILED
 
     return with_cloud(arguments, show)
 
@@ -281,14 +283,22 @@ def smtp_section(arguments: argparse.Namespace) -> Smtp:
 
 def service_urls(arguments: argparse.Namespace) -> list[str] | None:
     """Return the addresses for mail programs, or None if this machine's configuration has no frontend."""
+    http = _http_section(arguments)
+    return http and [url for url in (http.imap_url, http.submission_url) if url]
+
+
+def web_url(arguments: argparse.Namespace) -> str:
+    """Return the public address of the pages, or "" if this machine's configuration has no frontend."""
+    http = _http_section(arguments)
+    return http.lb_url if http else ""
+
+
+def _http_section(arguments: argparse.Namespace) -> Http | None:
     if arguments.coordinators:
         return None
     path = arguments.config or str(Layout.at(arguments.data).configuration("http-1"))
     document = read_file(path) if Path(path).exists() else {}
-    if "http" not in document:
-        return None
-    http = section(Http, document["http"], f"{path}: [http]")
-    return [url for url in (http.imap_url, http.submission_url) if url]
+    return section(Http, document["http"], f"{path}: [http]") if "http" in document else None
 
 
 def records_as_text(checks: list[RecordCheck], advice: Sequence[str] = ()) -> str:

@@ -45,7 +45,7 @@ MAX_ATTEMPTS: Final = 3
 # Seconds from the end of a request to the beginning of its response.
 RESPONSE_TIMEOUT_S: Final = 120.0
 # RFC 9110, 9.2.1, and RFC 4918.
-_SAFE_METHODS: Final = frozenset((b"GET", b"HEAD", b"OPTIONS", b"PROPFIND"))
+_SAFE_METHODS: Final = frozenset((b"GET", b"HEAD", b"OPTIONS", b"PROPFIND", b"REPORT"))
 # After a response that comes before the end of the body, the rest of the body is discarded for this long.
 # If the connection were closed at once, the client might not receive the response.
 _MAX_DISCARDED_BYTES: Final = 16 * 1024 * 1024

@@ -77,6 +77,27 @@ class RecordCheckerTests(TestCase):
             ],
         )
 
+    async def test_addresses_for_calendar_and_contact_apps(self) -> None:
+        self.zone.records = {
+            "_caldavs._tcp.x.org": [
+                ("SRV", (0, 1, 443, "cloud.x.org")),
+                ("TXT", "path=/principals/"),
+            ],
+            "_carddavs._tcp.x.org": [("SRV", (0, 1, 443, "old.x.org"))],
+        }
+        checks = await self.checker.check_calendar_records("https://cloud.x.org/")
+        self.assertEqual(
+            [(each.type, each.name, each.value, each.status) for each in checks],
+            [
+                ("SRV", "_caldavs._tcp.x.org", "0 1 443 cloud.x.org.", "ok"),
+                ("TXT", "_caldavs._tcp.x.org", '"path=/principals/"', "ok"),
+                ("SRV", "_carddavs._tcp.x.org", "0 1 443 cloud.x.org.", "wrong"),
+                ("TXT", "_carddavs._tcp.x.org", '"path=/principals/"', "missing"),
+            ],
+        )
+        for url in ("http://cloud.x.org", "https://localhost:8443", ""):
+            self.assertEqual(await self.checker.check_calendar_records(url), [])
+
     async def test_no_record_exists(self) -> None:
         checks = await self.checker.check()
         self.assertEqual({each.status for each in checks}, {"missing"})

@@ -22,6 +22,7 @@ from penncloud.services.mail.spf import check_sender
 SERVICE_PORTS: Final = {"imap": 143, "imaps": 993, "submission": 587, "submissions": 465}
 _SPF: Final = '"v=spf1 mx -all"'
 _DMARC: Final = '"v=DMARC1; p=quarantine"'
+_DAV_PATH: Final = "path=/principals/"
 # A string in a TXT record.
 _STRING_CHARS: Final = 255
 # Terms of an SPF record that name other hosts than the domain's own.
@@ -101,6 +102,22 @@ class RecordChecker:
                 )
         return checks
 
+    async def check_calendar_records(self, web_url: str) -> list[RecordCheck]:
+        """Check the records that lead calendar and contact apps from a mail address to us (RFC 6764).
+
+        Apps accept them only for a server with TLS.
+        """
+        parts = urlsplit(web_url)
+        host, port = parts.hostname or "", parts.port or 443
+        if parts.scheme != "https" or is_loopback(host):
+            return []
+        checks = []
+        for name in (f"_{each}._tcp.{self._domain}" for each in ("caldavs", "carddavs")):
+            service = self._find_service(name, host, port)
+            checks.append(await _check("SRV", name, f"0 1 {port} {host}.", service))
+            checks.append(await _check("TXT", name, _quoted(_DAV_PATH), self._find_path(name)))
+        return checks
+
     async def advice(self) -> list[str]:
         """Return further reasons why Gmail, Yahoo or Microsoft may refuse mail, each with its remedy."""
         try:
@@ -173,6 +190,9 @@ class RecordChecker:
         policy = await find_policy(self._dns, self._domain)
         texts = await self._dns.texts(name)
         return ("ok", "") if policy else _compare("", texts)
+
+    async def _find_path(self, name: str) -> _Finding:
+        return _compare(_DAV_PATH, await self._dns.texts(name))
 
     async def _find_service(self, name: str, host: str, port: int) -> _Finding:
         services = await self._dns.services(name)

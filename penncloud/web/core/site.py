@@ -31,6 +31,7 @@ _KEPT_OPEN_S: Final = 1
 _METHODS: Final = frozenset(
     {b"GET", b"HEAD", b"POST", b"PUT", b"PATCH", b"DELETE", b"OPTIONS"}
     | {b"PROPFIND", b"PROPPATCH", b"MKCOL", b"COPY", b"MOVE", b"LOCK", b"UNLOCK"}
+    | {b"REPORT", b"MKCALENDAR"}
 )
 
 

@@ -1,4 +1,11 @@
-"""WebDAV: the protocol in `core`, and the files of a user in `files`, at `/dav/`."""
+"""WebDAV and the protocols that build on it.
+
+- `core`: the protocol
+- `files`: the files of a user, at `/dav/`
+- `homes`: what CalDAV and CardDAV share, and the principals
+- `calendars`, `contacts`: CalDAV at `/calendars/USER/`, and CardDAV at `/addressbooks/USER/`
+- `apps`: the pages that tell how to connect
+"""
 
 from __future__ import annotations
 
@@ -7,18 +14,27 @@ from typing import Final
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
+from penncloud.web.dav.apps import mount_pages
+from penncloud.web.dav.calendars.home import mount_calendars
+from penncloud.web.dav.contacts.home import mount_address_books
 from penncloud.web.dav.core.server import WebDav, options
 from penncloud.web.dav.files.tree import DavFiles
+from penncloud.web.dav.homes.names import COMPLIANCE
+from penncloud.web.dav.homes.principals import mount_principals
 
 _URL: Final = "/dav"
 
 
 def mount(app: Application, context: WebContext) -> None:
     WebDav(app, context, DavFiles).mount(_URL)
-    public_url = context.config.lb_url.rstrip("/") + _URL + "/"
-    # Windows first asks the root of the server, without a password.
-    app.route("/", methods=["OPTIONS"], access="open")(options)
+    mount_principals(app, context)
+    mount_calendars(app, context)
+    mount_address_books(app, context)
+    mount_pages(app, context, _URL)
 
-    @app.route("/account/file-apps")
-    def page(request: WebRequest) -> bytes:
-        return context.page(request, "account/file_apps.html", url=public_url)
+    # Windows first asks the root of the server, without a password, and so do some calendar apps.
+    @app.route("/", methods=["OPTIONS"], access="open")
+    def describe(request: WebRequest) -> bytes:
+        options(request)
+        request.setHeader("dav", f"{DavFiles.compliance}, {COMPLIANCE.removeprefix('1, ')}")
+        return b""

@@ -17,6 +17,7 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import RowHint
 from penncloud.web.mail import _apps, _conversations_api, _mailbox_api, _rules_api
 from penncloud.web.mail._api import api
+from penncloud.web.mail._apps import mail_servers as mail_servers
 from penncloud.web.mail._attachments import AttachmentPages
 from penncloud.web.mail._changes import ChangePages
 from penncloud.web.mail._compose import ComposePages

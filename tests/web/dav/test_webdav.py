@@ -41,7 +41,7 @@ class LoginTests(DavCase):
         """Windows connects only if the root of the server supports WebDAV, too."""
         del self.browser.headers["Authorization"]
         answer = await self.check(200, "OPTIONS", "/")
-        self.assertEqual(answer.header("dav"), "1, 2")
+        self.assertEqual(answer.header("dav").split(", ")[:2], ["1", "2"])
         self.assertEqual(answer.header("ms-author-via"), "DAV")
 
     async def test_session_of_a_browser_is_not_accepted(self) -> None:

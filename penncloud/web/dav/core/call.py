@@ -60,6 +60,8 @@ class Call:
 
     async def locks_for(self, path: Path) -> Sequence[Lock]:
         """Return the locks that can cover a path, which are read once until `forget`."""
+        if "LOCK" not in self.tree.methods:
+            return ()
         _, locks = await self._read_locks(path)
         return locks
 
@@ -120,8 +122,9 @@ class Call:
     async def remove_locks(self, path: Path) -> None:
         """Remove the locks on a resource that was moved or deleted after `check_locks`."""
         # As read before the change: now the path of something shared no longer leads to its owner.
-        stored, locks = await self._read_locks(path)
+        locks = await self.locks_for(path)
         if any(lock.path == path or is_below(lock.path, path) for lock in locks):
+            stored, _ = await self._read_locks(path)
             with suppress(ReadOnlyLocks):
                 await stored.remove_tree(path)
 

@@ -44,10 +44,10 @@ async def put(call: Call) -> bytes:
 async def store(call: Call, write: Callable[[Target[Any], bool], Awaitable[Resource]]) -> bytes:
     """Check what PUT checks, and respond. `write` gets `target` and `overwrite` of `ResourceTree.write`."""
     if not call.path:
-        raise not_allowed("A folder cannot be replaced by a file.")
+        raise not_allowed("A folder cannot be replaced by a file.", call.tree.methods)
     target = await call.target(call.path)
     if target.existing is not None and target.existing.is_collection:
-        raise not_allowed("A folder cannot be replaced by a file.")
+        raise not_allowed("A folder cannot be replaced by a file.", call.tree.methods)
     check_conditions(call.request, target.existing)
     await call.check_locks(call.path, changes_folder=target.existing is None)
     # With a condition, replace only the version for which it was checked.
@@ -57,15 +57,21 @@ async def store(call: Call, write: Callable[[Target[Any], bool], Awaitable[Resou
 async def mkcol(call: Call) -> bytes:
     if call.request.data:
         raise WebError(415, "A folder is created without a body.")
+    target = await new_collection(call)
+    return _created(call, target, await call.tree.create_collection(target))
+
+
+async def new_collection(call: Call) -> Target[Any]:
+    """Return where to create the collection at the address, after the checks of MKCOL."""
     if not call.path:
-        raise not_allowed("The folder already exists.")
+        raise not_allowed("The folder already exists.", call.tree.methods)
     target = await call.target(call.path)
     # Before rights and locks: clients create the collections of a path without looking whether they exist.
     if target.existing is not None:
-        raise not_allowed(f"“{target.name}” already exists here.")
+        raise not_allowed(f"“{target.name}” already exists here.", call.tree.methods)
     check_conditions(call.request, None)
     await call.check_locks(call.path, changes_folder=True)
-    return _created(call, target, await call.tree.create_collection(target))
+    return target
 
 
 async def delete(call: Call) -> bytes:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from penncloud.services.base.locks import Locked
@@ -11,7 +12,8 @@ from penncloud.web.dav.core.addresses import Root
 from penncloud.web.dav.core.xml import document, escape
 
 METHODS: Final = (
-    "OPTIONS, GET, HEAD, PUT, DELETE, PROPFIND, PROPPATCH, MKCOL, COPY, MOVE, LOCK, UNLOCK"
+    *("OPTIONS", "GET", "HEAD", "PUT", "DELETE", "PROPFIND", "PROPPATCH"),
+    *("MKCOL", "COPY", "MOVE", "LOCK", "UNLOCK"),
 )
 
 
@@ -35,6 +37,7 @@ def locked_error(error: Locked, root: Root, condition: str) -> DavError:
     return DavError(423, sentence(error), f"<d:{condition}><d:href>{href}</d:href></d:{condition}>")
 
 
-def not_allowed(message: str) -> WebError:
+def not_allowed(message: str, methods: Sequence[str] = METHODS) -> WebError:
     """Return the error for an impossible MKCOL or PUT, with the other methods (RFC 9110, 15.5.6)."""
-    return WebError(405, message, {"allow": METHODS.replace(" PUT,", "").replace(" MKCOL,", "")})
+    others = (each for each in methods if each != "PUT" and not each.startswith("MK"))
+    return WebError(405, message, {"allow": ", ".join(others)})

@@ -13,7 +13,8 @@ from penncloud.services.cloud import Cloud
 from penncloud.web.core.application import ErrorStatuses
 from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.addresses import Root
-from penncloud.web.dav.core.xml import OK, PROTECTED, PropertyChange
+from penncloud.web.dav.core.errors import METHODS
+from penncloud.web.dav.core.xml import MAX_XML_BYTES, OK, PROTECTED, PropertyChange
 
 
 @define
@@ -68,13 +69,16 @@ class ResourceTree(ABC, Generic[R]):
     rights. If `is_conditional`, a change has to fail unless its resource is still as it was read.
     """
 
-    # Includes `properties.STANDARD`.
+    # Includes `properties.STANDARD` if the tree has locks.
     properties: ClassVar[Mapping[str, Property]]
     # The status for each error of the methods, and the error for a resource that does not exist.
     errors: ClassVar[ErrorStatuses]
     not_found: ClassVar[type[Exception]]
     # For the header DAV (RFC 4918, 10.1).
     compliance: ClassVar[str] = "1, 2"
+    # For the header Allow. The core serves only these, so a tree implements only what they need.
+    methods: ClassVar[Sequence[str]] = METHODS
+    max_report_bytes: ClassVar[int] = MAX_XML_BYTES
 
     def __init__(self, cloud: Cloud, request: WebRequest, root: Root) -> None:
         self.cloud = cloud
@@ -92,9 +96,9 @@ class ResourceTree(ABC, Generic[R]):
     async def lookup(self, path: Path) -> R:
         """Return the resource at a path. Raises `not_found`."""
 
-    @abstractmethod
     async def target(self, path: Path) -> Target[R] | None:
         """Return where to create a path other than the root, or None if its collection does not exist."""
+        raise NotImplementedError
 
     def expect_listing(self, names: frozenset[str], *, has_members: bool) -> None:
         """Learn which properties will be listed, so that the next `lookup` can read what they need."""
@@ -106,9 +110,9 @@ class ResourceTree(ABC, Generic[R]):
     async def members(self, collection: R, cursor: str | None) -> tuple[Sequence[R], str | None]:
         """Return a page of a collection, and the cursor of the next one. Raises `not_found`."""
 
-    @abstractmethod
     async def locks(self, path: Path, *, is_new: bool = False) -> Locks:
         """Return the locks for a path, which depend on its first name only. `is_new`: it will be created."""
+        raise NotImplementedError
 
     async def prepare(self, resources: Sequence[R], names: frozenset[str]) -> Sequence[R]:
         """Read what the live properties with these names need. Return the resources that still exist."""
@@ -118,33 +122,33 @@ class ResourceTree(ABC, Generic[R]):
         """Set the headers that describe a resource which is read or was created."""
         self.request.setHeader("etag", f'"{resource.etag}"')
 
-    @abstractmethod
     async def read(self, resource: R) -> bytes | None:
         """Set the content type and return the content, or send the whole response and return None."""
+        raise NotImplementedError
 
-    @abstractmethod
     async def write(
         self, target: Target[R], content: bytes | AsyncIterator[bytes], *, overwrite: bool
     ) -> R:
         """Store a content. Without `overwrite`, it may only replace `target.existing` as that was read."""
+        raise NotImplementedError
 
-    @abstractmethod
-    async def create_collection(self, target: Target[R]) -> R: ...
+    async def create_collection(self, target: Target[R]) -> R:
+        raise NotImplementedError
 
-    @abstractmethod
-    async def delete(self, resource: R) -> None: ...
+    async def delete(self, resource: R) -> None:
+        raise NotImplementedError
 
-    @abstractmethod
-    async def move(self, source: R, target: Target[R], *, overwrite: bool) -> R: ...
+    async def move(self, source: R, target: Target[R], *, overwrite: bool) -> R:
+        raise NotImplementedError
 
-    @abstractmethod
     async def copy(self, source: R, target: Target[R], *, overwrite: bool, is_shallow: bool) -> R:
         """Copy a resource. `is_shallow`: it is a collection, and its members are left out."""
+        raise NotImplementedError
 
     def check_property(self, resource: R, change: PropertyChange) -> str:
         """Return the status of a change (RFC 4918, 9.2.1), without making it."""
         return PROTECTED if change.name in self.properties else OK
 
-    @abstractmethod
     async def change_properties(self, resource: R, changes: Sequence[PropertyChange]) -> None:
         """Make changes that `check_property` has accepted, in their order."""
+        raise NotImplementedError

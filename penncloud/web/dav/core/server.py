@@ -17,16 +17,14 @@ from penncloud.web.core.request import WebRequest
 from penncloud.web.dav.core.addresses import Root
 from penncloud.web.dav.core.call import Call, Handler, respond, run
 from penncloud.web.dav.core.changes import copy, delete, is_small, mkcol, move, put
-from penncloud.web.dav.core.errors import METHODS, DavError, error_body
+from penncloud.web.dav.core.errors import DavError, error_body
 from penncloud.web.dav.core.locking import lock, unlock
 from penncloud.web.dav.core.propfind import propfind
 from penncloud.web.dav.core.proppatch import proppatch
 from penncloud.web.dav.core.resources import ResourceTree
-from penncloud.web.dav.core.xml import parse
+from penncloud.web.dav.core.xml import MAX_ELEMENTS, MAX_XML_BYTES, parse_large
 
-# Maximum body of all requests except PUT.
-_MAX_XML_BYTES: Final = 128 * 1024
-
+Report = Callable[[Call, Element], Awaitable[bytes | None]]
 _T = TypeVar("_T", bound=ResourceTree[Any])
 
 
@@ -40,7 +38,8 @@ class WebDav(Generic[_T]):
 
     def mount(self, url: str, **more_methods: Handler) -> None:
         """Serve the tree at `url`, which can contain `<user>`. For the method REPORT, see `reports`."""
-        handlers = {**_HANDLERS, **more_methods}
+        handlers = {name: each for name, each in _HANDLERS.items() if name in self._kind.methods}
+        handlers |= more_methods
 
         async def serve(request: WebRequest, user: str = "", **_: str) -> bytes | None:
             tree = self.open(request, self.root(request, url, user))
@@ -50,8 +49,11 @@ class WebDav(Generic[_T]):
             return await run(handlers[request.method.decode()], tree, path)
 
         for rule in (url, f"{url}/", f"{url}/<path:path>"):
-            self.route(rule, [method for method in handlers if method != "PUT"], serve)
-            self.route(rule, ["PUT"], serve)
+            # These have other limits for their bodies.
+            apart = [each for each in ("PUT", "REPORT") if each in handlers]
+            self.route(rule, [each for each in handlers if each not in apart], serve)
+            for method in apart:
+                self.route(rule, [method], serve)
 
     def route(
         self,
@@ -62,12 +64,13 @@ class WebDav(Generic[_T]):
     ) -> None:
         """Add a route with the login, limits and errors of WebDAV. Only the body of PUT is streamed."""
         is_put = "PUT" in methods
+        max_xml_bytes = self._kind.max_report_bytes if "REPORT" in methods else MAX_XML_BYTES
         self._app.route(
             url,
             methods=methods,
             access="program",
             streamed=is_put,
-            max_body_bytes=self._context.config.max_upload_bytes if is_put else _MAX_XML_BYTES,
+            max_body_bytes=self._context.config.max_upload_bytes if is_put else max_xml_bytes,
             error_body=error_body,
             errors={ReadOnlyLocks: 403, TooManyLocks: 507, **(errors or self._kind.errors)},
         )(function)
@@ -86,13 +89,11 @@ class WebDav(Generic[_T]):
         return Root(url.replace("<user>", quote(name, safe="@")))
 
 
-def reports(
-    known: Mapping[str, Callable[[Call, Element], Awaitable[bytes | None]]],
-) -> Handler:
+def reports(known: Mapping[str, Report], max_elements: int = MAX_ELEMENTS) -> Handler:
     """Return the method REPORT (RFC 3253, 3.6), given a function for each name of the body's element."""
 
     async def report(call: Call) -> bytes | None:
-        body = parse(call.request)
+        body = await parse_large(call.request, max_elements)
         if body is None or body.tag not in known:
             raise DavError(403, "This report is not supported.", "<d:supported-report/>")
         return await known[body.tag](call, body)
@@ -100,17 +101,17 @@ def reports(
     return report
 
 
-def options(request: WebRequest, compliance: str = ResourceTree.compliance) -> bytes:
+def options(request: WebRequest, kind: type[ResourceTree[Any]] = ResourceTree) -> bytes:
     """Respond to OPTIONS: this server supports WebDAV."""
-    request.setHeader("dav", compliance)
-    request.setHeader("allow", METHODS)
+    request.setHeader("dav", kind.compliance)
+    request.setHeader("allow", ", ".join(kind.methods))
     # Otherwise Windows does not use WebDAV.
     request.setHeader("ms-author-via", "DAV")
     return b""
 
 
 async def _options(call: Call) -> bytes:
-    return options(call.request, call.tree.compliance)
+    return options(call.request, type(call.tree))
 
 
 async def _get(call: Call) -> bytes | None:

@@ -6,21 +6,24 @@ A property has the name `{NAMESPACE}NAME`, as in `xml.etree`.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final, Literal
 from xml.etree.ElementTree import Element, ParseError, register_namespace, tostring
-from xml.parsers.expat import ExpatError, ParserCreate
+from xml.parsers.expat import ExpatError, ParserCreate, XMLParserType
 
 from attrs import define, field, frozen
-from defusedxml.ElementTree import fromstring
+from defusedxml.ElementTree import DefusedXMLParser, fromstring
 
-from penncloud.platform.long_work import Pace
+from penncloud.platform.long_work import Pace, paced
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
 
 HEADER: Final = '<?xml version="1.0" encoding="utf-8"?>\n'
 CONTENT_TYPE: Final = "application/xml; charset=utf-8"
 
+# Maximum body of all requests except PUT.
+MAX_XML_BYTES: Final = 128 * 1024
 MAX_ELEMENTS: Final = 5000
 MAX_DEPTH: Final = 100
 # A namespace is copied into each name that uses it, and `xml:lang` into each property.
@@ -33,6 +36,8 @@ _FIRST_HELD_CHARS: Final = 1024 * 1024
 _HELD_CHARS: Final = 128 * 1024
 # Resources of a response that never gives way to other requests.
 _FEW_RESOURCES: Final = 50
+# Part of a large body that is parsed without giving way.
+_PARSED_BYTES: Final = 8 * 1024
 
 # Statuses of properties (RFC 4918, 9.2.1).
 OK: Final = "200 OK"
@@ -45,12 +50,15 @@ _PREFIXES: Final = {
     "http://sabredav.org/ns": "s",
     "http://owncloud.org/ns": "oc",
     "http://nextcloud.org/ns": "nc",
+    "urn:ietf:params:xml:ns:caldav": "cal",
+    "urn:ietf:params:xml:ns:carddav": "card",
+    "http://calendarserver.org/ns/": "cs",
 }
 _DECLARATIONS: Final = [f' xmlns:{prefix}="{namespace}"' for namespace, prefix in _PREFIXES.items()]
 DECLARATIONS: Final = "".join(_DECLARATIONS)
 _LANGUAGE: Final = "{http://www.w3.org/XML/1998/namespace}lang"
-# So that the stored properties of clients have these prefixes, too.
-for _namespace, _prefix in _PREFIXES.items():
+# So that the stored properties of clients have these prefixes, too. Version 0.3 declares only the first four.
+for _namespace, _prefix in list(_PREFIXES.items())[:4]:
     register_namespace(_prefix, _namespace)
 # Characters that have to be escaped, and characters that XML does not allow.
 _SPECIAL: Final = re.compile('[&<>"\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]')
@@ -89,25 +97,45 @@ def parse(request: WebRequest, root: str = "") -> Element | None:
         return None
     # XML allows no space before its declaration, but templates in programs often begin with a new line.
     data = request.data.lstrip(b" \t\r\n")
-    try:
-        _check_limits(data)
+    with _invalid_xml_refused():
+        _limit_checker(MAX_ELEMENTS).Parse(data, True)
         element: Element = fromstring(data, forbid_dtd=True)
-    except (ExpatError, ParseError, ValueError, LookupError) as error:
-        raise WebError(400, f"The body is not valid XML: {error}.") from error
     if root and element.tag != f"{{DAV:}}{root}":
         raise WebError(400, f"The body is not a {root} element.")
     return element
 
 
-def _check_limits(data: bytes) -> None:
-    """Raise WebError for XML that is too large once its namespaces are expanded. This expands none."""
+async def parse_large(request: WebRequest, max_elements: int) -> Element | None:
+    """Do what `parse` does, and give way meanwhile."""
+    data = request.data.lstrip(b" \t\r\n")
+    if not data:
+        return None
+    checker, parser = _limit_checker(max_elements), DefusedXMLParser(forbid_dtd=True)
+    with _invalid_xml_refused():
+        async for start in paced(request.environment, range(0, len(data), _PARSED_BYTES)):
+            checker.Parse(data[start : start + _PARSED_BYTES], False)
+            parser.feed(data[start : start + _PARSED_BYTES])
+        element: Element = parser.close()
+    return element
+
+
+@contextmanager
+def _invalid_xml_refused() -> Iterator[None]:
+    try:
+        yield
+    except (ExpatError, ParseError, ValueError, LookupError) as error:
+        raise WebError(400, f"The body is not valid XML: {error}.") from error
+
+
+def _limit_checker(max_elements: int) -> XMLParserType:
+    """Return a parser that refuses XML which is too large with expanded namespaces. It expands none."""
     count = depth = 0
 
     def start(_: str, attributes: dict[str, str]) -> None:
         nonlocal count, depth
         count, depth = count + 1, depth + 1
-        if count > MAX_ELEMENTS:
-            raise WebError(413, f"The XML has more than {MAX_ELEMENTS:,} elements.")
+        if count > max_elements:
+            raise WebError(413, f"The XML has more than {max_elements:,} elements.")
         if depth > MAX_DEPTH:
             raise WebError(400, "The XML has too many nested elements.")
         for name, value in attributes.items():
@@ -125,7 +153,7 @@ def _check_limits(data: bytes) -> None:
     parser = ParserCreate()
     parser.StartElementHandler, parser.EndElementHandler = start, end
     parser.StartDoctypeDeclHandler = document_type
-    parser.Parse(data, True)
+    return parser
 
 
 def serialize(element: Element, language: str | None = None) -> str:
@@ -140,15 +168,21 @@ def serialize(element: Element, language: str | None = None) -> str:
     return start + end + rest
 
 
+def stored_element(xml: str) -> Element:
+    """Return an element that `serialize` has written."""
+    element: Element = fromstring(f"<stored{DECLARATIONS}>{xml}</stored>")[0]
+    return element
+
+
 def stored_text(xml: str) -> str:
     """Return the text in an element that `serialize` has written."""
     return "".join(fromstring(f"<stored{DECLARATIONS}>{xml}</stored>").itertext())
 
 
-def document(request: WebRequest, root: str, content: str) -> bytes:
-    """Set the content type, and return a body with the element `DAV:root`."""
+def document(request: WebRequest, root: str, content: str, prefix: str = "d") -> bytes:
+    """Set the content type, and return a body with the element `root`."""
     request.setHeader("content-type", CONTENT_TYPE)
-    return f"{HEADER}<d:{root}{DECLARATIONS}>{content}</d:{root}>\n".encode()
+    return f"{HEADER}<{prefix}:{root}{DECLARATIONS}>{content}</{prefix}:{root}>\n".encode()
 
 
 @define
@@ -195,8 +229,14 @@ class PropertyQuery:
 
 def parse_propfind(request: WebRequest) -> PropertyQuery:
     root = parse(request, "propfind")
-    if root is None:
-        return PropertyQuery("allprop")
+    query = PropertyQuery("allprop") if root is None else property_query(root)
+    if query is None:
+        raise WebError(400, "The body selects no properties.")
+    return query
+
+
+def property_query(root: Element) -> PropertyQuery | None:
+    """Return the properties that the body of PROPFIND or REPORT selects."""
     prop = root.find("{DAV:}prop")
     if prop is not None:
         return PropertyQuery("prop", property_names(prop))
@@ -205,7 +245,7 @@ def parse_propfind(request: WebRequest) -> PropertyQuery:
     if root.find("{DAV:}allprop") is not None:
         include = root.find("{DAV:}include")
         return PropertyQuery("allprop", () if include is None else property_names(include))
-    raise WebError(400, "The body selects no properties.")
+    return None
 
 
 def property_names(elements: Iterable[Element]) -> list[str]:
@@ -231,9 +271,17 @@ class PropertyChange:
 def parse_proppatch(request: WebRequest) -> list[PropertyChange]:
     """Raises WebError."""
     root = parse(request, "propertyupdate")
-    property_names(() if root is None else root.iterfind("*/{DAV:}prop/*"))
+    changes = [] if root is None else property_changes(root)
+    if not changes:
+        raise WebError(400, "The body changes no properties.")
+    return changes
+
+
+def property_changes(root: Element) -> list[PropertyChange]:
+    """Return the changes in the elements `set` and `remove` of a body. Raises WebError."""
+    property_names(root.iterfind("*/{DAV:}prop/*"))
     changes = []
-    for action in () if root is None else root:
+    for action in root:
         if action.tag not in ("{DAV:}set", "{DAV:}remove"):
             continue
         for prop in action.findall("{DAV:}prop"):
@@ -244,6 +292,4 @@ def parse_proppatch(request: WebRequest) -> list[PropertyChange]:
                     changes.append(PropertyChange(element.tag, serialize(element, language), text))
                 else:
                     changes.append(PropertyChange(element.tag))
-    if not changes:
-        raise WebError(400, "The body changes no properties.")
     return changes

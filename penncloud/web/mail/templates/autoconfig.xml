@@ -15,4 +15,11 @@
     </{{ element }}>
 {% endfor %}
   </emailProvider>
+{% for element, type in (("addressBook", "carddav"), ("calendar", "caldav")) if web_url %}
+  <{{ element }} type="{{ type }}">
+    <username>%EMAILADDRESS%</username>
+    <authentication>http-basic</authentication>
+    <serverURL>{{ web_url }}/principals/</serverURL>
+  </{{ element }}>
+{% endfor %}
 </clientConfig>

@@ -1,0 +1,97 @@
+"""A calendar as a collection of the home, and its settings as properties."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator, Sequence
+from datetime import tzinfo
+from math import inf
+from typing import Any, Final
+
+from penncloud.platform.long_work import chunks
+from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.objects import KINDS, CalendarObject
+from penncloud.services.calendars.time_index import candidates
+from penncloud.services.calendars.view import COLOR, COMPONENTS, Access, CalendarView, Item
+from penncloud.services.identity.collections import Changes
+from penncloud.web.dav.core.xml import PropertyChange, stored_element
+from penncloud.web.dav.homes.names import CAL
+from penncloud.web.dav.homes.properties import DISPLAY_NAME
+from penncloud.web.dav.homes.tree import Folder
+
+DESCRIPTION: Final = f"{CAL}calendar-description"
+KINDS_PROPERTY: Final = f"{CAL}supported-calendar-component-set"
+COLOR_PROPERTY: Final = "{http://apple.com/ns/ical/}calendar-color"
+_READ_AT_ONCE: Final = 200
+
+
+class CalendarFolder(Folder):
+    resource_type = "<cal:calendar/>"
+
+    def __init__(self, calendars: Calendars, view: CalendarView) -> None:
+        self._calendars = calendars
+        self.view = view
+        self.key, self.owner, self.title, self.token = view.key, view.owner, view.title, view.token
+        stored = view.collection.properties
+        self.properties = {name: xml for name, xml in stored.items() if name.startswith("{")}
+        self.may_write = view.can_write
+        self.may_configure = view.access >= Access.MANAGE
+        self.schedules = True
+
+    async def objects(self, names: Sequence[str]) -> list[Item]:
+        return await self.view.get_many(names)
+
+    async def changes(self, token: str, limit: int) -> Changes:
+        return await self.view.changes(token, limit)
+
+    async def select(
+        self, kind: str, time_range: tuple[float, float] | None, zone: tzinfo
+    ) -> AsyncIterator[Item]:
+        """Yield the objects of a kind, or of all for "". With a range, only those in it."""
+        view = self.view
+        if time_range or not kind:
+            async for item in view.between(*time_range, zone, kind) if time_range else view.items():
+                yield item
+            return
+        # Also those without any occurrence.
+        found = await candidates(view.collections, view.collection, -inf, inf, zone=zone, kind=kind)
+        for names in chunks(found, _READ_AT_ONCE):
+            for item in await view.get_many(names):
+                yield item
+
+    async def put(self, name: str, data: bytes, etag: str | None) -> Item:
+        return await self.view.put(name, CalendarObject(data), etag, schedules=self.schedules)
+
+    async def delete(self, name: str, etag: str | None) -> None:
+        await self.view.delete(name, etag, schedules=self.schedules)
+
+    async def change_properties(self, changes: Sequence[PropertyChange]) -> None:
+        await self._calendars.update(self.view, **settings_of(changes))
+
+    async def remove(self) -> None:
+        await self._calendars.delete(self.view)
+
+
+def settings_of(changes: Sequence[PropertyChange]) -> dict[str, Any]:
+    """Return the arguments for `Calendars.update`."""
+    properties: dict[str, str | None] = {}
+    settings: dict[str, Any] = {"properties": properties}
+    for change in changes:
+        if change.name == DISPLAY_NAME:
+            settings["title"] = change.text or None
+        elif change.name == DESCRIPTION:
+            settings["description"] = change.text
+        elif change.name == COLOR_PROPERTY:
+            is_short = len(change.text) == 4
+            color = re.sub(r"\w", r"\g<0>\g<0>", change.text) if is_short else change.text
+            properties[COLOR] = color or None
+        elif change.name == KINDS_PROPERTY:
+            properties[COMPONENTS] = ",".join(kinds_of(change))
+        else:
+            properties[change.name] = change.xml
+    return settings
+
+
+def kinds_of(change: PropertyChange) -> list[str]:
+    named = {each.get("name", "").upper() for each in stored_element(change.xml or "<none/>")}
+    return [each for each in KINDS if each in named or not named]

@@ -1,0 +1,122 @@
+"""The address books of a user, as the collections of a home."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any, Final
+
+from penncloud.services.contacts.books import AddressBook, ReadOnlyBook
+from penncloud.services.contacts.versions import as_version
+from penncloud.services.identity.collections import MAX_OBJECT_BYTES, Changes, StoredObject
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.dav.contacts.reports import DEFAULT_VERSION, READER, REPORTS
+from penncloud.web.dav.core.server import WebDav, reports
+from penncloud.web.dav.core.xml import PropertyChange, escape
+from penncloud.web.dav.homes.names import ADDRESS_BOOKS_URL, CARD
+from penncloud.web.dav.homes.properties import DISPLAY_NAME, common_properties, of_folder
+from penncloud.web.dav.homes.reports import MAX_REPORT_ELEMENTS
+from penncloud.web.dav.homes.tree import Folder, Home, Stored, make_collection
+
+_DATA: Final = f"{CARD}address-data"
+_DESCRIPTION: Final = f"{CARD}addressbook-description"
+_ACCEPTS_4: Final = re.compile(r'\s*text/vcard[^,]*;\s*version="?4\.0')
+
+
+class BookFolder(Folder):
+    resource_type = "<card:addressbook/>"
+
+    def __init__(self, user: str, book: AddressBook) -> None:
+        self.book = book
+        self.key, self.owner, self.title = book.key, user, book.title
+        self.token = book.collection.token
+        stored = book.collection.properties
+        self.properties = {name: xml for name, xml in stored.items() if name.startswith("{")}
+        self.may_write = self.may_configure = book.may_write
+
+    async def objects(self, names: Sequence[str]) -> list[StoredObject]:
+        return await self.book.objects(names)
+
+    async def changes(self, token: str, limit: int) -> Changes:
+        return await self.book.changes(token, limit)
+
+    async def put(self, name: str, data: bytes, etag: str | None) -> StoredObject:
+        stored, _ = await self.book.put(name, data, partial(_check_etag, etag))
+        return stored
+
+    async def delete(self, name: str, etag: str | None) -> None:
+        await self.book.delete(name, partial(_check_etag, etag))
+
+    async def change_properties(self, changes: Sequence[PropertyChange]) -> None:
+        await self.book.update(**_settings(changes, self.book.collection.properties))
+
+    async def remove(self) -> None:
+        await self.book.remove()
+
+
+def _check_etag(etag: str | None, present: StoredObject | None) -> None:
+    if etag is not None and etag != (present.etag if present else ""):
+        raise WebError(412, "The contact has been changed in the meantime.")
+
+
+def _settings(changes: Sequence[PropertyChange], present: Mapping[str, str]) -> dict[str, Any]:
+    """Return the arguments for `AddressBook.update`."""
+    settings: dict[str, Any] = {}
+    for change in changes:
+        if change.name == DISPLAY_NAME:
+            settings["title"] = change.text
+        elif change.name == _DESCRIPTION:
+            settings["description"] = change.text
+        elif change.xml is None:
+            settings.setdefault("properties", dict(present)).pop(change.name, None)
+        else:
+            settings.setdefault("properties", dict(present))[change.name] = change.xml
+    return settings
+
+
+class AddressBookHome(Home[BookFolder]):
+    properties = {
+        **common_properties(_DATA, REPORTS),
+        _DESCRIPTION: of_folder(lambda folder: escape(folder.book.collection.description) or None),
+        f"{CARD}supported-address-data": of_folder(
+            lambda _: (
+                f'<card:address-data-type content-type="text/vcard" version="{DEFAULT_VERSION}"/>'
+            )
+        ),
+        f"{CARD}max-resource-size": of_folder(lambda _: str(MAX_OBJECT_BYTES)),
+        f"{CARD}supported-collation-set": of_folder(lambda _: READER.collations),
+    }
+    errors = {**Home.errors, ReadOnlyBook: 403}
+    prefix = "card"
+    collection_type = f"{CARD}addressbook"
+    data_property = _DATA
+    invalid_data = "valid-address-data"
+    media_type = "text/vcard"
+    settings = frozenset((DISPLAY_NAME, _DESCRIPTION))
+
+    async def folders(self) -> list[BookFolder]:
+        return [
+            BookFolder(self.user, book) for book in await self.cloud.address_books.of(self.user)
+        ]
+
+    async def folder(self, key: str) -> BookFolder:
+        return BookFolder(self.user, await self.cloud.address_books.open(self.user, key))
+
+    async def create(self, key: str, settings: Sequence[PropertyChange]) -> None:
+        await self.cloud.address_books.create(self.user, key, **_settings(settings, {}))
+
+    def content(self, stored: Stored) -> bytes:
+        self.request.setHeader("vary", "Accept")
+        wants_4 = _ACCEPTS_4.match((self.request.getHeader("accept") or "").lower())
+        return as_version(stored.data, "4.0" if wants_4 else DEFAULT_VERSION)
+
+
+def mount_address_books(app: Application, context: WebContext) -> None:
+    WebDav(app, context, AddressBookHome).mount(
+        f"{ADDRESS_BOOKS_URL}/<user>",
+        REPORT=reports(REPORTS, MAX_REPORT_ELEMENTS),
+        MKCOL=make_collection,
+    )

@@ -1,0 +1,49 @@
+"""Namespaces, addresses and small elements of CalDAV and CardDAV."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+from urllib.parse import quote
+
+from penncloud.web.dav.core.xml import Tag, escape
+
+CAL: Final = "{urn:ietf:params:xml:ns:caldav}"
+CARD: Final = "{urn:ietf:params:xml:ns:carddav}"
+SERVER: Final = "{http://calendarserver.org/ns/}"
+PRINCIPALS_URL: Final = "/principals"
+CALENDARS_URL: Final = "/calendars"
+ADDRESS_BOOKS_URL: Final = "/addressbooks"
+# For the header DAV. Clients read it at any address, so all have the same.
+COMPLIANCE: Final = "1, 3, extended-mkcol, calendar-access, addressbook"
+
+
+def href(address: str) -> str:
+    return f"<d:href>{escape(address)}</d:href>"
+
+
+def href_of(url: str, user: str) -> str:
+    """Return the element with the address of a user's collection below `url`."""
+    return href(f"{url}/{quote(user, safe='')}/")
+
+
+def supported_reports(names: Iterable[str]) -> str:
+    """Return the content of `supported-report-set` (RFC 3253, 3.1.5)."""
+    return "".join(
+        f"<d:supported-report><d:report>{Tag.of(name).empty}</d:report></d:supported-report>"
+        for name in names
+    )
+
+
+def privileges(*names: str) -> str:
+    """Return the content of `current-user-privilege-set` (RFC 3744, 5.4), for names with prefixes."""
+    names = ("d:read", "d:read-current-user-privilege-set", *names)
+    return "".join(f"<d:privilege><{name}/></d:privilege>" for name in names)
+
+
+def status_response(address: str, status: str, condition: str = "") -> str:
+    """Return a `response` element without properties."""
+    error = f"<d:error>{condition}</d:error>" if condition else ""
+    return (
+        f"<d:response>{href(address)}<d:status>HTTP/1.1 {status}</d:status>{error}</d:response>\n"
+    )

@@ -1,0 +1,352 @@
+"""A user's home: the calendars or address books that the user sees, and the objects in them."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import ClassVar, Final, Generic, Protocol, TypeVar
+
+from attrs import define, frozen
+
+from penncloud.services.base.http_dates import http_date
+from penncloud.services.base.locks import Path
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.collections import (
+    MAX_OBJECT_BYTES,
+    BadCollection,
+    BadObject,
+    Changes,
+    CollectionExists,
+    Entry,
+    NoSuchCollection,
+    ObjectTooLarge,
+    UidTaken,
+)
+from penncloud.services.identity.quotas import Usage
+from penncloud.store.table import PAGE_CELLS
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+from penncloud.web.dav.core.addresses import Root
+from penncloud.web.dav.core.call import Call, respond
+from penncloud.web.dav.core.changes import new_collection
+from penncloud.web.dav.core.errors import DavError
+from penncloud.web.dav.core.proppatch import check_changes
+from penncloud.web.dav.core.resources import Resource, ResourceTree, Target
+from penncloud.web.dav.core.xml import (
+    OK,
+    PROTECTED,
+    PropertyChange,
+    document,
+    parse,
+    property_changes,
+    stored_element,
+)
+from penncloud.web.dav.homes.names import CAL, COMPLIANCE, href
+
+# Some clients name all objects of a collection in one multiget.
+MAX_REPORT_BYTES: Final = 4 * 1024 * 1024
+QUOTA: Final = ("{DAV:}quota-available-bytes", "{DAV:}quota-used-bytes")
+RESOURCE_TYPE: Final = "{DAV:}resourcetype"
+
+
+class Stored(Protocol):
+    """An object as the user may see it."""
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def etag(self) -> str: ...
+    @property
+    def modified(self) -> float: ...
+    @property
+    def data(self) -> bytes: ...
+
+
+class Folder(ABC):
+    """A collection in a home, as the user may see and change it. The service checks the rights."""
+
+    key: str  # its name in addresses
+    owner: str
+    title: str
+    token: str  # changes with its objects
+    properties: Mapping[str, str]  # the dead ones
+    may_write: bool  # its objects
+    may_configure: bool  # its properties
+    resource_type: str  # the element beside `collection`
+
+    @abstractmethod
+    async def objects(self, names: Sequence[str]) -> Sequence[Stored]:
+        """Return those of some objects that exist."""
+
+    @abstractmethod
+    async def changes(self, token: str, limit: int) -> Changes:
+        """See `Collections.changes`."""
+
+    @abstractmethod
+    async def put(self, name: str, data: bytes, etag: str | None) -> Stored:
+        """Store an object if it has this ETag. "": if it does not exist. None: in any case."""
+
+    @abstractmethod
+    async def delete(self, name: str, etag: str | None) -> None: ...
+
+    @abstractmethod
+    async def change_properties(self, changes: Sequence[PropertyChange]) -> None: ...
+
+    @abstractmethod
+    async def remove(self) -> None:
+        """Delete the collection, or take it out of the home if it is shared."""
+
+
+F = TypeVar("F", bound=Folder)
+
+
+@define(kw_only=True)
+class Node(Resource, Generic[F]):
+    """The home, one of its collections, or an object."""
+
+    folder: F | None = None  # the collection itself, or that of the object
+    size: int = 0
+    stored: Stored | None = None  # listings do not read it
+    content: str | None = None  # as a report sends it
+    is_altered: bool = False  # a client that has just stored it would read something else
+
+    @staticmethod
+    def of_folder(folder: F) -> Node[F]:
+        return Node((folder.key,), True, folder.token, 0, folder.properties, folder=folder)
+
+    @staticmethod
+    def of_entry(folder: F, entry: Entry) -> Node[F]:
+        path = folder.key, entry.name
+        return Node(path, False, entry.etag, entry.modified, {}, folder=folder, size=entry.size)
+
+    @staticmethod
+    def of_object(folder: F, stored: Stored) -> Node[F]:
+        node = Node.of_entry(
+            folder, Entry(stored.name, stored.etag, len(stored.data), stored.modified)
+        )
+        node.stored = stored
+        return node
+
+
+class Home(ResourceTree[Node[F]]):
+    """Subclasses name the elements of their protocol, and open the collections."""
+
+    compliance = COMPLIANCE
+    methods: ClassVar[Sequence[str]] = (
+        *("OPTIONS", "GET", "HEAD", "PUT", "DELETE", "PROPFIND", "PROPPATCH"),
+        *("REPORT", "MKCOL", "COPY", "MOVE"),
+    )
+    max_report_bytes = MAX_REPORT_BYTES
+    not_found = NoSuchCollection
+    errors = {NoSuchCollection: 404, CollectionExists: 405, BadCollection: 403}
+
+    prefix: ClassVar[str]  # of the protocol's namespace
+    collection_type: ClassVar[str]  # in `resourcetype`
+    data_property: ClassVar[str]  # has the content of an object in reports
+    invalid_data: ClassVar[str]  # the condition for an object that cannot be read
+    media_type: ClassVar[str]
+    # Live properties of collections that clients can change.
+    settings: ClassVar[frozenset[str]]
+
+    def __init__(self, cloud: Cloud, request: WebRequest, root: Root) -> None:
+        super().__init__(cloud, request, root)
+        self.usage: Usage | None = None
+
+    @abstractmethod
+    async def folders(self) -> Sequence[F]: ...
+
+    @abstractmethod
+    async def folder(self, key: str) -> F:
+        """Raises NoSuchCollection."""
+
+    @abstractmethod
+    async def create(self, key: str, settings: Sequence[PropertyChange]) -> None:
+        """Create a collection with properties that `check_setting` has accepted."""
+
+    def content(self, stored: Stored) -> bytes:
+        """Return an object as GET sends it."""
+        return stored.data
+
+    def refusal(self, error: BadObject) -> DavError:
+        """Return the response for an object that the service does not accept."""
+        if isinstance(error, ObjectTooLarge):
+            return self._too_large()
+        return DavError(403, sentence(error), f"<{self.prefix}:{self.invalid_data}/>")
+
+    def check_setting(self, change: PropertyChange, *, is_new: bool) -> str:
+        """Return the status of a change of a collection, which `is_new` if it is being created."""
+        return OK if change.name in self.settings or self.is_dead(change.name) else PROTECTED
+
+    @classmethod
+    def is_dead(cls, name: str) -> bool:
+        """Names without a namespace are those of the service's own settings."""
+        return name.startswith("{") and name not in cls.properties
+
+    # Reading
+
+    async def lookup(self, path: Path) -> Node[F]:
+        if not path:
+            return Node(path, True, "", 0, {})
+        folder = await self.folder(path[0])
+        if len(path) == 1:
+            return Node.of_folder(folder)
+        for stored in await folder.objects(path[1:]) if len(path) == 2 else ():
+            return Node.of_object(folder, stored)
+        raise NoSuchCollection("there is nothing at this address")
+
+    async def target(self, path: Path) -> Target[Node[F]] | None:
+        folder = None
+        with suppress(NoSuchCollection):
+            folder = await self.folder(path[0])
+        if len(path) == 1:
+            return Target(path, "", folder and Node.of_folder(folder))
+        if folder is None or len(path) > 2:
+            return None
+        found = [Node.of_object(folder, each) for each in await folder.objects(path[1:])]
+        return _Place(path, folder.key, found[0] if found else None, folder)
+
+    async def members(
+        self, collection: Node[F], cursor: str | None
+    ) -> tuple[list[Node[F]], str | None]:
+        folder = collection.folder
+        if folder is None:
+            return [Node.of_folder(each) for each in await self.folders()], None
+        page = await folder.changes(cursor or "", PAGE_CELLS)
+        nodes = [Node.of_entry(folder, each) for each in page.entries if each.etag]
+        return nodes, page.token if page.more else None
+
+    async def prepare(
+        self, resources: Sequence[Node[F]], names: frozenset[str]
+    ) -> Sequence[Node[F]]:
+        if self.usage is None and not names.isdisjoint(QUOTA):
+            self.usage = await self.cloud.quotas.usage(self.user)
+        return resources
+
+    def add_headers(self, resource: Node[F]) -> None:
+        # RFC 4791, 5.3.4: without an ETag, the client reads the object again.
+        if not resource.is_altered:
+            super().add_headers(resource)
+
+    async def read(self, resource: Node[F]) -> bytes:
+        assert resource.stored is not None
+        self.request.setHeader("content-type", f"{self.media_type}; charset=utf-8")
+        self.request.setHeader("last-modified", http_date(resource.modified))
+        return self.content(resource.stored)
+
+    # Changing
+
+    async def write(
+        self, target: Target[Node[F]], content: bytes | AsyncIterator[bytes], *, overwrite: bool
+    ) -> Node[F]:
+        data = content if isinstance(content, bytes) else await self._receive(content)
+        node = await self.put(target, data, overwrite=overwrite)
+        node.is_altered = node.stored is None or self.content(node.stored) != data
+        return node
+
+    async def _receive(self, pieces: AsyncIterator[bytes]) -> bytes:
+        if (self.request.body.length or 0) > MAX_OBJECT_BYTES:
+            raise self._too_large()
+        data = bytearray()
+        async for piece in pieces:
+            data += piece
+            if len(data) > MAX_OBJECT_BYTES:
+                raise self._too_large()
+        return bytes(data)
+
+    def _too_large(self) -> DavError:
+        text = f"An object can have at most {MAX_OBJECT_BYTES:,} bytes."
+        return DavError(403, text, f"<{self.prefix}:max-resource-size/>")
+
+    async def put(self, target: Target[Node[F]], data: bytes, *, overwrite: bool) -> Node[F]:
+        if not isinstance(target, _Place):
+            raise WebError(403, "Objects can only be stored in a calendar or an address book.")
+        folder: F = target.folder
+        etag = None if overwrite else target.existing.etag if target.existing else ""
+        check_may_write(folder)
+        try:
+            return Node.of_object(folder, await folder.put(target.name, data, etag))
+        except UidTaken as error:
+            other = href(self.root.href((folder.key, error.name), is_collection=False))
+            element = f"{self.prefix}:no-uid-conflict"
+            raise DavError(409, sentence(error), f"<{element}>{other}</{element}>") from error
+        except BadObject as error:
+            raise self.refusal(error) from error
+
+    async def delete(self, resource: Node[F]) -> None:
+        assert resource.folder is not None
+        if resource.is_collection:
+            await resource.folder.remove()
+        else:
+            check_may_write(resource.folder)
+            etag = resource.etag if self.is_conditional else None
+            await resource.folder.delete(resource.path[1], etag)
+
+    async def copy(
+        self, source: Node[F], target: Target[Node[F]], *, overwrite: bool, is_shallow: bool
+    ) -> Node[F]:
+        if source.stored is None:
+            raise WebError(403, "Calendars and address books cannot be copied.")
+        return await self.put(target, source.stored.data, overwrite=overwrite)
+
+    async def move(self, source: Node[F], target: Target[Node[F]], *, overwrite: bool) -> Node[F]:
+        """The copy is stored first, so a failure loses nothing."""
+        if source.folder is None or source.stored is None or not isinstance(target, _Place):
+            raise WebError(403, "Only objects can be moved, and only into a collection.")
+        check_may_write(source.folder)
+        self.prepare_move(source, target.folder)
+        moved = await self.put(target, source.stored.data, overwrite=overwrite)
+        await source.folder.delete(source.stored.name, source.etag)
+        return moved
+
+    def prepare_move(self, source: Node[F], destination: F) -> None:
+        """Refuse a move, or adapt the two folders to it."""
+
+    def check_property(self, resource: Node[F], change: PropertyChange) -> str:
+        if resource.is_collection and resource.folder and resource.folder.may_configure:
+            return self.check_setting(change, is_new=False)
+        return PROTECTED
+
+    async def change_properties(self, resource: Node[F], changes: Sequence[PropertyChange]) -> None:
+        assert resource.folder is not None
+        await resource.folder.change_properties(changes)
+
+
+@frozen
+class _Place(Target[Node[F]]):
+    """Where an object is stored."""
+
+    folder: F
+
+
+def check_may_write(folder: Folder) -> None:
+    if not folder.may_write:
+        raise DavError(403, f"You can only read “{folder.title}”.", "<d:need-privileges/>")
+
+
+async def make_collection(call: Call) -> bytes:
+    """The methods MKCALENDAR (RFC 4791, 5.3.1) and MKCOL with properties (RFC 5689)."""
+    home, is_mkcol = call.tree, call.request.method == b"MKCOL"
+    assert isinstance(home, Home)
+    body = parse(call.request)
+    if body is not None and body.tag != ("{DAV:}mkcol" if is_mkcol else f"{CAL}mkcalendar"):
+        raise WebError(415, "The body does not describe a new collection.")
+    changes = [] if body is None else property_changes(body)
+    target = await new_collection(call)
+    if len(target.path) > 1:
+        element = f"{home.prefix}:{home.collection_type.rpartition('}')[2]}-collection-location-ok"
+        raise DavError(403, "A collection cannot be created in another one.", f"<{element}/>")
+    types = [stored_element(x.xml) for x in changes if x.name == RESOURCE_TYPE and x.xml]
+    if (is_mkcol or types) and not any(x.find(home.collection_type) is not None for x in types):
+        text = "Only calendars and address books can be created, each in their home."
+        raise DavError(403, text, "<d:valid-resourcetype/>")
+    settings = [each for each in changes if each.name != RESOURCE_TYPE]
+    is_valid, statuses = check_changes(settings, partial(home.check_setting, is_new=True))
+    if not is_valid:
+        call.request.setResponseCode(403)
+        if is_mkcol:
+            return document(call.request, "mkcol-response", statuses)
+        return document(call.request, "mkcalendar-response", statuses, "cal")
+    await home.create(target.name, settings)
+    return respond(call.request, 201)
