@@ -39,6 +39,7 @@ _SWITCHES: Final = {
         "has_channel",
         "a private channel in chat for all members; switching it off keeps its messages",
     ),
+    "--calendar": ("has_calendar", "a calendar for all members; switching it off keeps its events"),
     "--members-only": ("members_only", "accept mail only from members"),
 }
 _LISTS: Final = {
@@ -81,7 +82,7 @@ def _add_set_command(actions: Any) -> argparse.ArgumentParser:
     parser = add_command(
         actions,
         "set",
-        "give a group a folder, a mailbox or a channel, or change its other settings",
+        "give a group a folder, a mailbox, a channel or a calendar, or change its other settings",
         _set,
         details="What is not named stays as it is. A list replaces the present one, and can be empty.",
         example="penncloud group set lab --folder --quota 50 --managers ada grace",

@@ -10,13 +10,17 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+import msgspec
+
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
 from penncloud.services.base.declarations import RowKind
 from penncloud.services.base.jobs import JobKind
 from penncloud.services.calendars.components import CONTROLS
 from penncloud.services.calendars.view import (
     COLOR,
+    DESCRIPTION,
     SEPARATOR,
+    TITLE,
     Access,
     CalendarView,
     NotAllowed,
@@ -34,15 +38,25 @@ from penncloud.services.identity.collections import (
 )
 from penncloud.services.identity.grants import Right
 from penncloud.services.identity.groups import Group, find_group
+from penncloud.store.table import Cell
 
 FEATURE: Final = "calendars"
 CALENDAR_ROWS: Final = RowKind(
     "calendars/{owner}", "The calendars of an owner.", COLUMNS, is_counted=True
 )
+PERSONAL_ROWS: Final = RowKind(
+    "calendar-settings/{owner}",
+    "What a user has chosen for the calendars of others, and the reminders that the user has got.",
+    {
+        "personal/OWNER/ID": "JSON: name, color and other properties of the calendar ID of OWNER",
+        "sent/TIME/DIGEST": "empty; a reminder that was due at TIME is sent",
+    },
+)
 CLEANUP: Final = JobKind(
     "calendars-cleanup", "Removes deleted calendars, and forgets old deletions.", is_per_owner=True
 )
 MAX_TITLE_CHARACTERS: Final = 200
+MAX_PERSONAL_BYTES: Final = 16_000
 _COLOR: Final = re.compile(r"#[0-9a-fA-F]{6}(?:[0-9a-fA-F]{2})?")
 
 
@@ -122,8 +136,18 @@ class Calendars:
         description: str | None = None,
         properties: Mapping[str, str | None] | None = None,
     ) -> None:
-        """Change what is given; None removes a property. Raises NotAllowed, BadCollection."""
-        _require_managing(view)
+        """Change what is given; None removes a property. Raises BadCollection.
+
+        For the calendar of somebody else, this changes only what the user sees.
+        """
+        if not view.is_own:
+            changes = dict(properties or {})
+            if title is not None and title != view.title:
+                changes[TITLE] = _checked_title(title) if title.strip() else None
+            if description is not None and description != view.description:
+                changes[DESCRIPTION] = CONTROLS.sub("", description) or None
+            await self._update_personal(view, changes)
+            return
         old = await self.collections.refreshed(view.collection)
         view.collection = await self.collections.update(
             old,
@@ -134,11 +158,20 @@ class Calendars:
 
     async def delete(self, view: CalendarView) -> None:
         """Delete a calendar with its objects and shares. Raises NotAllowed, BadCollection."""
-        _require_managing(view)
+        require_managing(view)
         await self.collections.delete(view.collection)
         for grant in await self._common.grants.given(FEATURE, view.owner):
             if grant.item in (view.collection.id, busy_item(view.collection)):
                 await self._common.grants.revoke(FEATURE, view.owner, grant.item, grant.grantee)
+
+    async def _update_personal(self, view: CalendarView, changes: Mapping[str, str | None]) -> None:
+        table, place = self._common.table, _personal_cell(view.user, view.collection)
+        cell = await table.get(*place)
+        personal = _checked_properties({**_decode_personal(cell), **changes})
+        if len(value := msgspec.json.encode(personal)) > MAX_PERSONAL_BYTES:
+            raise BadCollection(f"the settings can have at most {MAX_PERSONAL_BYTES} bytes")
+        await table.put_if_version(*place, cell.version if cell else 0, value)
+        view.personal = personal
 
     async def _shared_with(self, user: str) -> list[CalendarView]:
         groups, grants = await both(
@@ -168,7 +201,11 @@ class Calendars:
             access = Access.FREE_BUSY
         else:
             return None
-        return self._view(user, collection, access, group)
+        view = self._view(user, collection, access, group)
+        view.personal = _decode_personal(
+            await self._common.table.get(*_personal_cell(user, collection))
+        )
+        return view
 
     def _view(
         self, user: str, collection: Collection, access: Access, group: Group | None = None
@@ -176,7 +213,15 @@ class Calendars:
         return CalendarView(self.collections, self.scheduler, user, collection, access, bool(group))
 
 
-def _require_managing(view: CalendarView) -> None:
+def _personal_cell(user: str, collection: Collection) -> tuple[bytes, bytes]:
+    return PERSONAL_ROWS.row(user), f"personal/{collection.owner}/{collection.id}".encode()
+
+
+def _decode_personal(cell: Cell | None) -> dict[str, str]:
+    return {} if cell is None else msgspec.json.decode(cell.value, type=dict[str, str])
+
+
+def require_managing(view: CalendarView) -> None:
     if view.access < Access.MANAGE:
         raise NotAllowed(f"only its owner can do this with the calendar “{view.title}”")
 

@@ -1,13 +1,14 @@
 """A calendar as one user sees it. All reads and writes of objects go through here.
 
 A private object is shown in full only to the owner of the calendar; in that of a group, to the member who has
-made it private. Everybody else gets its times, and cannot change it.
+made it private. Everybody else gets its times, and cannot change it. Each user has their own `alarms`.
 """
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, tzinfo
 from enum import IntEnum
 from functools import cached_property
@@ -17,12 +18,21 @@ from attrs import define, field, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import Pace, chunks, paced, paced_sorted
-from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.calendars.alarms import (
+    OWNER,
+    REMIND,
+    alarm_entries,
+    coming,
+    seen_by,
+    to_store,
+)
 from penncloud.services.calendars.objects import KINDS, CalendarObject, UnsupportedComponent
 from penncloud.services.calendars.rules import TooManyRepetitions
 from penncloud.services.calendars.series import Occurrence
 from penncloud.services.calendars.time_index import candidates, index_entries
 from penncloud.services.identity.collections import (
+    DEFAULT,
     Changes,
     Collection,
     Collections,
@@ -34,12 +44,17 @@ from penncloud.services.identity.collections import (
     UnknownToken,
     etag_of,
 )
-from penncloud.store.table import Conflict, SubOperation
+from penncloud.store.table import Conflict, StorageFailed, SubOperation, Unavailable
 
 # Keys of `Collection.properties`.
 COLOR: Final = "color"  # such as #3366cc
+ORDER: Final = "order"  # its position in the lists of apps
+HIDDEN: Final = "hidden"  # "1" if the pages do not show its events
 COMPONENTS: Final = "components"  # the kinds that it takes, with commas; without it, all
 SOURCE: Final = "source"  # where its objects come from, if users cannot change them
+LINK: Final = "link"  # the secret of its public link
+TITLE: Final = "title"  # only in `CalendarView.personal`, like the next
+DESCRIPTION: Final = "description"
 # Between the owner and the name in the key of a shared calendar.
 SEPARATOR: Final = "~"
 MAX_OCCURRENCES: Final = 20_000
@@ -108,6 +123,7 @@ class Change:
     new: CalendarObject | None
     notes: dict[str, str]  # stored beside `new`; at first, those of `old`
     operations: list[SubOperation] = field(factory=list)  # on the owner's row, in the same mutation
+    stored: Put | None = None  # once `new` is written
 
 
 class Scheduler(Protocol):
@@ -128,6 +144,7 @@ class CalendarView:
     """Made by `Calendars`, for one request. Every method raises Unavailable.
 
     collection: as it was last read or written. is_of_group: its owner is a group.
+    personal: the properties that the user has chosen for the calendar of somebody else.
     """
 
     collections: Collections
@@ -136,6 +153,7 @@ class CalendarView:
     collection: Collection
     access: Access
     is_of_group: bool = False
+    personal: Mapping[str, str] = field(factory=dict)
 
     @property
     def owner(self) -> str:
@@ -152,11 +170,40 @@ class CalendarView:
 
     @property
     def title(self) -> str:
-        return self.collection.title or self.collection.name
+        """For that of somebody else, it names the owner, because apps show nothing but titles."""
+        title = self.collection.title or self.collection.name
+        if self.is_own or TITLE in self.personal:
+            return self.personal.get(TITLE, title)
+        is_plain = self.collection.name == DEFAULT and title == self.collections.default_title
+        return self.owner if self.is_of_group and is_plain else f"{title} ({self.owner})"
+
+    @property
+    def description(self) -> str:
+        is_readable = self.access > Access.FREE_BUSY
+        return self.personal.get(DESCRIPTION, self.collection.description if is_readable else "")
+
+    @property
+    def properties(self) -> Mapping[str, str]:
+        """Those that apply to the user. The owner's others can be secret, such as `LINK` and `SOURCE`."""
+        stored = self.collection.properties
+        if self.is_own:
+            return stored
+        return {key: stored[key] for key in (COLOR, COMPONENTS) if key in stored} | {
+            **self.personal
+        }
 
     @property
     def color(self) -> str:
-        return self.collection.properties.get(COLOR, "")
+        return self.properties.get(COLOR, "")
+
+    @property
+    def is_hidden(self) -> bool:
+        return bool(self.properties.get(HIDDEN))
+
+    @property
+    def whose(self) -> str:
+        """Names the user in `alarms`."""
+        return OWNER if self.is_own else self.user
 
     @property
     def kinds(self) -> Sequence[str]:
@@ -260,8 +307,10 @@ class CalendarView:
         self.require_writing()
         self.check(content)
         change = await self._change(name, content, etag, schedules)
-        data, now = (change.new or content).data, self.collections.environment.now()
-        return Item(name, content.uid, etag_of(data), now, data, change.notes)
+        assert change.stored is not None
+        stored, now = change.stored.data, self.collections.environment.now()
+        data = seen_by(stored, self.whose)
+        return Item(name, content.uid, etag_of(stored), now, data, change.notes)
 
     async def delete(self, name: str, etag: str | None = None, *, schedules: bool = True) -> None:
         """Raises NotAllowed, NoSuchObject, ObjectChanged and NoSuchCollection."""
@@ -281,13 +330,23 @@ class CalendarView:
             raise NotAllowed("only the owner of a calendar can have private events in it")
 
     def as_put(
-        self, name: str, content: CalendarObject, notes: Mapping[str, str] | None = None
+        self,
+        name: str,
+        content: CalendarObject,
+        notes: Mapping[str, str] | None = None,
+        replaced: bytes = b"",
     ) -> Put:
-        """Return a checked object with its entries in the index, for `write`."""
+        """Return a checked object with its entries in the index, for `write`.
+
+        replaced: the stored data with this name, from which it takes the alarms of other users.
+        """
+        content = to_store(content, self.whose, replaced)
         kept = {key: value for key, value in (notes or {}).items() if key != _AUTHOR}
         if content.is_private:
             kept[_AUTHOR] = self.user if not self.is_own else (notes or {}).get(_AUTHOR, self.user)
-        return Put(name, content.uid, content.data, index_entries(content), kept)
+        return Put(
+            name, content.uid, content.data, index_entries(content) | alarm_entries(content), kept
+        )
 
     async def write(
         self,
@@ -300,6 +359,10 @@ class CalendarView:
 
         After a Conflict, `collection` is the present one, and the caller reads again what it relies on.
         """
+        jobs, now = self.collections.jobs, self.collections.environment.now()
+        indexes = (each.index for each in changes if isinstance(each, Put))
+        alarms = {(self.owner if x == OWNER else x, due_s) for x, due_s in coming(indexes, now)}
+        await gather(jobs.expect_change(REMIND, user) for user in sorted({x for x, _ in alarms}))
         try:
             self.collection = await self.collections.change(
                 self.collection, changes, operations, ignores_quota=ignores_quota
@@ -307,6 +370,9 @@ class CalendarView:
         except Conflict:
             self.collection = await self.collections.refreshed(self.collection)
             raise
+        for user in sorted({x for x, due_s in alarms if now <= due_s < now + REMIND.delay_s}):
+            with suppress(Unavailable, StorageFailed):  # Then the run above sends it a little late.
+                await jobs.schedule(REMIND, user)
 
     async def _change(
         self, name: str, new: CalendarObject | None, etag: str | None, schedules: bool
@@ -321,7 +387,8 @@ class CalendarView:
     async def _store(
         self, name: str, new: CalendarObject | None, etag: str | None, scheduler: Scheduler | None
     ) -> Change:
-        old = next(iter(await self.get_many([name])), None)
+        stored = next(iter(await self.collections.objects(self.collection, [name])), None)
+        old = self._item(stored) if stored else None
         if old is None and new is None:
             raise NoSuchObject("the event does not exist")
         if etag is not None and etag not in ((old.etag, "*") if old else ("",)):
@@ -334,8 +401,11 @@ class CalendarView:
         change = Change(self, name, old, new, dict(old.notes if old else {}))
         if scheduler is not None:
             await scheduler.prepare(change)
-        written = self.as_put(name, change.new, change.notes) if change.new else Delete(name)
-        await self.write([written], change.operations)
+        if change.new:
+            change.stored = self.as_put(
+                name, change.new, change.notes, stored.data if stored else b""
+            )
+        await self.write([change.stored or Delete(name)], change.operations)
         return change
 
     async def _read(self, names: Iterable[str]) -> AsyncIterator[Item]:
@@ -355,6 +425,8 @@ class CalendarView:
             if content.kind != "VEVENT" and self.access == Access.FREE_BUSY:
                 return None
             data = content.times_only().data
+        else:
+            data = seen_by(data, self.whose)
         etag, notes = stored.etag + self._suffix, {} if is_masked else stored.notes
         return Item(stored.name, stored.uid, etag, stored.modified, data, notes, is_masked)
 

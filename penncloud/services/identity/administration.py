@@ -94,6 +94,7 @@ class UserGroup(msgspec.Struct, frozen=True):
     folder: bool
     mailbox: bool
     channel: bool
+    calendar: bool
     members_only: bool
     quota_bytes: int | None
 
@@ -110,6 +111,7 @@ def public_group(group: Group) -> UserGroup:
         folder=group.has_folder,
         mailbox=group.has_mailbox,
         channel=group.has_channel,
+        calendar=group.has_calendar,
         members_only=group.members_only,
         quota_bytes=group.quota,
     )

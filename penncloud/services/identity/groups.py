@@ -99,6 +99,7 @@ class GroupChanges(TypedDict, total=False):
     has_folder: bool
     has_mailbox: bool
     has_channel: bool
+    has_calendar: bool
     members_only: bool
 
 

@@ -36,6 +36,7 @@ _FIELDS: Final = {
     "folder": "has_folder",
     "mailbox": "has_mailbox",
     "channel": "has_channel",
+    "calendar": "has_calendar",
     "quota_bytes": "quota",
 }
 _Names = Annotated[list[Name], Meta(max_length=MAX_NAMES)]
@@ -64,6 +65,7 @@ class GroupChange(Body, frozen=True):
     folder: bool | UnsetType = UNSET
     mailbox: bool | UnsetType = UNSET
     channel: bool | UnsetType = UNSET
+    calendar: bool | UnsetType = UNSET
     members_only: bool | UnsetType = UNSET
     quota_bytes: Annotated[int, Meta(ge=0, le=10**18)] | UnsetType | None = UNSET
 
@@ -133,7 +135,7 @@ async def get_group(call: Call, name: Name) -> UserGroup:
     UPGRADE_PENDING,
 )
 async def change_group(call: Call, name: Name, body: GroupChange) -> UserGroup:
-    """Give a group a team folder, a shared mailbox or a channel, or change its other settings."""
+    """Give a group a team folder, a shared mailbox, a channel or a calendar, or change its other settings."""
     given: Any = {
         _FIELDS.get(key, key): unique_names(call, value) if isinstance(value, list) else value
         for key, value in msgspec.structs.asdict(body).items()

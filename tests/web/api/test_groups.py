@@ -36,6 +36,7 @@ class SettingsTests(GroupCase):
                 "folder": True,
                 "mailbox": True,
                 "channel": False,
+                "calendar": False,
                 "members_only": True,
                 "quota_bytes": None,
             },

@@ -1,0 +1,54 @@
+"""The notifications of calendars. Each lasts only while its user can see the calendar and the event."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Sequence
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.base.notifications import Current, Kind, Notification, Settings, Source
+from penncloud.services.calendars.calendars import CALENDAR_ROWS, FEATURE, Calendars
+from penncloud.services.calendars.view import CalendarView, Item
+
+REMINDER: Final = Kind("reminder", "Reminders of events", is_mailed=False)
+SHARED: Final = Kind("calendar_share", "Calendars shared with you")
+_MAX_KEY_BYTES: Final = 200
+
+
+def share_key(owner: str, collection_id: str) -> str:
+    return f"{FEATURE}/{SHARED.name}/{_digest(owner, collection_id)}"
+
+
+def reminder_key(view: CalendarView, item: Item, digest: str) -> str:
+    """Return a key that ends with the name of the object, unless that is too long."""
+    key = f"{FEATURE}/{REMINDER.name}/{_digest(view.owner, view.collection.id)}/{digest}/"
+    return key + item.name if len((key + item.name).encode()) <= _MAX_KEY_BYTES else key
+
+
+@frozen
+class CalendarNotifications(Source):
+    name = FEATURE
+    kinds = (REMINDER, SHARED)
+
+    _calendars: Calendars
+
+    async def current(
+        self, user: str, stored: Sequence[Notification], settings: Settings
+    ) -> Current:
+        checked = [each for each in stored if each.kind in (REMINDER.name, SHARED.name)]
+        found, rows = [each for each in stored if each not in checked], list[bytes]()
+        for view in await self._calendars.of(user) if checked else ():
+            digest = _digest(view.owner, view.collection.id)
+            own = [each for each in checked if each.key.split("/")[2] == digest]
+            names = {each.key: "".join(each.key.split("/")[4:]) for each in own}
+            items = await view.get_many(sorted(set(names.values()) - {""}))
+            visible = {"", *(item.name for item in items if not item.is_masked)}
+            found += [each for each in own if names[each.key] in visible]
+            rows += [CALENDAR_ROWS.row(view.owner)] if own else []
+        return Current(found, len(found), rows)
+
+
+def _digest(owner: str, collection_id: str) -> str:
+    return hashlib.sha256(f"{owner}/{collection_id}".encode()).hexdigest()[:16]

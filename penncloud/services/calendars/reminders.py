@@ -1,0 +1,228 @@
+"""Sends a user's alarms as notifications and mail.
+
+Each user with alarms has one job, which returns the time of the next one. It reads the calendars as the user
+sees them then, so a change of an event or of a right needs no care. A reminder is noted after it is sent, and
+both ways of sending ignore a repetition, so it arrives once even if a server dies in between.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Awaitable, Callable, Collection, Iterator
+from contextlib import aclosing, suppress
+from datetime import UTC, datetime, timedelta, tzinfo
+from math import inf
+from typing import Final
+from urllib.parse import quote
+
+from attrs import define, field, frozen
+
+from penncloud.platform.long_work import chunks, paced
+from penncloud.services.base.notifications import (
+    NOTIFICATIONS,
+    SETTINGS,
+    Notification,
+    decode_settings,
+)
+from penncloud.services.calendars.alarms import (
+    REMIND,
+    SERIES,
+    SINGLE,
+    Alarm,
+    alarms_of,
+    index_key,
+    time_of_key,
+)
+from penncloud.services.calendars.calendars import PERSONAL_ROWS, Calendars
+from penncloud.services.calendars.notifications import REMINDER, reminder_key
+from penncloud.services.calendars.rules import TooManyRepetitions
+from penncloud.services.calendars.series import Occurrence
+from penncloud.services.calendars.times import DAY_S, wall_clock
+from penncloud.services.calendars.view import SOURCE, Access, CalendarView, Item
+from penncloud.services.common import Common
+from penncloud.services.identity.profiles import find_zone
+from penncloud.store.table import PutCell, delete_all, scan_all
+
+# After an outage, a reminder is still sent this long after its time, unless its event is over.
+MAX_DELAY_HOURS: Final = 24
+MAX_REMINDERS_AT_ONCE: Final = 20
+# A reminder is not too late within this time, even if its event is over.
+_GRACE_S: Final = 15 * 60
+# Series are expanded so far, and looked at again then.
+_HORIZON_S: Final = 32 * DAY_S
+_SENT: Final = b"sent/"
+
+# Takes an address, a subject, a text, and a token that makes a repetition harmless.
+SendMail = Callable[[str, str, str, str], Awaitable[None]]
+
+
+@frozen
+class _Reminder:
+    view: CalendarView
+    item: Item
+    occurrence: Occurrence
+    is_mail: bool
+    due_s: float
+
+    @property
+    def subject(self) -> tuple[str, str, bool]:
+        """The same for the alarms of one occurrence, also if it is in two calendars."""
+        return self.item.uid, self.occurrence.start.isoformat(), self.is_mail
+
+    @property
+    def digest(self) -> str:
+        return hashlib.sha256(repr((self.subject, int(self.due_s))).encode()).hexdigest()[:24]
+
+    @property
+    def column(self) -> bytes:
+        return _sent_before(self.due_s) + self.digest.encode()
+
+
+@define
+class _Search:
+    """Finds the reminders of one user that are due, and the time of the next."""
+
+    now: float
+    zone: tzinfo
+    addresses: Collection[str]
+    due: list[_Reminder] = field(factory=list)
+    next_s: float = inf
+
+    @property
+    def oldest_s(self) -> float:
+        return self.now - MAX_DELAY_HOURS * 3600
+
+    async def add_calendar(self, view: CalendarView) -> None:
+        seen: set[str] = set()
+        for prefix in (SINGLE, SERIES):
+            start = index_key(prefix, self.oldest_s - DAY_S)
+            entries = view.collections.index(view.collection, start, prefix + "~")
+            async with aclosing(entries):  # type: ignore[type-var]
+                async for key, name, users in entries:
+                    if prefix == SINGLE and time_of_key(key) - DAY_S > self.next_s:
+                        break
+                    if view.whose in users.decode().split() and name not in seen:
+                        seen.add(name)
+                        for item in await view.get_many([name]):
+                            with suppress(TooManyRepetitions):
+                                await self._add_item(view, item)
+                        if prefix == SERIES and time_of_key(key) + DAY_S > self.now + _HORIZON_S:
+                            self.next_s = min(self.next_s, self.now + _HORIZON_S)
+
+    async def _add_item(self, view: CalendarView, item: Item) -> None:
+        async for occurrence, alarm in paced(view.collections.environment, self._alarms(item)):
+            due_s = alarm.due_s(occurrence, self.zone)
+            if due_s > self.now:
+                self.next_s = min(self.next_s, due_s)
+            elif (
+                # An alarm that was past when it was stored, as in an import, is not sent.
+                due_s > max(self.oldest_s, item.modified - 2 * REMIND.delay_s, alarm.acknowledged_s)
+                and self.now < max(occurrence.span(self.zone)[1], due_s + _GRACE_S)
+            ):
+                self.due.append(_Reminder(view, item, occurrence, alarm.is_mail, due_s))
+
+    def _alarms(self, item: Item) -> Iterator[tuple[Occurrence, Alarm]]:
+        content, series = item.content, item.content.series
+        alarms = {id(each): alarms_of(each) for each in content.components}
+        written = [each for each in (series.first, *series.overrides.values()) if each]
+        occurrences = iter(written)
+        if series.repeats:
+            triggers = [each.trigger for some in alarms.values() for each in some]
+            offsets = [each.total_seconds() for each in triggers if isinstance(each, timedelta)]
+            occurrences = content.occurrences(
+                self.oldest_s - max(offsets, default=0) - DAY_S,
+                min(self.next_s, self.now + _HORIZON_S) - min(offsets, default=0) + DAY_S,
+                self.zone,
+            )
+        # An alarm at a fixed time is due once, and not for each occurrence.
+        for kind, found in ((datetime, written), (timedelta, occurrences)):
+            for each in found:
+                if is_wanted(each, self.addresses):
+                    own = alarms[id(each.component)]
+                    yield from ((each, alarm) for alarm in own if isinstance(alarm.trigger, kind))
+
+
+def is_wanted(occurrence: Occurrence, addresses: Collection[str]) -> bool:
+    """Return False if it is cancelled or completed, or the user with these addresses has declined it."""
+    component = occurrence.component
+    if component.word("STATUS") in ("CANCELLED", "COMPLETED") or component.get("COMPLETED"):
+        return False
+    return not any(
+        each.parameter("PARTSTAT").upper() == "DECLINED"
+        and each.value.strip().lower().removeprefix("mailto:") in addresses
+        for each in component.all("ATTENDEE")
+    )
+
+
+class Reminders:
+    """The cloud sets `send_mail`."""
+
+    def __init__(self, common: Common, calendars: Calendars) -> None:
+        self._common = common
+        self._calendars = calendars
+        self.send_mail: SendMail | None = None
+
+    async def run(self, user: str) -> float | None:
+        """Run the job `REMIND`."""
+        common, row = self._common, PERSONAL_ROWS.row(user)
+        account = await common.accounts.get(user)
+        if account is None or account.disabled:
+            return None
+        addresses = {f"{user}@{domain}" for domain in common.cluster.domains}
+        search = _Search(common.environment.now(), await self._zone(user), addresses)
+        for view in await self._calendars.of(user):
+            is_stored_here = SOURCE not in view.collection.properties
+            if view.access >= Access.READ and view.collection.count and is_stored_here:
+                await search.add_calendar(view)
+        sent = {cell.col async for cell in scan_all(common.table, row, _SENT)}
+        # Of the alarms of one occurrence that an outage has delayed, only the last is of use.
+        latest = {each.subject: each for each in sorted(search.due, key=lambda x: x.due_s)}
+        fresh = sorted((x for x in latest.values() if x.column not in sent), key=lambda x: x.due_s)
+        for reminder in fresh[-MAX_REMINDERS_AT_ONCE:]:
+            await self._send(user, reminder, search.zone)
+        for some in chunks(sorted({each.column for each in search.due} - sent), 100):
+            await common.table.mutate(row, [PutCell(column, b"") for column in some])
+        # The margin is for a server whose clock is behind.
+        if min(sent, default=_SENT + b"~") < (stop := _sent_before(search.oldest_s - 3600)):
+            await delete_all(common.table, row, _SENT, stop)
+        return None if search.next_s == inf else search.next_s
+
+    async def _send(self, user: str, reminder: _Reminder, zone: tzinfo) -> None:
+        view, occurrence = reminder.view, reminder.occurrence
+        title = " ".join(occurrence.component.text("SUMMARY").split())[:200] or "(no title)"
+        when, place = _when(occurrence, zone), occurrence.component.text("LOCATION")
+        url = f"/calendar/{quote(view.key, safe='')}/events/{quote(reminder.item.name, safe='')}"
+        url += f"?at={occurrence.key}" if occurrence.key else ""
+        if occurrence.component.name != "VEVENT":
+            url = f"/calendar?view=day&date={wall_clock(occurrence.end):%Y-%m-%d}"
+        if reminder.is_mail:
+            # The attendees of the alarm are ignored, so that nobody can have mail sent to others.
+            assert self.send_mail is not None
+            link = self._common.http.lb_url and self._common.http.lb_url.rstrip("/") + url
+            text = "\n".join(filter(None, [title, when, place, link])) + "\n"
+            address, token = f"{user}@{self._common.cluster.domain}", f"{user}/{reminder.digest}"
+            await self.send_mail(address, f"Reminder: {title}", text, f"reminder/{token}")
+        else:
+            key, text = (
+                reminder_key(view, reminder.item, reminder.digest),
+                ", ".join(filter(None, [when, place])),
+            )
+            await self._common.notifications.add(
+                user, Notification(key, REMINDER.name, title, text, url, user)
+            )
+
+    async def _zone(self, user: str) -> tzinfo:
+        settings = decode_settings(await self._common.table.get(NOTIFICATIONS.row(user), SETTINGS))
+        person = await self._common.people.get(user)
+        return find_zone(person.time_zone or settings.browser_zone) or UTC
+
+
+def _when(occurrence: Occurrence, zone: tzinfo) -> str:
+    is_task = occurrence.component.name == "VTODO"
+    time = datetime.fromtimestamp(occurrence.span(zone)[is_task], zone)
+    text = f"{'Due ' * is_task}{time:%a}, {time.day} {time:%b}"
+    return text if occurrence.is_all_day else f"{text}, {time:%H:%M %Z}"
+
+
+def _sent_before(unix_s: float) -> bytes:
+    return _SENT + b"%010x/" % max(0, int(unix_s))

@@ -1,0 +1,196 @@
+"""Sharing a calendar with people and groups, and by a public link.
+
+The secret of a link is a property of its calendar, and its address names the owner. So it needs no index, and
+it ends with the calendar.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+from collections.abc import AsyncIterator, Sequence
+from typing import Final, Literal
+from urllib.parse import quote
+
+import msgspec
+from attrs import frozen
+
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.notifications import Notification
+from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item, require_managing
+from penncloud.services.calendars.components import Component, new_calendar, text_property
+from penncloud.services.calendars.notifications import SHARED, share_key
+from penncloud.services.calendars.view import LINK, SEPARATOR, Access, CalendarView, NotAllowed
+from penncloud.services.common import Common
+from penncloud.services.identity.accounts import is_valid_name
+from penncloud.services.identity.collections import NoSuchCollection
+from penncloud.services.identity.grants import CannotGrant
+from penncloud.services.identity.groups import find_group, group_members
+
+ShareRight = Literal["busy", "read", "write"]
+LinkRight = Literal["busy", "read"]
+LINK_PATH: Final = "/public/calendars/"
+_LINK_RIGHT: Final = "link-right"
+_TEXTS: Final = {
+    "busy": "You can see its busy times.",
+    "read": "You can see its events.",
+    "write": "You can see and change its events.",
+}
+
+
+class Share(msgspec.Struct, frozen=True):
+    """The right of a user or group: `busy` shows only when events take place."""
+
+    name: str
+    right: ShareRight
+    is_group: bool
+
+
+class PublicLink(msgspec.Struct, frozen=True):
+    """`path` is that of its page. With `.ics` appended, it is the feed for calendar apps."""
+
+    path: str
+    right: LinkRight
+
+
+@frozen
+class CalendarSharing:
+    """The methods that take a view raise NotAllowed unless its user manages the calendar."""
+
+    _common: Common
+    _calendars: Calendars
+
+    async def shares(self, view: CalendarView) -> list[Share]:
+        require_managing(view)
+        grants, found = await self._common.grants.given(FEATURE, view.owner), dict[str, Share]()
+        for item in (busy_item(view.collection), view.collection.id):
+            for grant in (each for each in grants if each.item == item):
+                right: ShareRight = "write" if grant.can_edit else "read"
+                right = right if item == view.collection.id else "busy"
+                found[grant.grantee] = Share(grant.grantee, right, grant.is_group)
+        return [found[name] for name in sorted(found)]
+
+    async def share(self, view: CalendarView, names: Sequence[str], right: ShareRight) -> None:
+        """Give users and groups a right instead of their present one. Raises CannotGrant."""
+        common, known = self._common, {each.name for each in await self.shares(view)}
+        if not names:
+            raise CannotGrant("name a person or group")
+        for name in names:
+            if name == view.owner:
+                raise CannotGrant(f"the calendar belongs to {name}")
+            if not await common.accounts.exists(name) and not await find_group(common.table, name):
+                raise CannotGrant(f"there is no user or group “{name[:100]}”")
+        items = [view.collection.id, busy_item(view.collection)]
+        given, ended = reversed(items) if right == "busy" else items
+        for name in names:
+            await common.grants.give(FEATURE, view.owner, given, name, can_edit=right == "write")
+            await common.grants.revoke(FEATURE, view.owner, ended, name)
+            if name not in known:
+                await self._notify(view, name, right)
+
+    async def unshare(self, view: CalendarView, name: str) -> None:
+        """End the share with a user or group. Doing it again is no error."""
+        require_managing(view)
+        await self._revoke(view, name)
+
+    async def can_leave(self, view: CalendarView) -> bool:
+        """Return whether the calendar is shared with the user by name. This needs no right."""
+        grants = [] if view.is_own else await self._common.grants.received(FEATURE, view.user)
+        place = view.owner, view.collection.id
+        return any((x.owner, x.item.partition(":")[0]) == place for x in grants if not x.is_group)
+
+    async def leave(self, view: CalendarView) -> None:
+        """End the share with the user, who needs no right for this. Raises NotAllowed."""
+        if not await self.can_leave(view):
+            raise NotAllowed(f"“{view.title}” is not shared with you by name; you can hide it")
+        await self._revoke(view, view.user)
+
+    def link(self, view: CalendarView) -> PublicLink | None:
+        require_managing(view)
+        properties = view.collection.properties
+        if LINK not in properties:
+            return None
+        right: LinkRight = "read" if properties.get(_LINK_RIGHT) == "read" else "busy"
+        return PublicLink(f"{LINK_PATH}{view.owner}/{properties[LINK]}", right)
+
+    @retry_on_conflict
+    async def set_link(self, view: CalendarView, right: LinkRight | None) -> PublicLink | None:
+        """Create the link, or change what it shows. None revokes it, and a later one has another address."""
+        require_managing(view)
+        collections = self._calendars.collections
+        old = await collections.refreshed(view.collection)
+        properties = {k: x for k, x in old.properties.items() if k not in (LINK, _LINK_RIGHT)}
+        if right is not None:
+            secret = old.properties.get(LINK) or self._common.environment.entropy(16).hex()
+            properties |= {LINK: secret, _LINK_RIGHT: right}
+        view.collection = await collections.update(old, properties=properties)
+        return self.link(view)
+
+    async def open_link(self, owner: str, secret: str) -> CalendarView:
+        """Return a calendar as the visitors of its link see it. Raises NoSuchCollection."""
+        collections = self._calendars.collections
+        for each in await collections.all(owner) if is_valid_name(owner) and secret else ():
+            is_linked = hmac.compare_digest(each.properties.get(LINK, "").encode(), secret.encode())
+            if is_linked and await self._is_active(owner):
+                shows_all = each.properties.get(_LINK_RIGHT) == "read"
+                access = Access.READ if shows_all else Access.FREE_BUSY
+                is_of_group = not await self._common.accounts.exists(owner)
+                return CalendarView(collections, None, "", each, access, is_of_group)
+        raise NoSuchCollection("this link does not exist, or it has been revoked")
+
+    async def _is_active(self, owner: str) -> bool:
+        if account := await self._common.accounts.get(owner):
+            return not account.disabled
+        group = await find_group(self._common.table, owner)
+        return group is not None and group.has_calendar
+
+    async def _revoke(self, view: CalendarView, name: str) -> None:
+        for item in (view.collection.id, busy_item(view.collection)):
+            await self._common.grants.revoke(FEATURE, view.owner, item, name)
+
+    async def _notify(self, view: CalendarView, name: str, right: ShareRight) -> None:
+        common = self._common
+        users = (
+            [name]
+            if await common.accounts.exists(name)
+            else await group_members(common.table, name)
+        )
+        title = view.title if view.is_of_group else view.collection.title or view.collection.name
+        key = view.owner + SEPARATOR + view.collection.name
+        notification = Notification(
+            f"{share_key(view.owner, view.collection.id)}/{int(common.environment.now())}",
+            SHARED.name,
+            f"{(await common.people.get(view.user)).label} has shared the calendar “{title}”",
+            _TEXTS[right],
+            f"/calendar/{quote(key, safe='')}/settings",
+            view.user,
+        )
+        for user in sorted(set(users) - {view.user, view.owner}):
+            await common.notifications.withdraw(user, share_key(view.owner, view.collection.id))
+            await common.notifications.add(user, notification)
+
+
+def feed_etag(view: CalendarView) -> str:
+    """Return what changes whenever `feed` does."""
+    return hashlib.sha256(f"{view.collection.id}/{view.token}/{view.title}".encode()).hexdigest()[
+        :32
+    ]
+
+
+async def feed(view: CalendarView) -> AsyncIterator[bytes]:
+    """Yield the events of a public link as iCalendar, without the addresses of the people in them."""
+    head, end = new_calendar(), b"END:VCALENDAR\r\n"
+    head.properties += [text_property(name, view.title) for name in ("NAME", "X-WR-CALNAME")]
+    yield head.encode().removesuffix(end)
+    zones: set[str] = set()
+    async for item in view.items():
+        if item.content.kind == "VEVENT":
+            parts: list[Component] = []
+            for zone in item.content.calendar.named("VTIMEZONE"):
+                parts += [] if zone.text("TZID") in zones else [zone]
+                zones.add(zone.text("TZID"))
+            for event in item.content.components:
+                event.remove("ATTENDEE", "ORGANIZER")
+                parts.append(Component(event.name, event.properties))
+            yield b"".join(each.encode() for each in parts)
+    yield end
