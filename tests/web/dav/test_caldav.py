@@ -86,7 +86,7 @@ class CollectionTests(CalendarCase):
         await self.check(403, "DELETE", DEFAULT)
 
     async def test_wrong_settings_change_nothing(self):
-        wrong = '<displayname>New</displayname><a:calendar-color>red</a:calendar-color><source xmlns=""/>'
+        wrong = '<displayname>New</displayname><a:calendar-color>reddish</a:calendar-color><source xmlns=""/>'
         expected = {f"{DAV}displayname": 424, f"{APPLE}calendar-color": 409, "source": 403}
         answer = await self.check(207, "PROPPATCH", DEFAULT, change(wrong))
         self.assertEqual(statuses(answer), expected)
@@ -256,3 +256,9 @@ class RightsTests(CalendarCase):
             await self.check(status, "PUT", f"{shared}c", event("c"))
             await self.check(403, "MOVE", f"{shared}b", destination="/calendars/bob/default/b")
         await self.check(404, "GET", "/calendars/bob/default/b")
+        own = "<a:calendar-color>teal</a:calendar-color><a:visible>1</a:visible>"
+        await self.check(207, "PROPPATCH", shared, change(own))
+        settings = ("a:calendar-color", "a:visible")
+        self.assertEqual([await self.value(shared, each) for each in settings], ["#008080", "1"])
+        self.log_in("ann", self.password)
+        self.assertEqual([await self.value(DEFAULT, each) for each in settings], [None, None])

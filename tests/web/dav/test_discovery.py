@@ -53,6 +53,8 @@ class DiscoveryTests(HomeCase):
             )
             answer = await self.report("/principals/", "principal-property-search", search)
             self.assertEqual(list(properties(answer)), [f"/principals/{x}/" for x in expected])
+        answer = await self.report("/", "principal-property-search", "<prop/>")
+        self.assertIn("/calendars/bob/", answer.text)
         self.assertEqual(await self.value("/principals/bob/", "displayname"), "Robert Löw")
         for path in ("/principals/eve/", "/principals/É/", "/calendars/bob/", "/addressbooks/bob/"):
             await self.check(404, "PROPFIND", path)

@@ -12,7 +12,7 @@ from penncloud.platform.long_work import chunks
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.objects import KINDS, CalendarObject
 from penncloud.services.calendars.time_index import candidates
-from penncloud.services.calendars.view import COLOR, COMPONENTS, Access, CalendarView, Item
+from penncloud.services.calendars.view import COLOR, COMPONENTS, ORDER, CalendarView, Item
 from penncloud.services.identity.collections import Changes
 from penncloud.web.dav.core.xml import PropertyChange, stored_element
 from penncloud.web.dav.homes.names import CAL
@@ -22,6 +22,8 @@ from penncloud.web.dav.homes.tree import Folder
 DESCRIPTION: Final = f"{CAL}calendar-description"
 KINDS_PROPERTY: Final = f"{CAL}supported-calendar-component-set"
 COLOR_PROPERTY: Final = "{http://apple.com/ns/ical/}calendar-color"
+ORDER_PROPERTY: Final = "{http://apple.com/ns/ical/}calendar-order"
+_HEX_COLOR: Final = re.compile(r"#[0-9a-fA-F]{6}(?:[0-9a-fA-F]{2})?")
 _READ_AT_ONCE: Final = 200
 
 
@@ -32,10 +34,11 @@ class CalendarFolder(Folder):
         self._calendars = calendars
         self.view = view
         self.key, self.owner, self.title, self.token = view.key, view.owner, view.title, view.token
-        stored = view.collection.properties
-        self.properties = {name: xml for name, xml in stored.items() if name.startswith("{")}
+        self.properties = {
+            name: xml for name, xml in view.properties.items() if name.startswith("{")
+        }
         self.may_write = view.can_write
-        self.may_configure = view.access >= Access.MANAGE
+        self.may_configure = True  # For the calendar of somebody else, the settings are personal.
         self.schedules = True
 
     async def objects(self, names: Sequence[str]) -> list[Item]:
@@ -82,14 +85,27 @@ def settings_of(changes: Sequence[PropertyChange]) -> dict[str, Any]:
         elif change.name == DESCRIPTION:
             settings["description"] = change.text
         elif change.name == COLOR_PROPERTY:
-            is_short = len(change.text) == 4
-            color = re.sub(r"\w", r"\g<0>\g<0>", change.text) if is_short else change.text
-            properties[COLOR] = color or None
+            properties[COLOR] = hex_color(change.text)
+        elif change.name == ORDER_PROPERTY:
+            properties[ORDER] = change.text or None
         elif change.name == KINDS_PROPERTY:
             properties[COMPONENTS] = ",".join(kinds_of(change))
         else:
             properties[change.name] = change.xml
     return settings
+
+
+def hex_color(text: str) -> str | None:
+    """Return a color of CSS, such as #f80 or teal, in the form that calendars have. None: it is no color."""
+    if _HEX_COLOR.fullmatch(text):
+        return text
+    from PIL import ImageColor
+
+    try:
+        color = "#{:02x}{:02x}{:02x}".format(*ImageColor.getrgb(text))
+    except (ValueError, OverflowError):
+        return None
+    return color if _HEX_COLOR.fullmatch(color) else None
 
 
 def kinds_of(change: PropertyChange) -> list[str]:

@@ -12,6 +12,7 @@ from penncloud.services.calendars.objects import (
 )
 from penncloud.services.calendars.rules import TooManyRepetitions
 from penncloud.services.calendars.view import (
+    ORDER,
     Item,
     NoSuchObject,
     NotAllowed,
@@ -26,7 +27,9 @@ from penncloud.web.dav.calendars.folder import (
     COLOR_PROPERTY,
     DESCRIPTION,
     KINDS_PROPERTY,
+    ORDER_PROPERTY,
     CalendarFolder,
+    hex_color,
     kinds_of,
     settings_of,
 )
@@ -47,7 +50,6 @@ from penncloud.web.dav.homes.reports import MAX_REPORT_ELEMENTS
 from penncloud.web.dav.homes.tree import Folder, Home, Node, make_collection
 
 _DATA: Final = f"{CAL}calendar-data"
-_HEX_COLOR: Final = re.compile(r"#(?:[0-9a-fA-F]{3}|[0-9a-fA-F]{6}|[0-9a-fA-F]{8})")
 # The first class that matches counts.
 _CONDITIONS: Final = {
     UnsupportedComponent: "supported-calendar-component",
@@ -66,8 +68,9 @@ def _of_calendar(value: Any, *, in_allprop: bool = False) -> Property:
 
 _PROPERTIES: Final[Mapping[str, Property]] = {
     **common_properties(_DATA, REPORTS, "cal:read-free-busy"),
-    DESCRIPTION: _of_calendar(lambda view: escape(view.collection.description) or None),
+    DESCRIPTION: _of_calendar(lambda view: escape(view.description) or None),
     COLOR_PROPERTY: _of_calendar(lambda view: view.color or None, in_allprop=True),
+    ORDER_PROPERTY: _of_calendar(lambda view: escape(view.properties.get(ORDER, "")) or None),
     KINDS_PROPERTY: _of_calendar(
         lambda view: "".join(f'<cal:comp name="{x}"/>' for x in view.kinds)
     ),
@@ -94,7 +97,7 @@ class CalendarHome(Home[Folder]):
     data_property = _DATA
     invalid_data = "valid-calendar-data"
     media_type = "text/calendar"
-    settings = frozenset((DISPLAY_NAME, DESCRIPTION, COLOR_PROPERTY))
+    settings = frozenset((DISPLAY_NAME, DESCRIPTION, COLOR_PROPERTY, ORDER_PROPERTY))
 
     async def folders(self) -> list[Folder]:
         calendars = self.cloud.calendars
@@ -118,7 +121,9 @@ class CalendarHome(Home[Folder]):
         if change.name == KINDS_PROPERTY and is_new:
             return OK if kinds_of(change) else BAD_VALUE
         if change.name == COLOR_PROPERTY and change.text:
-            return OK if _HEX_COLOR.fullmatch(change.text) else BAD_VALUE
+            return OK if hex_color(change.text) else BAD_VALUE
+        if change.name == ORDER_PROPERTY and change.text:
+            return OK if re.fullmatch(r"-?[0-9]{1,10}", change.text) else BAD_VALUE
         if change.name == TIME_ZONE and change.xml and change.text:
             return OK if parse_zone(stored_text(change.xml)) else BAD_VALUE
         return super().check_setting(change, is_new=is_new)

@@ -28,7 +28,7 @@ from penncloud.web.dav.core.xml import (
     Tag,
     document,
     escape,
-    property_query,
+    property_names,
 )
 from penncloud.web.dav.homes.names import (
     ADDRESS_BOOKS_URL,
@@ -115,7 +115,9 @@ async def _search(call: Call, body: Element) -> None:
     elif body.get("test") != "anyof":
         people = {name: x for name, x in people.items() if all(name in each for each in results)}
     users = [each for each in people.values() if not each.is_disabled and not each.is_group]
-    listing = Listing(call, property_query(body) or PropertyQuery("prop", [_NAME]))
+    # The library caldav puts the names of these two beside an empty element `prop`.
+    names = property_names(body.iterfind("{DAV:}prop/*")) or [_NAME, f"{CAL}calendar-home-set"]
+    listing = Listing(call, PropertyQuery("prop", names))
     await listing.add(
         [Principal.at((*_PRINCIPALS, x.name), x) for x in users[:MAX_FOUND_PRINCIPALS]]
     )
