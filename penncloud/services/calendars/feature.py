@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
 
-from penncloud.services.base.declarations import Feature
+from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance
 from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.base.search_results import Found, ResultKind
+from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.calendars.alarms import REMIND
 from penncloud.services.calendars.calendars import (
     CALENDAR_ROWS,
@@ -14,8 +16,11 @@ from penncloud.services.calendars.calendars import (
     PERSONAL_ROWS,
     Calendars,
 )
+from penncloud.services.calendars.editing import Editor
+from penncloud.services.calendars.leaving import exported_files, hand_over
 from penncloud.services.calendars.notifications import CalendarNotifications
 from penncloud.services.calendars.reminders import Reminders
+from penncloud.services.calendars.search import EVENT, search_events
 from penncloud.services.calendars.sharing import CalendarSharing
 from penncloud.services.common import Common
 
@@ -26,16 +31,35 @@ class CalendarsFeature(Feature):
     name = FEATURE
     rows = (CALENDAR_ROWS, PERSONAL_ROWS)
     group_switch = "has_calendar"
+    result_kinds = (EVENT,)
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
+        self._common = common
         self.calendars = Calendars(common)
+        self.editor = Editor(common)
         self.sharing = CalendarSharing(common, self.calendars)
         self.reminders = Reminders(common, self.calendars)
         common.notifications.sources.append(CalendarNotifications(self.calendars))
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {CLEANUP: self.calendars.collections.clean_up, REMIND: self.reminders.run}
+
+    async def search(
+        self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str
+    ) -> Found:
+        return await search_events(
+            self._common, self.calendars, user, query, limit=limit, after=after
+        )
+
+    def export(self, owner: str) -> AsyncIterator[ExportedFile]:
+        return exported_files(self.calendars, owner)
+
+    def inheritance(self) -> Inheritance:
+        return Inheritance(given=(self.name,), deleted=("private events",))
+
+    async def hand_over(self, owner: str, heir: str) -> None:
+        await hand_over(self._common, self.calendars, owner, heir)
 
     async def repair_restored(self, row: bytes) -> None:
         await self.calendars.collections.invalidate_tokens(row.decode().partition("/")[2])

@@ -169,6 +169,16 @@ class Series:
                     return self._occurrence(self.first, original)
         return None
 
+    def range_at(self, position: float) -> Occurrence | None:
+        """Return the override with RANGE=THISANDFUTURE that applies at a position."""
+        passed = bisect_right(self._ranges, position)
+        return self.overrides[self._ranges[passed - 1]] if passed else None
+
+    def last_exception(self) -> datetime | None:
+        """Return a time on the clock after which nothing is overridden or excluded."""
+        positions = [*self.overrides, *self._excluded, *map(instant, self._excluded_days)]
+        return clock_in_utc(max(positions) + DAY_S) if positions else None
+
     def bounds(self) -> tuple[float, float]:
         """Return Unix times around all occurrences, with floating times as UTC, and check the rules' cost."""
         spans = [each.span() for each in (self.first, *self.overrides.values()) if each]
@@ -267,8 +277,8 @@ class Series:
 
     def _occurrence(self, first: Occurrence, original: Time) -> Occurrence:
         position, model, start = instant(original), first, original
-        if passed := bisect_right(self._ranges, position):
-            model = self.overrides[self._ranges[passed - 1]]
+        if override := self.range_at(position):
+            model = override
             assert model.recurrence_id is not None
             start = later(model.start, wall_clock(original) - wall_clock(model.recurrence_id))
         end = self._dates.get(position, (None, None))[1] if model is first else None

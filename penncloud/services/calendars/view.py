@@ -31,6 +31,7 @@ from penncloud.services.calendars.objects import KINDS, CalendarObject, Unsuppor
 from penncloud.services.calendars.rules import TooManyRepetitions
 from penncloud.services.calendars.series import Occurrence
 from penncloud.services.calendars.time_index import candidates, index_entries
+from penncloud.services.calendars.word_index import word_entries
 from penncloud.services.identity.collections import (
     DEFAULT,
     Changes,
@@ -344,9 +345,8 @@ class CalendarView:
         kept = {key: value for key, value in (notes or {}).items() if key != _AUTHOR}
         if content.is_private:
             kept[_AUTHOR] = self.user if not self.is_own else (notes or {}).get(_AUTHOR, self.user)
-        return Put(
-            name, content.uid, content.data, index_entries(content) | alarm_entries(content), kept
-        )
+        index = index_entries(content) | alarm_entries(content) | word_entries(content)
+        return Put(name, content.uid, content.data, index, kept)
 
     async def write(
         self,

@@ -1,0 +1,359 @@
+"""Creating, changing, moving and deleting events, for pages and the API."""
+
+from __future__ import annotations
+
+import uuid
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta, timezone
+from math import inf
+from typing import Literal, TypeAlias
+
+from attrs import frozen
+from msgspec import UNSET, structs
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.calendars import series_changes
+from penncloud.services.calendars.components import Component, Property, new_calendar
+from penncloud.services.calendars.fields import (
+    BadEvent,
+    EventFields,
+    person_property,
+    rule_of,
+    write_details,
+)
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.rules import parse_rule, rule_parts
+from penncloud.services.calendars.series import Occurrence, sequence_of
+from penncloud.services.calendars.series_changes import rebuilt, set_rule, set_times
+from penncloud.services.calendars.times import (
+    EARLIEST,
+    LATEST,
+    Time,
+    instant,
+    later,
+    stamp_property,
+    time_property,
+    wall_clock,
+    zone_of,
+)
+from penncloud.services.calendars.view import (
+    CalendarView,
+    Item,
+    NoSuchObject,
+    NotAllowed,
+    ObjectChanged,
+    name_for,
+)
+from penncloud.services.common import Common
+from penncloud.store.table import Unavailable
+
+Scope: TypeAlias = Literal["this", "following", "all"]
+
+
+@frozen
+class Editor:
+    """The methods raise what `CalendarView.put` raises, and NoSuchObject.
+
+    key: the `Occurrence.key` of the occurrence that the user has opened; "" for the first.
+    etag: that of the object as the user has seen it.
+    """
+
+    _common: Common
+
+    async def create(self, view: CalendarView, fields: EventFields) -> Item:
+        """Create an event. Without an end, it lasts a day or an hour."""
+        if fields.start is UNSET:
+            raise BadEvent("an event needs a start")
+        uid, now = self._new_uid(), self._common.environment.now()
+        event = Component("VEVENT", [Property("UID", uid), stamp_property("CREATED", now)])
+        start, end = _new_times(fields, None)
+        if fields.rule:
+            first = series_changes.first_of_rule(fields.rule, start)
+            start, end = first, end if first == start else later(first, end - start)
+        set_times(event, start, end)
+        set_rule(event, fields.rule or "", start)
+        await self._write_details(view, [event], fields, Component("VEVENT"))
+        self._stamp([event], None)
+        _set_privacy([event], fields, None)
+        return await view.put(
+            name_for(uid), _not_empty(CalendarObject.build(new_calendar([event]))), ""
+        )
+
+    async def update(
+        self,
+        view: CalendarView,
+        name: str,
+        fields: EventFields,
+        *,
+        key: str = "",
+        scope: Scope = "all",
+        etag: str | None = None,
+        target: CalendarView | None = None,
+    ) -> Item:
+        """Change the fields that are set, and return the object that has the occurrence now.
+
+        Its times are the new ones of the occurrence. `target` is the calendar to move that object to.
+        """
+        item, occurrence = await _open(view, name, key, etag)
+        content = item.content
+        if content.kind != "VEVENT":
+            raise BadEvent("tasks and journal entries are edited in apps")
+        if occurrence is None:
+            raise NoSuchObject("the event does not exist")
+        scope, earlier = _effective(content, occurrence, scope), None
+        if scope == "following":
+            earlier = self._stamped(content, series_changes.before(content, occurrence))
+            content = self._with_new_uid(content, series_changes.following(content, occurrence))
+            if fields.rule is not UNSET and _is_same_rule(fields.rule, item.content):
+                fields = structs.replace(fields, rule=UNSET)
+            occurrence = content.find(key) or occurrence
+        new = await self._changed(view, content, occurrence, fields, is_single=scope == "this")
+        is_moving = target is not None and target.key != view.key
+        if target is not None and is_moving:
+            _check_move(view, target, new)
+        if earlier is not None:
+            item = await _split(view, item, earlier, new)
+        elif new is not content:
+            item = await view.put(name, new, item.etag)
+        return await _move(view, item, target) if target is not None and is_moving else item
+
+    async def delete(
+        self,
+        view: CalendarView,
+        name: str,
+        *,
+        key: str = "",
+        scope: Scope = "all",
+        etag: str | None = None,
+    ) -> None:
+        if scope == "all":
+            await view.delete(name, etag)
+            return
+        item, occurrence = await _open(view, name, key, etag)
+        content, left = item.content, []
+        if occurrence is not None and content.series.repeats:
+            change = series_changes.without_occurrence if scope == "this" else series_changes.before
+            left = change(content, occurrence)
+        if left and any((rest := self._stamped(content, left)).occurrences(-inf, inf)):
+            await view.put(name, rest, item.etag)
+        else:
+            await view.delete(name, item.etag)
+
+    async def _changed(
+        self,
+        view: CalendarView,
+        content: CalendarObject,
+        occurrence: Occurrence,
+        fields: EventFields,
+        *,
+        is_single: bool,
+    ) -> CalendarObject:
+        """Return `content` itself if nothing changes."""
+        start, end = _new_times(fields, occurrence)
+        is_moved = _written(start, end) != _written(occurrence.start, occurrence.end)
+        rule = (
+            None
+            if fields.rule is UNSET or _is_same_rule(fields.rule, content)
+            else fields.rule.strip()
+        )
+        if is_single:
+            if rule is not None:
+                raise BadEvent("the repetition can be changed for all events or the following ones")
+            edited = [series_changes.as_override(occurrence)]
+            components = series_changes.without_override(content, occurrence) + edited
+        else:
+            components = edited = [each.copy() for each in content.components]
+        unchanged = [each.copy() for each in components]
+        if is_single and is_moved:
+            set_times(edited[0], start, end)
+        elif (is_moved or rule is not None) and not is_single:
+            if content.series.first is None:
+                raise BadEvent("this calendar has only single events of the series")
+            components = edited = series_changes.moved(content, occurrence, start, end, rule)
+        await self._write_details(view, edited, fields, occurrence.component)
+        if components == unchanged and fields.is_private in (UNSET, content.is_private):
+            return content
+        self._stamp(edited, content if is_moved or rule is not None else None)
+        _set_privacy(components, fields, content)
+        return _not_empty(rebuilt(content, components))
+
+    async def _write_details(
+        self, view: CalendarView, events: list[Component], fields: EventFields, shown: Component
+    ) -> None:
+        domain, host = (
+            self._common.cluster.domains[0],
+            view.user if view.is_of_group else view.owner,
+        )
+        full_name = (await self._common.people.get(host)).full_name if fields.attendees else ""
+        organizer = person_property("ORGANIZER", f"{host}@{domain}", full_name)
+        for event in events:
+            write_details(event, fields, shown, organizer, f"{view.user}@{domain}")
+
+    def _stamp(self, events: list[Component], rescheduled: CalendarObject | None) -> None:
+        """`rescheduled` is the object before the change, if times have changed (RFC 5546, 2.1.4)."""
+        now = self._common.environment.now()
+        sequence = max(map(sequence_of, rescheduled.components)) + 1 if rescheduled else 0
+        for event in events:
+            event.set(stamp_property("DTSTAMP", now))
+            event.set(stamp_property("LAST-MODIFIED", now))
+            if rescheduled:
+                event.set(Property("SEQUENCE", str(sequence)))
+
+    def _stamped(self, content: CalendarObject, components: list[Component]) -> CalendarObject:
+        """Return a series that has lost occurrences."""
+        masters = [each for each in components if each.get("RECURRENCE-ID") is None]
+        self._stamp(masters, content)
+        return rebuilt(content, components)
+
+    def _with_new_uid(self, content: CalendarObject, components: list[Component]) -> CalendarObject:
+        uid = self._new_uid()
+        for each in components:
+            each.set(Property("UID", uid))
+        return rebuilt(content, components)
+
+    def _new_uid(self) -> str:
+        return str(uuid.UUID(bytes=self._common.environment.entropy(16), version=4))
+
+
+async def _open(
+    view: CalendarView, name: str, key: str, etag: str | None
+) -> tuple[Item, Occurrence | None]:
+    view.require_writing()
+    item = await view.get(name)
+    if item.is_masked:
+        raise NotAllowed("this event is private")
+    if etag not in (None, item.etag):
+        raise ObjectChanged("the event has been changed meanwhile")
+    series = item.content.series
+    if series.first is not None and series.repeats and not key:
+        return item, series.find(series.first.start) or series.first
+    if (occurrence := item.content.find(key)) is None and key:
+        raise NoSuchObject("the series has no event at this time")
+    return item, occurrence
+
+
+def _effective(content: CalendarObject, occurrence: Occurrence, scope: Scope) -> Scope:
+    """Return the scope that has the same effect with the simplest change."""
+    series = content.series
+    if series.first is None:
+        return "this" if len(series.overrides) == 1 or scope == "following" else scope
+    if not series.repeats:
+        return "all"
+    if scope == "following":
+        left = series_changes.before(content, occurrence)
+        if not left or not any(rebuilt(content, left).occurrences(-inf, inf)):
+            return "all"
+    return scope
+
+
+def _new_times(fields: EventFields, old: Occurrence | None) -> tuple[Time, Time]:
+    """Without an end, the event keeps its length."""
+    if fields.start is UNSET:
+        assert old is not None
+        start = old.start
+    else:
+        start = _in_zone(fields.start, old.start if old else None)
+    has_clock = isinstance(start, datetime)
+    if fields.end is not UNSET:
+        end = _in_zone(fields.end, old.end if old and start == old.start else start)
+    elif old is not None and old.is_all_day != has_clock:
+        end = old.end if start is old.start else later(start, old.end - old.start)
+    else:
+        end = later(start, timedelta(hours=1) if has_clock else timedelta(days=1))
+    if isinstance(end, datetime) != has_clock or (zone_of(start) is None) != (zone_of(end) is None):
+        raise BadEvent("start and end have to be both dates, or both times")
+    if instant(end) < instant(start):
+        raise BadEvent("the event ends before it starts")
+    return start, later(start, timedelta(days=1)) if end == start and not has_clock else end
+
+
+def _in_zone(value: Time, model: Time | None) -> Time:
+    if not EARLIEST <= wall_clock(value) <= LATEST:
+        raise BadEvent(f"the year {value.year} is not possible")
+    if not isinstance(value, datetime):
+        return value
+    if isinstance(value.tzinfo, timezone):
+        value = value.astimezone((zone_of(model) if model else None) or UTC)
+    return value.replace(microsecond=0)
+
+
+def _written(start: Time, end: Time) -> tuple[Property, float]:
+    return time_property("DTSTART", start), instant(end)
+
+
+def _is_same_rule(rule: str, content: CalendarObject) -> bool:
+    old, first = rule_of(content), content.series.first
+    if not rule.strip() or not old or first is None:
+        return rule_parts(rule) == rule_parts(old)
+    new_rule, old_rule = (
+        parse_rule(x.upper().removeprefix("RRULE:"), first.start) for x in (rule, old)
+    )
+    return new_rule == old_rule
+
+
+def _set_privacy(events: list[Component], fields: EventFields, old: CalendarObject | None) -> None:
+    if fields.is_private is not UNSET and fields.is_private != bool(old and old.is_private):
+        for event in events:
+            event.set_text("CLASS", "PRIVATE" if fields.is_private else "")
+
+
+def _not_empty(content: CalendarObject) -> CalendarObject:
+    content.check()
+    if not any(content.occurrences(-inf, inf)):
+        raise BadEvent("the repetition ends before the event starts")
+    return content
+
+
+async def _split(
+    view: CalendarView, item: Item, earlier: CalendarObject, new: CalendarObject
+) -> Item:
+    """Store the new series before the old one is shortened, so that a crash in between loses nothing.
+
+    Its attendees are added last, because a room would decline while the old series has its time.
+    """
+    name, events = name_for(new.uid), [each.copy() for each in new.components]
+    for event in events:
+        event.remove("ATTENDEE", "ORGANIZER")
+    has_attendees = events != new.components
+    stored = await view.put(name, rebuilt(new, events) if has_attendees else new, "")
+    try:
+        await view.put(item.name, earlier, item.etag)
+    except Unavailable:
+        raise  # It may have been shortened.
+    except PennCloudError:
+        await view.delete(name, stored.etag)
+        raise
+    return await view.put(name, new, stored.etag) if has_attendees else stored
+
+
+def _check_move(view: CalendarView, target: CalendarView, content: CalendarObject) -> None:
+    target.require_writing()
+    target.check(content)
+    if target.owner != view.owner and any(each.get("ATTENDEE") for each in content.components):
+        raise NotAllowed("an event with attendees moves only between calendars of the same owner")
+
+
+async def _move(view: CalendarView, item: Item, target: CalendarView) -> Item:
+    """Copy an object and then delete it. Its attendees notice nothing."""
+    copy = await _copy(item, target, ignores_quota=target.owner == view.owner)
+    try:
+        with suppress(NoSuchObject):
+            await view.delete(item.name, item.etag, schedules=False)
+    except ObjectChanged:
+        await target.delete(copy.name, copy.etag, schedules=False)
+        raise
+    return copy
+
+
+@retry_on_conflict
+async def _copy(item: Item, target: CalendarView, *, ignores_quota: bool) -> Item:
+    if present := await target.find(item.uid):
+        if present.data != item.data:
+            raise BadEvent(f"the calendar “{target.title}” has this event already")
+        return present
+    name = name_for(item.uid) if await target.get_many([item.name]) else item.name
+    if name != item.name and await target.get_many([name]):
+        raise BadEvent(f"the calendar “{target.title}” has another event with the name of this one")
+    await target.write([target.as_put(name, item.content, item.notes)], ignores_quota=ignores_quota)
+    return await target.get(name)

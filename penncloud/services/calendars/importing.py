@@ -1,0 +1,229 @@
+"""Imports of iCalendar files, and of zip files with several, such as Google's. They send no invitations."""
+
+from __future__ import annotations
+
+import re
+import zipfile
+import zlib
+from collections.abc import AsyncIterable, AsyncIterator, Iterable, Sequence
+from io import BytesIO
+from pathlib import PurePosixPath
+from typing import Final
+
+import msgspec
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.long_work import Pace, chunks, paced
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.calendars.calendar_files import (
+    MAX_FILE_BYTES,
+    CalendarFile,
+    Unreadable,
+    describe,
+)
+from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS, Calendars
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.view import COLOR, CalendarView, NotAllowed, name_for
+from penncloud.services.identity.collections import (
+    BadCollection,
+    BadObject,
+    Delete,
+    ObjectTooLarge,
+    Put,
+    batches,
+    check_put,
+    etag_of,
+)
+
+MAX_NAMED_PROBLEMS: Final = 100
+MAX_ZIP_FILES: Final = 200
+MAX_UNPACKED_BYTES: Final = 4 * MAX_FILE_BYTES
+_SUFFIXES: Final = (".ics", ".ical", ".icalendar", ".ifb", ".vcs")
+_STAMP: Final = re.compile(rb"\nDTSTAMP[;:].*")
+_AT_ONCE: Final = 200
+_PIECE_BYTES: Final = 128 * 1024
+
+
+class BadImport(PennCloudError):
+    """The file has no calendar that can be read. The text gives the reason."""
+
+
+class ImportReport(msgspec.Struct):
+    """`present` were in their calendar already. `problems` names the first of those that have `failed`."""
+
+    added: int = 0
+    present: int = 0
+    failed: int = 0
+    calendars: list[str] = []  # the names of those that were imported into
+    problems: list[str] = []
+
+    def fail(self, what: str, reason: object) -> None:
+        self.failed += 1
+        if len(self.problems) < MAX_NAMED_PROBLEMS:
+            self.problems.append(f"{what}: {reason}")
+
+
+async def import_file(
+    calendars: Calendars, user: str, data: bytes, target: CalendarView | None = None
+) -> ImportReport:
+    """Add the objects whose UIDs their calendar does not have. Raises BadImport, NotAllowed, QuotaExceeded.
+
+    Without a `target`, a calendar with a name goes into the user's own of that name, which is created if
+    necessary, and one without into the default calendar.
+    """
+    report, environment = ImportReport(), calendars.collections.environment
+    if target is not None:
+        target.require_writing()
+    async for name, file in _files(environment, data, report):
+        try:
+            view = target or await _calendar_for(calendars, user, file, name)
+        except BadCollection as error:
+            report.fail(file.title or name, error)
+            continue
+        if view.title not in report.calendars:
+            report.calendars.append(view.title)
+        async for puts in _puts(view, file.objects(), report):
+            for batch in batches(puts):
+                added = await add_missing(view, batch)
+                report.added += added
+                report.present += len(batch) - added
+    return report
+
+
+@retry_on_conflict
+async def add_missing(
+    view: CalendarView, puts: Sequence[Put], *, ignores_quota: bool = False
+) -> int:
+    """Store those of a batch whose UIDs and names are new, and return their number."""
+    uids = await view.collections.names_of(view.collection, [put.uid for put in puts])
+    if not (new := [put for put in puts if put.uid not in uids]):
+        return 0
+    taken = {x.name for x in await view.collections.objects(view.collection, [x.name for x in new])}
+    if new := [put for put in new if put.name not in taken]:
+        await view.write(new, ignores_quota=ignores_quota)
+    return len(new)
+
+
+async def mirror(
+    view: CalendarView,
+    objects: AsyncIterable[CalendarObject | Unreadable] | Iterable[CalendarObject],
+) -> ImportReport:
+    """Make a calendar contain just these objects, and write only what differs. Raises QuotaExceeded.
+
+    This fills a calendar with a `SOURCE`, so it does not ask whether the user can write.
+    """
+    report = ImportReport()
+    old = {each.name: each.etag async for each in view.collections.entries(view.collection)}
+    write = retry_on_conflict(view.write)
+    if not isinstance(objects, AsyncIterable):
+        objects = paced(view.collections.environment, objects)
+    async for puts in _puts(view, objects, report):
+        changed = [put for put in puts if old.get(put.name) != etag_of(put.data)]
+        # Many servers write the time of the download into each event.
+        names = [put.name for put in changed if put.name in old]
+        stored = await view.collections.objects(view.collection, names)
+        before = {each.name: _STAMP.sub(b"", each.data) for each in stored}
+        changed = [put for put in changed if before.get(put.name) != _STAMP.sub(b"", put.data)]
+        report.added += len(changed)
+        report.present += len(puts) - len(changed)
+        for batch in batches(put for put in changed if put.name not in old):
+            await write(batch)
+        # The index entries of old objects have to fit into the mutation, too.
+        for some in chunks((put for put in changed if put.name in old), 1):
+            await write(some)
+        for put in puts:
+            old.pop(put.name, None)
+    for names in chunks(old, 2):
+        await write([Delete(name) for name in names])
+    return report
+
+
+async def _puts(
+    view: CalendarView, objects: AsyncIterable[CalendarObject | Unreadable], report: ImportReport
+) -> AsyncIterator[list[Put]]:
+    puts: dict[str, Put] = {}
+    async for each in objects:
+        if isinstance(each, Unreadable):
+            report.fail(each.what, each.reason)
+            continue
+        try:
+            view.check(each)
+            check_put(put := view.as_put(name_for(each.uid), each))
+        except (BadObject, NotAllowed) as error:
+            report.fail(describe(each.components[0]), error)
+            continue
+        puts[put.name] = put
+        if len(puts) == _AT_ONCE:
+            yield list(puts.values())
+            puts = {}
+    yield list(puts.values())
+
+
+async def _calendar_for(
+    calendars: Calendars, user: str, file: CalendarFile, name: str
+) -> CalendarView:
+    title = " ".join((file.title or PurePosixPath(name).stem).split())[
+        :MAX_TITLE_CHARACTERS
+    ].strip()
+    for view in await calendars.owned_by(user):
+        if view.can_write and title in ("", view.title):
+            return view
+    properties = {COLOR: file.color} if file.color else {}
+    return await calendars.create(user, title, description=file.description, properties=properties)
+
+
+async def _files(
+    environment: Environment, data: bytes, report: ImportReport
+) -> AsyncIterator[tuple[str, CalendarFile]]:
+    """Yield each calendar with its name in the zip file, or with ""."""
+    try:
+        if len(data) > MAX_FILE_BYTES or not data.startswith(b"PK"):
+            yield "", await CalendarFile.read(environment, data)
+            return
+        # Reading the directory of a zip file cannot give way.
+        if data.count(b"PK\1\2") > 50 * MAX_ZIP_FILES:
+            raise ObjectTooLarge("it contains too many files; export only the calendars")
+        archive = zipfile.ZipFile(BytesIO(data))
+    except (BadObject, zipfile.BadZipFile, ValueError, NotImplementedError) as error:
+        reason = error if isinstance(error, BadObject) else "the zip file is damaged"
+        raise BadImport(f"the file cannot be imported: {reason}") from None
+    members = [
+        each
+        for each in archive.infolist()
+        if each.filename.lower().endswith(_SUFFIXES) and "/._" not in "/" + each.filename
+    ]
+    if not members:
+        raise BadImport("the zip file contains no calendar: no name in it ends with .ics")
+    if len(members) > MAX_ZIP_FILES or sum(each.file_size for each in members) > MAX_UNPACKED_BYTES:
+        raise BadImport(
+            f"a zip file can contain {MAX_ZIP_FILES} calendars with {MAX_UNPACKED_BYTES // 1_000_000} MB"
+        )
+    for member in members:
+        try:
+            file = await CalendarFile.read(
+                environment, await _unpacked(environment, archive, member)
+            )
+        except BadObject as error:
+            report.fail(member.filename[:200], error)
+        else:
+            yield member.filename, file
+
+
+async def _unpacked(
+    environment: Environment, archive: zipfile.ZipFile, member: zipfile.ZipInfo
+) -> bytes:
+    # Other methods are unpacked without a limit on the size of a piece.
+    if member.flag_bits & 1 or member.compress_type not in (
+        zipfile.ZIP_STORED,
+        zipfile.ZIP_DEFLATED,
+    ):
+        raise BadObject("it is encrypted or packed in an unusual way; unpack it first")
+    pace, content = Pace(environment), BytesIO()
+    try:
+        with archive.open(member) as source:
+            while content.tell() <= MAX_FILE_BYTES and content.write(source.read(_PIECE_BYTES)):
+                await pace.step()
+    except (zipfile.BadZipFile, zlib.error, EOFError, ValueError, NotImplementedError):
+        raise BadObject("it is damaged") from None
+    return content.getvalue()

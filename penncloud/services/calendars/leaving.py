@@ -1,0 +1,93 @@
+"""Exports of calendars, and their transfer to an heir."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from typing import Final
+
+from penncloud.services.base.declarations import ExportedFile
+from penncloud.services.calendars.calendar_files import join_objects
+from penncloud.services.calendars.calendars import (
+    FEATURE,
+    MAX_TITLE_CHARACTERS,
+    Calendars,
+    busy_item,
+)
+from penncloud.services.calendars.importing import add_missing
+from penncloud.services.calendars.view import COLOR, COMPONENTS, SOURCE, CalendarView
+from penncloud.services.common import Common
+from penncloud.services.identity.collections import (
+    DEFAULT,
+    BadCollection,
+    NoSuchCollection,
+    Put,
+    batches,
+)
+
+_AT_ONCE: Final = 200
+
+
+def as_file(view: CalendarView) -> AsyncIterator[bytes]:
+    """Yield what the user sees of a calendar as an iCalendar file."""
+    objects = (item.content async for item in view.items())
+    return join_objects(objects, view.title, view.collection.description, view.color)
+
+
+def file_name(view: CalendarView) -> str:
+    return view.title.replace("/", "-")[:100] + ".ics"
+
+
+async def exported_files(calendars: Calendars, owner: str) -> AsyncIterator[ExportedFile]:
+    names: set[str] = set()
+    for view in await _with_own_objects(calendars, owner):
+        name = file_name(view)
+        while name.casefold() in names:
+            name = f"{name.removesuffix('.ics')} {len(names) + 1}.ics"
+        names.add(name.casefold())
+        yield ExportedFile(name, as_file(view))
+
+
+async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str) -> None:
+    """Copy each calendar with its shares to a new one of the heir, without the private objects."""
+    items: dict[str, str] = {}
+    for view in await _with_own_objects(calendars, owner):
+        target, puts = await _inherited(calendars, view, heir), list[Put]()
+        async for item in view.items():
+            if not item.content.is_private:
+                puts.append(target.as_put(item.name, item.content, item.notes))
+            if len(puts) == _AT_ONCE:
+                await _add(target, puts)
+                puts = []
+        await _add(target, puts)
+        old, new = view.collection, target.collection
+        if new.name != DEFAULT:  # whose other events are not for these people
+            items |= {old.id: new.id, busy_item(old): busy_item(new)}
+    await common.grants.hand_over(FEATURE, owner, heir, items)
+
+
+async def _add(target: CalendarView, puts: list[Put]) -> None:
+    for batch in batches(puts):
+        await add_missing(target, batch, ignores_quota=True)
+
+
+async def _with_own_objects(calendars: Calendars, owner: str) -> list[CalendarView]:
+    views = await calendars.owned_by(owner)
+    return [x for x in views if x.collection.count and SOURCE not in x.collection.properties]
+
+
+async def _inherited(calendars: Calendars, view: CalendarView, heir: str) -> CalendarView:
+    """Return the heir's copy of a calendar. A repetition finds the same one."""
+    old = view.collection
+    name = "from-" + hashlib.sha256(f"{old.owner}/{old.id}/{old.epoch}".encode()).hexdigest()[:16]
+    properties = {x: old.properties[x] for x in (COLOR, COMPONENTS) if x in old.properties}
+    title = f"{view.title[: MAX_TITLE_CHARACTERS - 40]} (from {old.owner})"
+    with suppress(BadCollection):  # It exists, or the heir has too many.
+        await calendars.create(
+            heir, title, name=name, description=old.description, properties=properties
+        )
+    try:
+        return await calendars.open(heir, name)
+    except NoSuchCollection:
+        return await calendars.open(heir)
