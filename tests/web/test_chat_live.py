@@ -8,6 +8,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.services.chat.model import GENERAL_ID
 from penncloud.services.identity.presence import ONLINE_S, ROW
+from penncloud.web.core.events import HEARTBEAT_S
 from tests.harness.chat import say
 from tests.harness.costs import CountingTable
 from tests.web.frontend import start_frontend
@@ -108,6 +109,13 @@ class ChannelTests(LiveCase):
             names = [[name for name, _ in received(each)] for each in listeners]
             self.assertEqual(names, [["channel", "channels"]] * count)
         self.assertEqual(reads[0], reads[1])
+
+    def test_a_heartbeat_reads_only_the_session(self):
+        self.listen("bob", f"channel:{self.lab_id},typing:{self.lab_id},channels")
+        self.wait()
+        before = self.table.cost["requests"]
+        self.wait(HEARTBEAT_S)
+        self.assertEqual(self.table.cost["requests"] - before, 1)
 
     def test_typing_is_shown_and_costs_few_writes(self):
         bob = self.listen("bob", f"typing:{self.lab_id}")

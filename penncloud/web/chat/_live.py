@@ -20,7 +20,7 @@ from penncloud.web.chat._rendering import rendered
 from penncloud.web.core.application import Application, json_response
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.topics import Batch, Event, Feed, SelfWatchingFeed
+from penncloud.web.core.topics import Batch, Event, Feed, FullyStampedFeed, SelfWatchingFeed
 
 
 async def _event_data(
@@ -45,7 +45,7 @@ async def _event_data(
 
 
 @frozen
-class _ChannelFeed:
+class _ChannelFeed(FullyStampedFeed):
     """The changes of a channel, rendered once for all listeners."""
 
     context: WebContext = field(eq=False)
@@ -69,7 +69,7 @@ class _ChannelFeed:
 
 
 @frozen
-class _TypingFeed:
+class _TypingFeed(FullyStampedFeed):
     """The data is {"typing": [{"name", "label", "at"}]}."""
 
     context: WebContext = field(eq=False)

@@ -32,7 +32,7 @@ from penncloud.services.identity.sessions import Session, Sessions
 from penncloud.store.table import Table, Unavailable
 from penncloud.web.core.errors import ClientGone, WebError
 from penncloud.web.core.request import WebRequest
-from penncloud.web.core.topics import Feed, Feeds, Topic
+from penncloud.web.core.topics import Feed, Feeds, FullyStampedFeed, Topic
 
 # Shorter than the idle timeouts of common proxies.
 HEARTBEAT_S: Final = 15.0
@@ -173,6 +173,7 @@ class _Stream:
         self._changed = dict.fromkeys(topics)
         self._ended = False
         self._beat_due_s = reactor.seconds() + HEARTBEAT_S
+        self._beat_timer: Any = None
         self._wakeup: Deferred[None] | None = None
 
     async def run(self) -> None:
@@ -192,6 +193,8 @@ class _Stream:
         except ClientGone:
             return
         finally:
+            if self._beat_timer is not None and self._beat_timer.active():
+                self._beat_timer.cancel()
             for listener in self._listeners.values():
                 self._set_feed(listener, None)
         if not self._request.is_gone:
@@ -249,11 +252,10 @@ class _Stream:
     async def _sleep(self) -> None:
         """Wait for a change, for the end of the stream or for the next heartbeat."""
         self._wakeup = Deferred()
-        wait_s = max(0.0, self._beat_due_s - self._reactor.seconds())
-        beat = self._reactor.callLater(wait_s, self._wake)
+        if self._beat_timer is None or not self._beat_timer.active():
+            wait_s = max(0.0, self._beat_due_s - self._reactor.seconds())
+            self._beat_timer = self._reactor.callLater(wait_s, self._wake)
         await self._wakeup
-        if beat.active():
-            beat.cancel()
 
     async def _beat(self) -> None:
         """Send a heartbeat, or end the stream if the session has ended. Busy streams need this check, too."""
@@ -270,8 +272,9 @@ class _Stream:
             await self._send("beat")
             # Access can also end without a change of a watched row, as when an owner is disabled.
             with suppress(Unavailable):
-                for name in list(self._listeners):
-                    await self._check_access(name)
+                for name, listener in list(self._listeners.items()):
+                    if not isinstance(listener.feed, FullyStampedFeed):
+                        await self._check_access(name)
 
     async def _send(self, name: str, json: bytes = b"{}") -> None:
         cursors = ",".join(f"{topic}={each.cursor}" for topic, each in self._listeners.items())

@@ -77,6 +77,10 @@ class SelfWatchingFeed:
         raise NotImplementedError
 
 
+class FullyStampedFeed:
+    """Base class of feeds whose stamp covers every way in which access ends. Heartbeats do not check them."""
+
+
 class Topic(Protocol):
     """Kind of events that a page can subscribe to, as `NAME` or `NAME:PARAMETER`."""
 
