@@ -1,7 +1,10 @@
 """CalDAV: calendars, their objects, and the reports."""
 
+from functools import partial
+
 from penncloud.services.calendars.calendars import busy_item
-from penncloud.services.identity.collections import MAX_OBJECT_BYTES
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.identity.collections import MAX_OBJECT_BYTES, batches
 from penncloud.web.dav.homes import reports, tree
 from tests.web.dav.client import DAV, properties, statuses
 from tests.web.dav.homes import CAL, HomeCase, calendar, component, event, failures, names, xml
@@ -40,6 +43,11 @@ def time_range(start, end):
 def having(name, text, attributes=""):
     match = f"<c:text-match {attributes}>{text}</c:text-match>"
     return f'<c:prop-filter name="{name}">{match}</c:prop-filter>'
+
+
+def counted(method, calls, *arguments, **options):
+    calls.append(arguments)
+    return method(*arguments, **options)
 
 
 class CalendarCase(HomeCase):
@@ -229,6 +237,37 @@ class SyncTests(CalendarCase):
         self.assertEqual(properties((await self.sync(DEFAULT, token))[0]), {})
         answer, _ = await self.sync(DEFAULT, "urn:other:1", status=403)
         self.assertIn("valid-sync-token", answer.text)
+
+
+class CostTests(CalendarCase):
+    async def test_reads_do_not_grow_with_the_calendar(self):
+        await self.put(a=event("a"))
+        reads = []
+        for name in ("get", "_read_cells", "scan"):
+            self.patch(self.table, name, partial(counted, getattr(self.table, name), reads))
+
+        async def costs(uid):
+            _, token = await self.sync(DEFAULT)
+            counts = []
+            for request in (
+                lambda: self.sync(DEFAULT, token),
+                lambda: self.query(f"<c:time-range {MARCH}/>"),
+                lambda: self.query(kind="VTODO", conditions=f"<c:time-range {MARCH}/>"),
+                lambda: self.put(**{uid: event(uid, start="20270101T000000Z")}),
+            ):
+                reads.clear()
+                await request()
+                counts.append(len(reads))
+            return counts
+
+        await costs("first")  # A process keeps some of what it has read.
+        few = await costs("second")
+        old = (CalendarObject(event(f"old{n}", start="20200101T000000Z")) for n in range(300))
+        view = await self.cloud.calendars.open("ann")
+        for batch in batches(view.as_put(each.uid, each) for each in old):
+            await view.write(batch)
+        self.assertEqual(await costs("third"), few)
+        self.assertLessEqual(few[0], 3)
 
 
 class RightsTests(CalendarCase):

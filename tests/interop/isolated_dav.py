@@ -1,0 +1,163 @@
+"""Lets outside programs try servers of CalDAV and CardDAV, and prints their results as JSON.
+
+suite_dav.py runs it in a network that has only loopback: `isolated_dav DIRECTORY JUDGE SERVER...`
+"""
+
+import ast
+import json
+import os
+import re
+import subprocess
+import sys
+import tarfile
+from pathlib import Path
+from xml.etree import ElementTree
+
+from tests.interop.dav_servers import JUDGES, PASSWORD, SERVERS, USERS, send
+from tests.marionette import launched
+from tests.web.dav.homes import event
+
+# How vdirsyncer's tests reach a server. Its name is none for which they make exceptions.
+_VDIRSYNCER_SERVER = """
+import os, pytest
+
+class ServerMixin:
+    @pytest.fixture
+    def get_storage_args(self, slow_create_collection, aio_connector):
+        async def arguments(collection="test"):
+            found = {name: os.environ[name.upper()] for name in ("url", "username", "password")}
+            found["connector"] = aio_connector
+            if collection is None:
+                return found
+            return await slow_create_collection(self.storage_class, found, collection)
+
+        return arguments
+"""
+
+
+def _run(home, program, *arguments, cwd=None, **variables):
+    environment = {"HOME": str(home), "PATH": os.defpath, **variables}
+    command = [JUDGES / "bin" / program, *arguments]
+    with (home / "errors").open("w") as errors:
+        done = subprocess.run(
+            command,
+            env=environment,
+            cwd=cwd or home,
+            stdout=subprocess.PIPE,
+            stderr=errors,
+            check=False,
+        )
+    (home / "output").write_bytes(done.stdout)
+    return done.stdout.decode()
+
+
+def _configure(home, name, content):
+    path = home / ".config/caldav" / name
+    path.parent.mkdir(parents=True)
+    path.write_text(json.dumps(content))
+
+
+def _unpacked(home, package):
+    [source] = (JUDGES / "sources").glob(f"{package}-*.tar.gz")
+    with tarfile.open(source) as archive:
+        archive.extractall(home)
+    return home / source.name.removesuffix(".tar.gz")
+
+
+def _pytest(home, source, *arguments, **variables):
+    """Return for each test whether it has passed, failed or was skipped."""
+    report = home / "report.xml"
+    options = ["--override-ini=addopts=", "--tb=short", f"--junitxml={report}"]
+    _run(home, "pytest", *options, *arguments, cwd=source, **variables)
+    outcomes = {"failure": "failed", "error": "failed", "skipped": "skipped"}
+    return {
+        f"{case.get('classname').rpartition('.')[2]}.{case.get('name')}": next(
+            (outcomes[each.tag] for each in case if each.tag in outcomes), "passed"
+        )
+        for case in ElementTree.parse(report).iter("testcase")
+    }
+
+
+def tester(home, url):
+    """Return the support of each feature that caldav-server-tester checks."""
+    login = {"caldav_url": url, "caldav_password": PASSWORD}
+    _configure(home, "calendar.conf", {x: {**login, "caldav_username": x} for x in USERS})
+    sections = [f"--config-section={user}" for user in USERS]
+    output = _run(home, "caldav-server-tester", "--format=hints", *sections)
+    return {name: x["support"] for name, x in ast.literal_eval(output).items() if "support" in x}
+
+
+def caldav(home, url):
+    users = [{"url": url, "username": user, "password": PASSWORD} for user in USERS]
+    server = {"type": "external", "enabled": True, **users[0], "scheduling_users": users}
+    _configure(home, "test_servers.json", {"test-servers": {"Tried": server}})
+    # Without these, the tests look for servers on other ports.
+    only_ours = {
+        "CALDAV_DOCKER_TEST_SERVERS_DIR": "/nonexistent",
+        "PYTHON_CALDAV_TEST_EMBEDDED": "false",
+        "PYTHON_CALDAV_TEST_DOCKER": "false",
+    }
+    # The one that is left out runs caldav-server-tester.
+    selection = ["tests/test_caldav.py", "-k", "ForServer and not testCheckCompatibility"]
+    # A test of principals calls a deprecated method of its own library.
+    selection += ["-W", "ignore::DeprecationWarning"]
+    return _pytest(home, _unpacked(home, "caldav"), *selection, **only_ours)
+
+
+def vdirsyncer(home, url):
+    source = _unpacked(home, "vdirsyncer")
+    (source / "tests/storage/servers/tried.py").write_text(_VDIRSYNCER_SERVER)
+    login = {"URL": url, "USERNAME": USERS[0], "PASSWORD": PASSWORD}
+    return _pytest(home, source, "tests/storage/dav", DAV_SERVER="tried", **login)
+
+
+def thunderbird(home, url):
+    """Return what Thunderbird has found, and the titles and names on the server after its changes."""
+    events, cards = f"calendars/{USERS[0]}/default/", f"addressbooks/{USERS[0]}/default/"
+    for name in ("Old", "Gone"):
+        send(url, "PUT", f"{events}{name}.ics", event(name, f"SUMMARY:{name}"))
+        card = f"BEGIN:VCARD\r\nVERSION:3.0\r\nUID:{name}\r\nFN:{name}\r\nEND:VCARD\r\n"
+        send(url, "PUT", f"{cards}{name}.vcf", card.encode())
+    color = '<calendar-color xmlns="http://apple.com/ns/ical/">#3366cc</calendar-color>'
+    change = f'<propertyupdate xmlns="DAV:"><set><prop>{color}</prop></set></propertyupdate>'
+    send(url, "PROPPATCH", events, change.encode())
+    actions = Path(__file__).with_name("thunderbird_dav.js").read_text()
+    # The machine has no network, and nobody is there to set up a mail account.
+    preferences = dict.fromkeys(("network.manage-offline-status", "offline.autoDetect"), False)
+    preferences |= {
+        "mail.shell.checkDefaultClient": False,
+        "mail.provider.suppress_dialog_on_startup": True,
+    }
+    preferences["signon.rememberSignons"] = True
+    found = {}
+    with launched("thunderbird", home, preferences) as program:
+        program.command("Marionette:SetContext", value="chrome")
+        for function in ("useCalendars", "useAddressBooks"):
+            script = f"{actions}\nreturn {function}(...arguments);"
+            found |= program.run(script, url, f"{USERS[0]}@lab.test", PASSWORD)
+    for path, protocol, report, data, line in (
+        (events, "caldav", "calendar-query", "calendar-data", "SUMMARY"),
+        (cards, "carddav", "addressbook-query", "address-data", "FN"),
+    ):
+        prop = f'<d:prop xmlns:d="DAV:"><{data}/></d:prop>'
+        query = f'<{report} xmlns="urn:ietf:params:xml:ns:{protocol}">{prop}</{report}>'
+        stored = send(url, "REPORT", path, query.encode()).decode()
+        found[line] = sorted(re.findall(f"^{line}:([^&\n]*)", stored, re.MULTILINE))
+    return found
+
+
+def main(directory, judge, *servers):
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    results = {}
+    for name in servers:
+        home = Path(directory, name, "home")
+        home.mkdir(parents=True)
+        with SERVERS[name](Path(directory, name, "server")) as url:
+            results[name] = {each.__name__: each for each in _ALL}[judge](home, url)
+    print(json.dumps(results))
+
+
+_ALL = (tester, caldav, vdirsyncer, thunderbird)
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
