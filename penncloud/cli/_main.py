@@ -42,6 +42,7 @@ _MODULES: Final = (
     "oidc",
     "note",
     "channel",
+    "calendar",
     "search",
     "notification",
     "mail",

@@ -148,6 +148,7 @@ class Http(Role, frozen=True, kw_only=True):
     host_names: list[str] = msgspec.field(default_factory=list)
     sign_up: Literal["open", "invitation", "closed"] = "open"
     private_push_networks: list[str] = msgspec.field(default_factory=list)
+    private_calendar_networks: list[str] = msgspec.field(default_factory=list)
     admin_name: str = "admin"
     admin_password: str = ""
     oidc_issuer: str = ""

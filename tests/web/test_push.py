@@ -94,7 +94,7 @@ class PushCase(ApiCase):
         self.cloud.notifications.sources.append(self.memos)
         self.push = self.cloud.feature(PushFeature)
         loopback = [{"A": "127.0.0.1"}]
-        self.push.sender.client.dns = DnsClient(
+        self.push.sender.client.http.dns = DnsClient(
             Zone({"push.test": loopback, "slow.test": loopback})
         )
         return ready

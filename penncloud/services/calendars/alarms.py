@@ -117,15 +117,6 @@ def to_store(content: CalendarObject, whose: str, replaced: bytes = b"") -> Cale
     return CalendarObject(changed.calendar.encode(), changed.calendar)
 
 
-def without_alarms(content: CalendarObject) -> CalendarObject:
-    if not any(each.named("VALARM") for each in content.components):
-        return content
-    changed = CalendarObject(content.data, content.calendar.copy())
-    for each in changed.components:
-        _set_alarms(each, [])
-    return CalendarObject(changed.calendar.encode(), changed.calendar)
-
-
 def alarm_entries(content: CalendarObject) -> dict[str, bytes]:
     """Return the entries of a stored object in the index. Each has the users whose alarms it stands for.
 

@@ -22,6 +22,7 @@ from penncloud.services.calendars.notifications import CalendarNotifications
 from penncloud.services.calendars.reminders import Reminders
 from penncloud.services.calendars.search import EVENT, search_events
 from penncloud.services.calendars.sharing import CalendarSharing
+from penncloud.services.calendars.subscriptions import REFRESH, Subscriptions
 from penncloud.services.common import Common
 
 
@@ -31,6 +32,7 @@ class CalendarsFeature(Feature):
     name = FEATURE
     rows = (CALENDAR_ROWS, PERSONAL_ROWS)
     group_switch = "has_calendar"
+    has_pages = True
     result_kinds = (EVENT,)
 
     def __init__(self, common: Common) -> None:
@@ -39,11 +41,16 @@ class CalendarsFeature(Feature):
         self.calendars = Calendars(common)
         self.editor = Editor(common)
         self.sharing = CalendarSharing(common, self.calendars)
+        self.subscriptions = Subscriptions(common, self.calendars)
         self.reminders = Reminders(common, self.calendars)
         common.notifications.sources.append(CalendarNotifications(self.calendars))
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
-        return {CLEANUP: self.calendars.collections.clean_up, REMIND: self.reminders.run}
+        return {
+            CLEANUP: self.calendars.collections.clean_up,
+            REMIND: self.reminders.run,
+            REFRESH: self.subscriptions.run,
+        }
 
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str

@@ -32,7 +32,7 @@ _AT_ONCE: Final = 200
 def as_file(view: CalendarView) -> AsyncIterator[bytes]:
     """Yield what the user sees of a calendar as an iCalendar file."""
     objects = (item.content async for item in view.items())
-    return join_objects(objects, view.title, view.collection.description, view.color)
+    return join_objects(objects, view.title, view.description, view.color)
 
 
 def file_name(view: CalendarView) -> str:

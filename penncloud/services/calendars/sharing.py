@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import hmac
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from typing import Final, Literal
 from urllib.parse import quote
 
@@ -17,9 +17,10 @@ from attrs import frozen
 
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.notifications import Notification
+from penncloud.services.calendars.calendar_files import join_objects
 from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item, require_managing
-from penncloud.services.calendars.components import Component, new_calendar, text_property
 from penncloud.services.calendars.notifications import SHARED, share_key
+from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.view import LINK, SEPARATOR, Access, CalendarView, NotAllowed
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import is_valid_name
@@ -177,20 +178,16 @@ def feed_etag(view: CalendarView) -> str:
     ]
 
 
-async def feed(view: CalendarView) -> AsyncIterator[bytes]:
+async def feed(view: CalendarView) -> AsyncGenerator[bytes, None]:
     """Yield the events of a public link as iCalendar, without the addresses of the people in them."""
-    head, end = new_calendar(), b"END:VCALENDAR\r\n"
-    head.properties += [text_property(name, view.title) for name in ("NAME", "X-WR-CALNAME")]
-    yield head.encode().removesuffix(end)
-    zones: set[str] = set()
-    async for item in view.items():
-        if item.content.kind == "VEVENT":
-            parts: list[Component] = []
-            for zone in item.content.calendar.named("VTIMEZONE"):
-                parts += [] if zone.text("TZID") in zones else [zone]
-                zones.add(zone.text("TZID"))
-            for event in item.content.components:
-                event.remove("ATTENDEE", "ORGANIZER")
-                parts.append(Component(event.name, event.properties))
-            yield b"".join(each.encode() for each in parts)
-    yield end
+
+    async def events() -> AsyncIterator[CalendarObject]:
+        async for item in view.items():
+            if item.content.kind == "VEVENT":
+                for event in item.content.components:
+                    event.remove("ATTENDEE", "ORGANIZER")
+                    event.children = []
+                yield item.content
+
+    async for piece in join_objects(events(), view.title):
+        yield piece

@@ -47,7 +47,7 @@ async def test_push_device(call: Call, id: Name) -> None:
 
 def mount(app: Application, context: WebContext) -> None:
     push = context.cloud.feature(PushFeature)
-    push.sender.client.dns = context.dns
+    push.sender.client.http.dns = context.dns
     api.mount(app, context)
     post = partial(app.route, methods=["POST"], errors={BadSubscription: 400, NoSuchDevice: 404})
 

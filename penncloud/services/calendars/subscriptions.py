@@ -1,0 +1,291 @@
+"""Subscriptions to outside calendars.
+
+A subscription is a stored calendar whose `SOURCE` is an address, so apps and pages read it like any other. If
+a refresh fails, its events stay, and the reason is kept for the user.
+"""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import AsyncIterator, Mapping
+from contextlib import suppress
+from datetime import datetime
+from typing import Final
+from urllib.parse import quote, unquote, urljoin, urlsplit
+
+import msgspec
+from twisted.internet.defer import Deferred
+from twisted.internet.defer import TimeoutError as DeferredTimeout
+
+from penncloud.platform.cancellation import cancellable
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.outside_http import AddressRefused, Answer, OutsideHttp, RequestFailed
+from penncloud.services.base.jobs import JobKind
+from penncloud.services.base.throttle import Limit
+from penncloud.services.base.times import utc_time
+from penncloud.services.calendars.calendar_files import CalendarFile, Unreadable
+from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS, Calendars
+from penncloud.services.calendars.components import CONTROLS
+from penncloud.services.calendars.importing import mirror
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.view import COLOR, SOURCE, CalendarView
+from penncloud.services.common import Common
+from penncloud.services.identity.collections import BadObject, NoSuchCollection
+from penncloud.services.identity.quotas import QuotaExceeded
+
+REFRESH: Final = JobKind(
+    "calendars-subscriptions",
+    "Fetches the outside calendars to which a user has subscribed.",
+    is_per_owner=True,
+    runs=4,
+)
+MAX_SUBSCRIPTIONS: Final = 20
+MAX_FEED_BYTES: Final = 10_000_000
+MAX_REDIRECTS: Final = 5
+MAX_URL_CHARACTERS: Final = 2048
+MAX_FETCHES_PER_MINUTE: Final = 10
+TIMEOUT_S: Final = 30
+REFRESH_MINUTES: Final = 60
+_FETCHES: Final = Limit("calendar-fetch", MAX_FETCHES_PER_MINUTE, 60.0)
+_SCHEMES: Final = {
+    "": "https",
+    "webcal": "https",
+    "webcals": "https",
+    "https": "https",
+    "http": "http",
+}
+# Keys of `Collection.properties`.
+_CHECKED: Final = "source-checked"
+_UPDATED: Final = "source-updated"
+_PROBLEM: Final = "source-problem"
+_CONDITIONS: Final = {"etag": "if-none-match", "last-modified": "if-modified-since"}
+
+
+class BadSubscription(PennCloudError):
+    """The outside calendar cannot be read. The text gives the reason."""
+
+
+class Subscription(msgspec.Struct, frozen=True):
+    """`updated`: when it was last fetched with success. `problem`: what went wrong the last time, or ""."""
+
+    key: str
+    title: str
+    url: str
+    updated: datetime | None
+    problem: str
+
+
+def subscription_of(view: CalendarView) -> Subscription | None:
+    """Return None for other calendars, and for a subscription of somebody else."""
+    properties = view.properties if view.is_own else {}
+    if not properties.get(SOURCE, "").startswith(("https://", "http://")):
+        return None
+    updated = utc_time(float(properties[_UPDATED])) if _UPDATED in properties else None
+    return Subscription(
+        view.key, view.title, properties[SOURCE], updated, properties.get(_PROBLEM, "")
+    )
+
+
+class Subscriptions:
+    """The methods raise Unavailable. Deleting its calendar ends a subscription."""
+
+    def __init__(self, common: Common, calendars: Calendars) -> None:
+        self._common = common
+        self._calendars = calendars
+        self._now = common.environment.now
+        networks = common.http.private_calendar_networks
+        self.http = OutsideHttp(common.environment.reactor, networks, "private_calendar_networks")
+
+    async def all(self, user: str) -> list[Subscription]:
+        return list(filter(None, map(subscription_of, await self._calendars.owned_by(user))))
+
+    async def subscribe(self, user: str, address: str, title: str = "") -> CalendarView:
+        """Fetch a calendar, and add it if that succeeds. Raises BadSubscription and TooManyAttempts."""
+        url = await self._new_url(user, address)
+        await self._count_fetch(user)
+        answer = await self._fetch(url, {})
+        file = await self._read(answer)
+        view = await self._create(user, url, title.strip() or file.title, file.color)
+        await self._store(view, answer, file)
+        return view
+
+    async def subscribe_later(self, user: str, address: str, title: str = "") -> CalendarView:
+        """Add a calendar that a frontend fetches, with its own configuration. Raises BadSubscription."""
+        view = await self._create(user, await self._new_url(user, address), title.strip(), "")
+        await self._common.jobs.schedule(REFRESH, user)
+        return view
+
+    async def refresh(self, view: CalendarView) -> None:
+        """Fetch it now, and note a problem in it. Raises BadSubscription and TooManyAttempts."""
+        if subscription_of(view) is None:
+            raise BadSubscription(f"“{view.title}” is not a subscription of yours")
+        await self._count_fetch(view.user)
+        await self._refresh(view)
+
+    async def run(self, user: str) -> float | None:
+        """Run the job `REFRESH`."""
+        views = [each for each in await self._calendars.owned_by(user) if subscription_of(each)]
+        account = await self._common.accounts.get(user) if views else None
+        if account is None or account.disabled:
+            return None
+        times = []
+        for view in views:
+            with suppress(NoSuchCollection):
+                if _due_s(view) <= self._now():
+                    await self._refresh(view)
+                times.append(_due_s(view))
+        return min(times, default=None)
+
+    async def _new_url(self, user: str, address: str) -> str:
+        url, present = _url(address), await self.all(user)
+        for each in present:
+            if each.url == url:
+                raise BadSubscription(f"you have this calendar already, as “{each.title}”")
+        if len(present) >= MAX_SUBSCRIPTIONS:
+            raise BadSubscription(f"you can have at most {MAX_SUBSCRIPTIONS} subscriptions")
+        return url
+
+    async def _create(self, user: str, url: str, title: str, color: str) -> CalendarView:
+        await self._common.jobs.expect_change(REFRESH, user)
+        title = CONTROLS.sub("", title).strip() or urlsplit(url).hostname or ""
+        properties = {SOURCE: url} | ({COLOR: color} if color else {})
+        return await self._calendars.create(
+            user, title[:MAX_TITLE_CHARACTERS], properties=properties
+        )
+
+    async def _count_fetch(self, user: str) -> None:
+        await self._common.throttle.check(_FETCHES, user)
+        await self._common.throttle.add(_FETCHES, user)
+
+    async def _refresh(self, view: CalendarView) -> None:
+        stored = view.properties
+        conditions = {
+            x: stored[f"source-{x}"] for x in _CONDITIONS.values() if f"source-{x}" in stored
+        }
+        try:
+            answer = await self._fetch(stored[SOURCE], conditions)
+            if answer.status == 304 and conditions:
+                await self._note(view, {_PROBLEM: None, _UPDATED: str(self._now())})
+            else:
+                await self._store(view, answer, await self._read(answer))
+        except BadSubscription as error:
+            await self._note(view, {_PROBLEM: str(error)})
+
+    async def _store(self, view: CalendarView, answer: Answer, file: CalendarFile) -> None:
+        # Without conditions, the next refresh gets all again, and reports a remaining problem again.
+        state: dict[str, str | None] = {f"source-{each}": None for each in _CONDITIONS.values()}
+        try:
+            report = await mirror(view, _objects(file))
+        except QuotaExceeded:
+            state[_PROBLEM] = "your storage is full"
+        else:
+            state |= {_UPDATED: str(self._now()), _PROBLEM: None}
+            if report.failed:
+                state[_PROBLEM] = (
+                    f"{report.failed} events cannot be read, such as {report.problems[0]}"
+                )
+            else:
+                for header, condition in _CONDITIONS.items():
+                    value = answer.header(header)
+                    if 0 < len(value) < 500 and value.isascii() and value.isprintable():
+                        state[f"source-{condition}"] = value
+        await self._note(view, state)
+
+    async def _note(self, view: CalendarView, state: Mapping[str, str | None]) -> None:
+        await self._calendars.update(view, properties={**state, _CHECKED: str(self._now())})
+
+    async def _read(self, answer: Answer) -> CalendarFile:
+        if answer.status != 200:
+            hints = {
+                401: ": it wants a password",
+                403: ": it is not public",
+                404: ": there is no such calendar",
+            }
+            hint = hints.get(answer.status, "")
+            raise BadSubscription(f"the server has answered with status {answer.status}{hint}")
+        try:
+            file = await CalendarFile.read(self._common.environment, answer.body)
+        except BadObject as error:
+            raise BadSubscription(f"the answer cannot be used: {error}") from None
+        # The events that a cut file lacks would be deleted.
+        if b"END:VCALENDAR" not in answer.body[-2000:].replace(b"\0", b"").upper():
+            raise BadSubscription("the calendar is incomplete")
+        return file
+
+    async def _fetch(self, url: str, conditions: Mapping[str, str]) -> Answer:
+        fetching = cancellable(Deferred.fromCoroutine(self._follow(url, conditions)))
+        try:
+            return await fetching.addTimeout(TIMEOUT_S, self._common.environment.reactor)
+        except DeferredTimeout:
+            raise BadSubscription(
+                f"the server has not answered within {TIMEOUT_S} seconds"
+            ) from None
+        except RequestFailed as error:
+            raise BadSubscription(str(error)) from None
+
+    async def _follow(self, url: str, conditions: Mapping[str, str]) -> Answer:
+        for _ in range(MAX_REDIRECTS + 1):
+            try:
+                answer = await self._get(url, conditions)
+            except AddressRefused:
+                if not url.startswith("http:"):
+                    raise
+                url = "https" + url.removeprefix(
+                    "http"
+                )  # Many published addresses are older than HTTPS.
+                answer = await self._get(url, conditions)
+            if answer.status not in (301, 302, 303, 307, 308):
+                return answer
+            try:
+                url = _url(urljoin(url, answer.header("location")))
+            except (ValueError, BadSubscription):
+                raise BadSubscription(
+                    "the server redirects to an address that cannot be used"
+                ) from None
+        raise BadSubscription(f"the server redirects more than {MAX_REDIRECTS} times")
+
+    async def _get(self, url: str, conditions: Mapping[str, str]) -> Answer:
+        parts, headers = urlsplit(url), {"accept": "text/calendar, */*;q=0.5", **conditions}
+        if parts.username:
+            login = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
+            headers["authorization"] = "Basic " + base64.b64encode(login.encode()).decode()
+        plain = parts._replace(netloc=parts.netloc.rpartition("@")[2]).geturl()
+        return await self.http.request(plain, headers, max_bytes=MAX_FEED_BYTES)
+
+
+def _url(address: str) -> str:
+    """Return what a user has pasted as an address of HTTP in ASCII. Raises BadSubscription."""
+    text, safe = address.strip().strip("<>\"'"), "%/:?@!$&'()*+,;=~[]"
+    try:
+        parts = urlsplit(text if "://" in text else "//" + text)
+        host = (parts.hostname or "").encode("idna").decode()
+        if (
+            host
+            and " " not in host
+            and parts.scheme in _SCHEMES
+            and len(text) <= MAX_URL_CHARACTERS
+        ):
+            login, at, _ = parts.netloc.rpartition("@")
+            place = (f"[{host}]" if ":" in host else host) + (
+                f":{parts.port}" if parts.port else ""
+            )
+            rest = quote((parts.path or "/") + (parts.query and "?" + parts.query), safe)
+            return f"{_SCHEMES[parts.scheme]}://{quote(login, '%:')}{at}{place}{rest}"
+    except ValueError:
+        pass
+    raise BadSubscription("the address of a calendar begins with https:// or webcal://")
+
+
+def _due_s(view: CalendarView) -> float:
+    return float(view.properties.get(_CHECKED, 0)) + REFRESH_MINUTES * 60
+
+
+async def _objects(file: CalendarFile) -> AsyncIterator[CalendarObject | Unreadable]:
+    """Yield the objects without their alarms, so that a publisher cannot make the user's devices ring."""
+    async for each in file.objects():
+        if isinstance(each, Unreadable):
+            yield each
+        else:
+            for component in each.components:
+                component.children = [x for x in component.children if x.name != "VALARM"]
+            yield CalendarObject(each.calendar.encode(), each.calendar)

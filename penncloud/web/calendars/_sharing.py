@@ -1,0 +1,168 @@
+"""The shares and the public link of a calendar: their page, and their endpoints in the API."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final, TypeVar, get_args
+from urllib.parse import quote
+
+from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.sharing import LinkRight, PublicLink, Share, ShareRight
+from penncloud.services.calendars.view import CalendarView, NotAllowed
+from penncloud.services.identity.collections import NoSuchCollection
+from penncloud.services.identity.grants import CannotGrant
+from penncloud.services.identity.user_names import AmbiguousNames, user_names
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.application import Application, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+
+_DONE: Final = {
+    "shared": "The calendar is shared.",
+    "removed": "The share has ended.",
+    "linked": "The link is saved.",
+    "revoked": "The link no longer works.",
+}
+_REFUSALS: Final = (
+    Refusal(404, "no_such_calendar", NoSuchCollection),
+    Refusal(403, "not_allowed", NotAllowed),
+)
+_T = TypeVar("_T")
+
+api = Endpoints("calendars")
+
+
+class CalendarShareChange(Body, frozen=True):
+    right: ShareRight
+
+
+class CalendarLinkChange(Body, frozen=True):
+    right: LinkRight
+
+
+class NoSuchLink(NoSuchCollection):
+    """The calendar has no public link."""
+
+
+@api.route("GET", "/calendars/{calendar}/shares", *_REFUSALS)
+async def list_calendar_shares(call: Call, calendar: Name, paging: Paging) -> Page[Share]:
+    """List the people and groups with whom a calendar is shared."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    shares = await call.cloud.feature(CalendarsFeature).sharing.shares(view)
+    return paging.cut(shares, lambda each: each.name)
+
+
+@api.route(
+    "PUT",
+    "/calendars/{calendar}/shares/{name}",
+    *_REFUSALS,
+    Refusal(409, "cannot_share", CannotGrant),
+)
+async def share_calendar(call: Call, calendar: Name, name: Name, body: CalendarShareChange) -> None:
+    """Share a calendar with a user or group, or change their right."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    await call.cloud.feature(CalendarsFeature).sharing.share(view, [call.name(name)], body.right)
+
+
+@api.route("DELETE", "/calendars/{calendar}/shares/{name}", *_REFUSALS)
+async def unshare_calendar(call: Call, calendar: Name, name: Name) -> None:
+    """End a share. With your own name, this removes a calendar that is shared with you."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    sharing = call.cloud.feature(CalendarsFeature).sharing
+    if call.name(name) == call.user:
+        await sharing.leave(view)
+    else:
+        await sharing.unshare(view, call.name(name))
+
+
+@api.route(
+    "GET", "/calendars/{calendar}/link", Refusal(404, "no_such_link", NoSuchLink), *_REFUSALS
+)
+async def get_calendar_link(call: Call, calendar: Name) -> PublicLink:
+    """Get the public link of a calendar."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    if (link := call.cloud.feature(CalendarsFeature).sharing.link(view)) is None:
+        raise NoSuchLink(f"“{view.title}” has no public link")
+    return link
+
+
+@api.route("PUT", "/calendars/{calendar}/link", *_REFUSALS)
+async def set_calendar_link(call: Call, calendar: Name, body: CalendarLinkChange) -> PublicLink:
+    """Create the public link of a calendar, or change what it shows."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    link = await call.cloud.feature(CalendarsFeature).sharing.set_link(view, body.right)
+    assert link is not None
+    return link
+
+
+@api.route("DELETE", "/calendars/{calendar}/link", *_REFUSALS)
+async def revoke_calendar_link(call: Call, calendar: Name) -> None:
+    """Revoke the public link of a calendar. A later one has another address."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    await call.cloud.feature(CalendarsFeature).sharing.set_link(view, None)
+
+
+def mount_sharing(app: Application, context: WebContext) -> None:
+    cloud, sharing = context.cloud, context.cloud.feature(CalendarsFeature).sharing
+    api.mount(app, context)
+    route = partial(app.route, errors={NoSuchCollection: 404, NotAllowed: 403})
+
+    @route("/calendar/<key>/sharing")
+    async def show(request: WebRequest, key: str, problem: str = "") -> bytes:
+        view = await cloud.calendars.open(request.login.name, key)
+        shares = await sharing.shares(view)
+        return context.page(
+            request,
+            "calendars/sharing.html",
+            problem,
+            422,
+            done=_DONE.get(request.query.text("done", ""), ""),
+            calendar=view,
+            url=_url(view),
+            shares=shares,
+            people=await cloud.people.get_many([view.owner, *(each.name for each in shares)]),
+            link=sharing.link(view),
+            entered=request.form(),
+        )
+
+    @route("/calendar/<key>/sharing", methods=["POST"])
+    async def share(request: WebRequest, key: str) -> bytes:
+        view, form = await cloud.calendars.open(request.login.name, key), request.form()
+        if removed := form.text("remove", ""):
+            await sharing.unshare(view, removed)
+            return see_other(request, f"{_url(view)}/sharing?done=removed")
+        try:
+            names = user_names(form.text("names"), context.cluster.domains)
+            await sharing.share(view, names, _choice(form.text("right"), get_args(ShareRight)))
+        except (CannotGrant, AmbiguousNames) as error:
+            return await show(
+                request, key, f"The calendar is not shared: {str(error).rstrip('.')}."
+            )
+        return see_other(request, f"{_url(view)}/sharing?done=shared")
+
+    @route("/calendar/<key>/link", methods=["POST"])
+    async def set_link(request: WebRequest, key: str) -> bytes:
+        view, form = await cloud.calendars.open(request.login.name, key), request.form()
+        right = (
+            None if "revoke" in form.fields else _choice(form.text("right"), get_args(LinkRight))
+        )
+        await sharing.set_link(view, right)
+        return see_other(request, f"{_url(view)}/sharing?done={'linked' if right else 'revoked'}")
+
+    @route("/calendar/<key>/leave", methods=["POST"])
+    async def leave(request: WebRequest, key: str) -> bytes:
+        await sharing.leave(await cloud.calendars.open(request.login.name, key))
+        return see_other(request, "/calendar")
+
+
+def _url(view: CalendarView) -> str:
+    return f"/calendar/{quote(view.key, safe='')}"
+
+
+def _choice(text: str, choices: tuple[_T, ...]) -> _T:
+    for each in choices:
+        if each == text:
+            return each
+    raise WebError(400, "Invalid request: unknown right.")
