@@ -9,6 +9,7 @@ from typing import Final
 # Long enough for a busy machine. Only tests that fail wait for so long.
 PATIENCE_S: Final = 180
 _LOOK_S = 0.05
+_MAX_LOOK_S = 0.5
 
 
 def wait_until(
@@ -19,10 +20,14 @@ def wait_until(
 ) -> None:
     """Return when `condition()` is true. Raises AssertionError with the text `what` if that takes too long.
 
-    `look_s`: seconds between two calls of `condition`.
+    `look_s`: minimum of seconds between two calls of `condition`.
     """
     deadline = time.monotonic() + within_s
-    while not condition():
+    while True:
+        started = time.monotonic()
+        if condition():
+            return
         if time.monotonic() >= deadline:
             raise AssertionError(what if isinstance(what, str) else what())
-        time.sleep(look_s)
+        # A condition that runs a command must not take the processor from what it waits for.
+        time.sleep(max(look_s, min(2 * (time.monotonic() - started), _MAX_LOOK_S)))

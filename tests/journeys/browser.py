@@ -1,8 +1,8 @@
 """Chromium with checks of all visited pages.
 
-A `Visitor` has its own cookies. It records violations of the content security policy, errors in the
-console, uncaught exceptions and responses with status 500 or higher. `Visitor.check` raises an error if
-there were any.
+A `Visitor` has its own cookies. It records violations of the content security policy, uncaught
+exceptions and errors in the console, which include responses with status 400 or higher. `Visitor.check`
+raises an error if there were any.
 """
 
 from __future__ import annotations
@@ -44,7 +44,12 @@ addEventListener("securitypolicyviolation", (event) =>
 # Report only serious and critical findings. Also report text in the colour of its background, which axe
 # only marks for review because it may be hidden on purpose. Our pages never hide text that way.
 _AXE: Final = """async () => {
-  const result = await axe.run(document, {resultTypes: ["violations", "incomplete"]});
+  const lesser = axe._audit.rules.filter((rule) => ["minor", "moderate"].includes(rule.impact));
+  const result = await axe.run(document, {
+    resultTypes: ["violations", "incomplete"],
+    rules: Object.fromEntries(lesser.map((rule) => [rule.id, {enabled: false}])),
+    preload: false,
+  });
   const isInvisible = (node) => node.any.some((check) => check.data?.messageKey === "equalRatio");
   const invisible = result.incomplete
     .map((one) => ({...one, nodes: one.nodes.filter(isInvisible)}))
@@ -86,15 +91,10 @@ class Visitor:
     def _watch(self, page: Page) -> None:
         page.on("console", lambda message: self._console(message.type, message.text, page.url))
         page.on("pageerror", lambda error: self._note(f"uncaught: {error}", page.url))
-        page.on("response", lambda answer: self._answer(answer.status, answer.url))
 
     def _console(self, kind: str, text: str, url: str) -> None:
         if kind == "error":
             self._note(text, url)
-
-    def _answer(self, status: int, url: str) -> None:
-        if status >= 500:
-            self._note(f"answer {status}", url)
 
     def _note(self, text: str, url: str) -> None:
         if not any(part in text for part in self._ignored):
@@ -118,7 +118,8 @@ class Visitor:
 
     def check_accessibility(self) -> None:
         """Raise AssertionError if axe-core reports serious problems on the present page."""
-        self.page.evaluate(_axe_source())
+        if not self.page.evaluate("window.axe !== undefined"):
+            self.page.evaluate(_axe_source())
         findings = self.page.evaluate(_AXE)
         if findings:
             raise AssertionError(f"{self.page.url}:\n" + "\n".join(findings))
@@ -138,7 +139,8 @@ class Visitor:
 
 
 def _axe_source() -> str:
-    return (Path(__file__).parents[2] / "node_modules/axe-core/axe.min.js").read_text("utf-8")
+    path = Path(__file__).parents[2] / "node_modules/axe-core/axe.min.js"
+    return path.read_text("utf-8") + "\n;undefined"
 
 
 class Chromium:
@@ -160,6 +162,7 @@ class Chromium:
         size = {"width": DESKTOP[0], "height": DESKTOP[1]}
         # Installing the service worker in each new profile would take time.
         usual = {"viewport": size, "color_scheme": "light", "service_workers": "block"}
+        usual["reduced_motion"] = "reduce"  # each frame of a transition is painted by the processor
         settings: dict[str, Any] = usual | options
         return Visitor(name, self._browsers[path].new_context(**settings))
 

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import re
 from typing import Final
+from urllib.parse import urljoin
 
 from playwright.sync_api import Page, expect
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
 from tests.journeys.browser import PATIENCE_MS, Visitor, find_chromium
 from tests.journeys.shared import SHARED, VisitedCluster
+from tests.processes.user import User
+from tests.waiting import PATIENCE_S
 
 PASSWORD: Final = "correct horse battery"
 ADMIN_PASSWORD: Final = "password"
@@ -21,13 +24,15 @@ class Journey(SynchronousTestCase):
     # Chromium's headless shell lacks some features, such as notifications.
     needs_full_browser = False
     service_workers = "block"  # or "allow"
+    # Three coordinators and storage servers instead of one each. There are always two frontends.
+    needs_replicas = False
 
     def setUp(self) -> None:
         chromium = find_chromium()
         if chromium is None:
             raise SkipTest("no chromium on this machine (apt install chromium)")
         expect.set_options(timeout=PATIENCE_MS)
-        SHARED.acquire(chromium)
+        SHARED.acquire(chromium, needs_replicas=self.needs_replicas)
         self.addCleanup(SHARED.release)
 
     @property
@@ -54,9 +59,20 @@ class Journey(SynchronousTestCase):
         frontend instead of the load balancer.
         """
         visitor = self.new_visitor(name)
-        visitor.page.goto(at or self.cluster.url)
-        self.sign_up(visitor, name)
+        user = User(urljoin(at or self.cluster.url, "/"), name, timeout_s=PATIENCE_S)
+        user.sign_up(PASSWORD)
+        self._open_start_page(visitor, user)
         return visitor
+
+    def _open_start_page(self, visitor: Visitor, user: User) -> None:
+        """Give the browser the session of `user`. That is much cheaper than filling in the forms."""
+        visitor.context.add_cookies(
+            [
+                {"name": name, "value": value, "url": user.url, "httpOnly": True, "sameSite": "Lax"}
+                for name, value in user.cookies.items()
+            ]
+        )
+        visitor.page.goto(user.url)
 
     def sign_up(self, visitor: Visitor, name: str) -> None:
         """Create an account, starting at the login page."""
@@ -70,7 +86,9 @@ class Journey(SynchronousTestCase):
     def administrator(self) -> Visitor:
         """Return the administrator, logged in."""
         visitor = self.new_visitor("admin")
-        self.log_in(visitor, "admin", ADMIN_PASSWORD)
+        user = User(self.cluster.url, "admin", timeout_s=PATIENCE_S)
+        user.log_in(ADMIN_PASSWORD)
+        self._open_start_page(visitor, user)
         return visitor
 
     def log_in(self, visitor: Visitor, name: str, password: str, at: str = "") -> None:

@@ -18,7 +18,7 @@ import msgspec
 
 from penncloud.services.mail.queue import Item, row_of, waiting_column
 from tests.journeys.browser import Chromium
-from tests.processes.cluster import RunningCluster
+from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 
 _IDLE_TIMEOUT_S: Final = 20.0
 
@@ -50,6 +50,7 @@ class SharedServers:
         self._idle_timer: threading.Timer | None = None
         self._cluster: VisitedCluster | None = None
         self._browser: Chromium | None = None
+        self._has_replicas = False
         atexit.register(self.stop)
 
     @property
@@ -62,14 +63,18 @@ class SharedServers:
         assert self._browser is not None
         return self._browser
 
-    def acquire(self, chromium: str) -> None:
+    def acquire(self, chromium: str, *, needs_replicas: bool) -> None:
         """Start cluster and browser if necessary. `chromium` is the browser's executable."""
         if self._idle_timer is not None:
             self._idle_timer.cancel()
+        if needs_replicas != self._has_replicas:
+            self.stop()
+            self._has_replicas = needs_replicas
         with self._lock:
             if self._cluster is None:
                 self._root = Path(tempfile.mkdtemp(prefix="penncloud-journeys-"))
-                self._cluster = VisitedCluster(str(self._root / "data"))
+                options = () if needs_replicas else WITHOUT_REPLICAS
+                self._cluster = VisitedCluster(str(self._root / "data"), options)
                 self._cluster.start()
         if self._browser is None:
             self._browser = Chromium(chromium)

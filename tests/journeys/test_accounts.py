@@ -8,10 +8,14 @@ from tests.journeys.journey import PASSWORD, Journey
 
 
 class AccountJourney(Journey):
+    needs_replicas = True  # like the journeys that follow, which then keep the cluster
+
     def test_sign_up_log_in_and_change_the_password(self) -> None:
         """After the change, the old password is rejected."""
-        visitor = self.new_user("ada")
+        visitor = self.new_visitor("ada")
         page = visitor.page
+        page.goto(self.cluster.url)
+        self.sign_up(visitor, "ada")
         self.assertEqual(self.origin(visitor) + "/", self.cluster.url)
         self.check_page(visitor)
         self.log_out(page)

@@ -18,6 +18,8 @@ from tests.waiting import PATIENCE_S, wait_until
 class AdminJourney(Journey):
     """Pages below /admin, for the administrator and for other users."""
 
+    needs_replicas = True
+
     def test_servers_are_shown_and_a_storage_server_is_stopped_and_started(self) -> None:
         """The console works while a storage server with the administrator's own account is stopped."""
         admin = self.administrator()

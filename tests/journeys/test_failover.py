@@ -40,7 +40,7 @@ class ProxyJourney(Journey):
         """An upload, an open page and a new page continue at the same address, without a new login."""
         visitor = self.new_user("vera")
         cookies = {cookie["name"]: cookie["value"] for cookie in visitor.context.cookies()}
-        with visitor.ignoring("answer 50", "status of 50", *_CONNECTION_ERRORS):
+        with visitor.ignoring("status of 50", *_CONNECTION_ERRORS):
             chat = visitor.context.new_page()
             chat.goto(self.cluster.url + "chat")
             chat.get_by_label("Message", exact=True).fill("half a sentence")
@@ -114,8 +114,10 @@ class RedirectJourney(Journey):
         """Browsers use a frontend's own address. When it stops, a link leads to another one."""
         cluster = self.redirecting
         cluster.penncloud("lb", "disable", "http-2")
-        visitor = self.new_user("tilda", at=cluster.url)
+        visitor = self.new_visitor("tilda")
         page = visitor.page
+        page.goto(cluster.url)
+        self.sign_up(visitor, "tilda")
         self.assertEqual(self.origin(visitor), cluster.frontend_url(1))
         page.goto(cluster.frontend_url(1) + "/chat")
         cluster.penncloud("lb", "enable", "http-2")

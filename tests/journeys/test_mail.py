@@ -169,7 +169,7 @@ class MailJourney(MailCase):
         self.drop(page, "notes.txt", "Dropped notes")
         expect(page.get_by_text("Draft saved")).to_be_visible()
         cookies = {cookie["name"]: cookie["value"] for cookie in wanda.context.cookies()}
-        with wanda.ignoring("answer 50", "status of 50", "ERR_"):
+        with wanda.ignoring("status of 50", "ERR_"):
             self.cluster.kill(cookies["penncloud_frontend"])
             page.get_by_role("textbox", name="Message").fill("Dear Wanda, ")
             expect(page.get_by_text("Draft saved")).to_be_visible()

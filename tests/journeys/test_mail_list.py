@@ -142,7 +142,7 @@ class MailListJourney(MailCase):
         page.get_by_role("button", name="Select all 120 messages in Inbox").click()
         expect(page.get_by_text("All 120 messages in Inbox are selected.")).to_be_visible()
         cookies = {cookie["name"]: cookie["value"] for cookie in xenia.context.cookies()}
-        with xenia.ignoring("answer 50", "status of 50", "ERR_"):
+        with xenia.ignoring("status of 50", "ERR_"):
             page.locator("#list").get_by_role("button", name="Archive").click()
             self.cluster.kill(cookies["penncloud_frontend"])
             expect(page.get_by_text("120 messages moved to Archive.")).to_be_visible()

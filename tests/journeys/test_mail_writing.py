@@ -161,7 +161,7 @@ class WritingJourney(Journey):
         undo = page.get_by_role("button", name="Undo")
         expect(undo).to_be_visible()
         cookies = {cookie["name"]: cookie["value"] for cookie in judith.context.cookies()}
-        with judith.ignoring("answer 50", "status of 50", "ERR_"):
+        with judith.ignoring("status of 50", "ERR_"):
             self.cluster.kill(cookies["penncloud_frontend"])
             undo.press("Enter")
             expect(self.editor(page)).to_have_text("Dear Jana")

@@ -32,13 +32,18 @@ from penncloud.deploy import cluster_file
 from penncloud.deploy.cluster_file import ClusterFile
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.processes import find_orphans
+from tests.processes import forked_commands
 from tests.waiting import PATIENCE_S
 
 ROOT = Path(__file__).parent.parent.parent
 # Below the ports that the system gives to outgoing connections (from 32768).
 _FIRST_PORT, _LAST_PORT, _BLOCK = 20_000, 31_000, 30
+# Options for tests that stop no storage server or coordinator. They take half the processor time.
+WITHOUT_REPLICAS = ("--coordinators=1", "--storage=1")
 # Commands with the option --timeout, whose default can be too short on a busy machine.
 _WITH_TIMEOUT = ("coordinator", "kv", "lb", "mail", "node", "status", "tablet", "user")
+# Commands that become the agent, which is recognized by its command line.
+_STARTING = ("agent", "setup", "up")
 
 
 def program_environment(code: Path = ROOT) -> dict[str, str]:
@@ -180,14 +185,18 @@ class RunningCluster:
         prefix: Sequence[str] = (),
     ) -> subprocess.CompletedProcess[bytes]:
         """Run a `penncloud` command. `prefix` is a command that runs the rest of its arguments."""
-        done = subprocess.run(
-            [*prefix, sys.executable, "-m", "penncloud.cli", *arguments],
-            input=stdin,
-            capture_output=True,
-            timeout=timeout_s,
-            env=program_environment(),
-            check=False,
-        )
+        done = None
+        if not prefix and arguments[0] not in _STARTING:
+            done = forked_commands.run(arguments, stdin, program_environment(), timeout_s)
+        if done is None:
+            done = subprocess.run(
+                [*prefix, sys.executable, "-m", "penncloud.cli", *arguments],
+                input=stdin,
+                capture_output=True,
+                timeout=timeout_s,
+                env=program_environment(),
+                check=False,
+            )
         if expect is not None and done.returncode != expect:
             output = (done.stdout + done.stderr).decode("utf-8", "replace")
             raise CommandFailed(f"penncloud {' '.join(arguments)}: {done.returncode}\n{output}")
