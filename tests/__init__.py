@@ -3,18 +3,23 @@
 import gc
 
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from tests.long import IS_LONG
 
 # No deadline for examples, because a busy machine can be slow.
-# Only long tests try other examples in each run.
+# Only long tests try more examples, and others in each run.
 settings.register_profile(
     "penncloud",
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
     derandomize=not IS_LONG,
+    max_examples=100 if IS_LONG else 50,
 )
 settings.load_profile("penncloud")
+if not IS_LONG and hasattr(providers, "is_local_module_file"):
+    # Hypothesis would parse all our loaded modules, to try their constants as examples.
+    providers.is_local_module_file = lambda _path: False
 
 # With all tests loaded, collecting garbage at the default rate takes a fifth of the time.
 gc.set_threshold(1_000_000, 20, 20)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
+from tests.long import IS_LONG
 from tests.processes import postgres, s3_server
 from tests.processes.cluster import RunningCluster, program_environment
 from tests.processes.user import User
@@ -137,6 +138,8 @@ class MoveTests(SynchronousTestCase):
             ),
             ("--single",),
         ]
+        if not IS_LONG:
+            del targets[0]  # test_backup.py restores to a cluster
         source, chat, digests = single, ["first"], set()
         for number, options in enumerate(targets):
             directory = str(Path(self.mktemp()).absolute())
@@ -157,4 +160,4 @@ class MoveTests(SynchronousTestCase):
             alice.post_chat(f"after move {number}", os.urandom(16).hex())
             chat.append(f"after move {number}")
             self.assertEqual(alice.chat_messages(), chat)
-        self.assertEqual(len(digests), 3, "the chat has changed between the moves")
+        self.assertEqual(len(digests), len(targets), "the chat has changed between the moves")

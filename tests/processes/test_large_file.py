@@ -9,7 +9,7 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.processes.cluster import RunningCluster
+from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 from tests.processes.user import User
 
 SIZE = int(os.environ.get("PENNCLOUD_TEST_LARGE_FILE_MB", "500")) * 1_000_000
@@ -65,7 +65,7 @@ def reset_peak_memory(pid: int) -> None:
 class LargeFileTests(SynchronousTestCase):
     def test_memory_of_frontend(self) -> None:
         """The frontend does not need more memory for a larger file."""
-        cluster = RunningCluster(self.mktemp(), ["--http=1"])
+        cluster = RunningCluster(self.mktemp(), [*WITHOUT_REPLICAS, "--http=1"])
         self.addCleanup(cluster.kill_all)
         cluster.start()
         pid = cluster.pid("http-1")

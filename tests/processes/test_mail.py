@@ -20,6 +20,7 @@ from twisted.internet.task import deferLater
 from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import TestCase
 
+from tests.long import long_test
 from tests.processes.cluster import RunningCluster
 from tests.smtp.fake_servers import NameServer, ScriptedMailServer
 from tests.waiting import PATIENCE_S
@@ -49,6 +50,7 @@ class MailTestCase(TestCase):
             f"--set=smtp.relay_port={self.remote.listen()}",
             '--set=smtp.private_mx_networks=["127.0.0.0/8"]',
             "--set=smtp.retry_seconds=[2.0]",
+            "--coordinators=1",
             "--http=1",
         ]
         self.cluster = RunningCluster(os.path.abspath(self.mktemp()), [*options, *self.options])
@@ -246,6 +248,7 @@ class StandbyTests(MailTestCase):
 
     options = ("--set=http.smtp_standby=true",)
 
+    @long_test
     async def test_takeover(self) -> None:
         """Another process takes over the port, and a message that was being sent. It is sent only once."""
         await self.stop("smtp-1")

@@ -30,7 +30,7 @@ _PAUSE_S: Final = 3.0
 
 class MailFailureTests(SynchronousTestCase):
     def test_no_message_is_lost(self) -> None:
-        cluster = RunningCluster(self.mktemp(), ["--smtp=2"])
+        cluster = RunningCluster(self.mktemp(), ["--smtp=2", "--coordinators=1"])
         self.addCleanup(cluster.kill_all)
         kills, found = deliver_during_failures(cluster, 400)
         self.assertGreater(kills, 0)

@@ -12,7 +12,7 @@ from imapclient.exceptions import IMAPClientAbortError
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.cluster_file import ServerEntry
-from tests.processes.cluster import RunningCluster, free_ports
+from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster, free_ports
 from tests.waiting import PATIENCE_S
 
 PASSWORD = "correct horse battery"
@@ -23,6 +23,7 @@ class MailProgramTests(SynchronousTestCase):
         self.port = free_ports(2)
         directory = os.path.abspath(self.mktemp())
         options = [
+            *WITHOUT_REPLICAS,
             "--http=1",
             "--imap=2",
             f"--imap-port={self.port}",

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.processes.cluster import RunningCluster
+from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 from tests.processes.test_large_file import download, file_content
 from tests.processes.user import Answer, RequestFailed, User
 from tests.waiting import PATIENCE_S
@@ -19,7 +19,7 @@ _NAME = "bGFyZ2U="  # "large" in Base64
 
 class PartialUploadTests(SynchronousTestCase):
     def setUp(self) -> None:
-        self.cluster = RunningCluster(self.mktemp(), ["--http=2"])
+        self.cluster = RunningCluster(self.mktemp(), [*WITHOUT_REPLICAS, "--http=2"])
         self.addCleanup(self.cluster.kill_all)
         self.cluster.start()
 

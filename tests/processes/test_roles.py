@@ -29,7 +29,7 @@ WITH_DATA = ("coordinator", "storage")
 
 
 # All roles read their options and certificates with the same code.
-SOME_ROLES = ROLES if IS_LONG else ("storage", "http")
+SOME_ROLES = ROLES if IS_LONG else ("storage",)
 
 
 class ConfigurationErrorTests(SynchronousTestCase):
@@ -160,3 +160,4 @@ class StartOrderTests(SynchronousTestCase):
                 if available and live >= {"storage", "http", "smtp", "lb"}:
                     break
             self.assertLess(time.monotonic(), deadline, status)
+            time.sleep(0.3)

@@ -82,6 +82,7 @@ class SetupTests(SynchronousTestCase):
                 return client.login("ada", PASSWORD)[0] == "OK"
 
         self.machine.call(wait_until, can_log_in, "the certificate is not used", PATIENCE_S)
+        self.check_only_the_standard_ports_are_public()
         pid = self.cluster.pid("lb-1")
         self.assertIn("Certificate: ok", self.machine.call(self.run_setup))
         self.assertEqual(self.cluster.pid("lb-1"), pid)
@@ -90,9 +91,7 @@ class SetupTests(SynchronousTestCase):
         output = self.machine.call(self.run_mail_command, "dkim", "rotate")
         self.assertIn("is not in DNS yet", output)
 
-    def test_only_the_standard_ports_are_public(self) -> None:
-        self.machine.call(self.run_setup)
-        self.addCleanup(self.machine.call, self.cluster.stop)
+    def check_only_the_standard_ports_are_public(self) -> None:
         sockets = self.machine.call(subprocess.getoutput, "ss -Hltnp")
         owner = f"pid={self.cluster.document.agent.pid},"
         addresses = {line.split()[3] for line in sockets.splitlines() if owner in line}

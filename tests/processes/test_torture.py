@@ -70,6 +70,7 @@ class TortureTests(TestCase):
         names = [path.name for path in namespaces.iterdir()] if namespaces.exists() else []
         self.assertEqual([name for name in names if f"-{pid}-" in name], [])
 
+    @long_test
     def test_short_run(self) -> None:
         """A short run succeeds, and leaves no processes or mounts."""
         process = self._start("--minutes=0.25", "--seed=2")

@@ -9,6 +9,7 @@ after each release:
 
 from __future__ import annotations
 
+import compileall
 import json
 import os
 import shutil
@@ -157,6 +158,8 @@ class UpgradeTests(SynchronousTestCase):
         self.directory = Path(self.mktemp()).absolute()
         self.directory.mkdir()
         shutil.unpack_archive(RELEASE, self.directory / "release")
+        # With PYTHONDONTWRITEBYTECODE, each server would compile the release again.
+        compileall.compile_dir(self.directory / "release", quiet=1)
         shutil.copytree(ROOT / "static/vendor", self.directory / "release/static/vendor")
         self.authority = TestAuthority(str(self.directory))
         self.machines = self.create_machines()

@@ -22,9 +22,10 @@ from penncloud.platform.config import Cluster, Http
 from penncloud.platform.environment import Environment
 from penncloud.store.placement.tablets import Tablet, TabletMap, even_ranges
 from penncloud.web import server as web_server
-from penncloud.web.core import rendering
+from penncloud.web.core import application, rendering
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.site import WebSite
+from penncloud.web.core.url_map import MatchingMap
 from penncloud.web.server import Backend, SiteServer
 from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_raw_cells import MemoryRawCells
@@ -46,6 +47,24 @@ _TEMPLATE_CACHE = MemcachedBytecodeCache(cast(Any, _CompiledTemplates()))
 rendering.Templates = partial(rendering.Templates, bytecode_cache=_TEMPLATE_CACHE)
 # The static files have some megabytes, which each frontend would read and hash again.
 web_server.Statics = cache(web_server.Statics)
+_COMPILED_RULES: dict[str, Any] = {}
+
+
+class _MapOfCompiledRules(MatchingMap):
+    """Compiles each route once for all frontends. The name of an endpoint includes URL and methods."""
+
+    def add(self, rulefactory: Any) -> None:
+        rule = _COMPILED_RULES.setdefault(rulefactory.endpoint, rulefactory)
+        if rule is rulefactory:
+            super().add(rule)
+        else:
+            self._match.cache_clear()
+            self._matcher.add(rule)
+            self._rules_by_endpoint.setdefault(rule.endpoint, []).append(rule)
+            self._remap = True
+
+
+application.MatchingMap = _MapOfCompiledRules
 
 
 def run_here(f: Callable[..., Any], *args: Any, **kwargs: Any) -> Deferred[Any]:

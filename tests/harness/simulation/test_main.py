@@ -11,6 +11,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import run_parser
 from tests.harness.simulation.command import parser
+from tests.long import long_test
 from tests.processes.cluster import program_environment
 
 
@@ -36,6 +37,7 @@ class SimulateTests(SynchronousTestCase):
         self.assertEqual(code, 0)
         self.assertIn("2 runs, 0 failed", out)
 
+    @long_test
     def test_failing(self) -> None:
         """A failing seed is reported with its violation and the command that repeats it."""
         code, out, _ = simulate(

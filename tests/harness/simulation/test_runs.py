@@ -59,7 +59,7 @@ class DeterminismTests(SimulationCase):
     def test_same_digest_everywhere(self) -> None:
         """The digest of a seed does not depend on the process or the hash seed, in any scenario."""
         root = Path(__file__).parents[3]
-        names = list(SCENARIOS) if IS_LONG else ["raft", "services", "splits"]
+        names = list(SCENARIOS) if IS_LONG else ["services"]
         processes = [
             subprocess.Popen(
                 [sys.executable, "-c", _PRINT_DIGESTS, *names],

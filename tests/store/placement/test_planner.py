@@ -21,6 +21,7 @@ from penncloud.store.placement.planner import (
     plan,
     wanted_copies,
 )
+from tests.long import IS_LONG
 
 A, B, C, D, E = "abcde"
 MEMBERS = (A, B, C)
@@ -324,7 +325,7 @@ class HistoryTests(SynchronousTestCase):
 
     @given(st.integers(0, 2**32), st.integers(3, 6), st.integers(1, 16))
     @example(196, 3, 16)  # The next server would fail before the copies are repaired.
-    @settings(max_examples=60, deadline=None)
+    @settings(max_examples=60 if IS_LONG else 12, deadline=None)
     def test_servers_fail_return_and_are_drained(self, seed: int, count: int, number: int) -> None:
         """One server at a time fails, and no tablet is ever without a usable copy."""
         simulation = _simulation(seed, count, number, sizes=True)

@@ -9,7 +9,8 @@ from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
 
-from tests.processes.cluster import RunningCluster
+from tests.long import IS_LONG
+from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 from tests.processes.user import User
 from tests.waiting import PATIENCE_S, wait_until
 from tests.web.nextcloud.device import PROGRAM, Device
@@ -28,7 +29,7 @@ class DesktopClientTests(SynchronousTestCase):
 
     def setUp(self) -> None:
         directory = Path(self.mktemp()).absolute()
-        self.cluster = RunningCluster(str(directory / "cluster"), ["--http=2"])
+        self.cluster = RunningCluster(str(directory / "cluster"), [*WITHOUT_REPLICAS, "--http=2"])
         self.addCleanup(self.cluster.kill_all)
         self.cluster.start()
         User(self.cluster.url, "ann", timeout_s=60).sign_up(_PASSWORD)
@@ -108,7 +109,7 @@ class DesktopClientTests(SynchronousTestCase):
         self.first.write("unchanged", b"")
         self.sync()
         chance = random.Random(2)
-        for number in range(4):
+        for number in range(4 if IS_LONG else 2):
             expected: set[bytes] = set()
             for device in self.devices:
                 files = _own_files(device)
