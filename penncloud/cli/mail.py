@@ -284,7 +284,7 @@ def smtp_section(arguments: argparse.Namespace) -> Smtp:
 def service_urls(arguments: argparse.Namespace) -> list[str] | None:
     """Return the addresses for mail programs, or None if this machine's configuration has no frontend."""
     http = _http_section(arguments)
-    return http and [url for url in (http.imap_url, http.submission_url) if url]
+    return None if http is None else [url for url in (http.imap_url, http.submission_url) if url]
 
 
 def web_url(arguments: argparse.Namespace) -> str:

@@ -119,7 +119,8 @@ class ComponentFilter:
         found = [
             each
             for each in found
-            if all(test.matches(each, subject) for test in (*self.properties, *self.components))
+            if all(test.matches(each, subject) for test in self.properties)
+            and all(test.matches(each, subject) for test in self.components)
         ]
         if not found or self.time_range is None:
             return bool(found)

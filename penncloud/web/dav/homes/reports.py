@@ -28,6 +28,7 @@ MAX_REPORT_ELEMENTS: Final = 40_000
 # Objects that are read at once. Listings know the sizes, and a multiget has to expect large objects.
 _BATCH_OBJECTS: Final = 200
 _BATCH_BYTES: Final = 2_000_000
+_MULTIGET_OBJECTS: Final = 50
 _NOT_FOUND: Final = "404 Not Found"
 
 # Returns an object in the form that the client has asked for.
@@ -88,7 +89,7 @@ async def multiget(listing: ObjectListing, top: Node[Any], body: Element) -> Non
     for key, missing in wanted.items():
         with suppress(NoSuchCollection):
             folder = top.folder or await home.folder(key)
-            for names in chunks(list(missing), _BATCH_OBJECTS):
+            for names in chunks(list(missing), _MULTIGET_OBJECTS):
                 for stored in await folder.objects(names):
                     del missing[stored.name]
                     await listing.add(folder, stored)

@@ -96,7 +96,7 @@ class Folder(ABC):
 
     @abstractmethod
     async def remove(self) -> None:
-        """Delete the collection, or take it out of the home if it is shared."""
+        """Delete the collection with its objects."""
 
 
 F = TypeVar("F", bound=Folder)
@@ -201,7 +201,7 @@ class Home(ResourceTree[Node[F]]):
         with suppress(NoSuchCollection):
             folder = await self.folder(path[0])
         if len(path) == 1:
-            return Target(path, "", folder and Node.of_folder(folder))
+            return Target(path, "", Node.of_folder(folder) if folder else None)
         if folder is None or len(path) > 2:
             return None
         found = [Node.of_object(folder, each) for each in await folder.objects(path[1:])]
