@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import AsyncIterable, AsyncIterator, Iterator
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime, tzinfo
 from io import BytesIO
@@ -45,6 +45,7 @@ _PARTS: Final = tuple(each.encode() for each in (*KINDS, "VTIMEZONE", "VFREEBUSY
 _BOUNDARY: Final = re.compile(rb"(?:\xef\xbb\xbf)?(BEGIN|END):\s*([A-Z]+)\s*", re.IGNORECASE)
 _IDENTITY: Final = re.compile(rb"(?:UID|TZID)[;:]", re.IGNORECASE)
 _PROSE: Final = re.compile(r"[A-Za-z][a-z]+:(?: |//)")  # text that looks like a property
+_FOLDED_CHARACTERS: Final = 60
 _COLOR: Final = "X-APPLE-CALENDAR-COLOR"
 _HEADERS: Final = ("VERSION", "X-WR-TIMEZONE", "X-WR-CALNAME", "NAME", "X-WR-CALDESC", _COLOR)
 
@@ -175,19 +176,8 @@ class CalendarFile:
         return CONTROLS.sub("", text)
 
     def _component(self, text: bytes) -> Component:
-        lines: list[str] = []
-        is_in_text = False
-        for line in self._decode(text).split("\n"):
-            found = parse_line(line)
-            # Some programs do not escape the line breaks in a text.
-            if is_in_text and (found is None or _PROSE.match(line)):
-                lines[-1] += "\\n" + line
-            else:
-                lines.append(line)
-                is_in_text = found is not None and found.name in _TEXT_NAMES
-        return parse_calendar(
-            "\n".join(["BEGIN:VCALENDAR", *lines, "END:VCALENDAR"]).encode()
-        ).children[0]
+        lines = ["BEGIN:VCALENDAR", *_repaired(self._decode(text).split("\n")), "END:VCALENDAR"]
+        return parse_calendar("\n".join(lines).encode()).children[0]
 
     def _object(self, source: _Source, components: list[Component]) -> CalendarObject:
         if zone := find_named_zone(source.header.text("X-WR-TIMEZONE")):
@@ -219,7 +209,7 @@ def describe(component: Component) -> str:
 
 async def join_objects(
     objects: AsyncIterable[CalendarObject], title: str, description: str = "", color: str = ""
-) -> AsyncIterator[bytes]:
+) -> AsyncGenerator[bytes, None]:
     """Yield one file with all objects. Each time zone precedes its first use."""
     header = new_calendar()
     for name, text in (
@@ -271,6 +261,25 @@ def _unfolded(data: bytes) -> Iterator[bytes]:
                 yield b"".join(pieces).replace(b"\r", b"\\n")
             pieces = [text.lstrip()]
     yield b"".join(pieces)
+
+
+def _repaired(lines: list[str]) -> list[str]:
+    """Return the lines of a component without the mistakes that some programs make."""
+    joined: list[list[str]] = []
+    names: list[str] = []  # of the open components
+    previous = ""
+    for line in lines:
+        found = parse_line(line)
+        if previous in _TEXT_NAMES and (found is None or _PROSE.match(line)):
+            joined[-1].append("\\n" + line)  # a line break that is not escaped
+        elif found is None and joined and len(joined[-1][-1]) > _FOLDED_CHARACTERS:
+            joined[-1].append(line)  # a fold without its space
+        else:
+            previous = found.name if found else ""
+            if found and found.name == "BEGIN":
+                names.append(found.value)
+            joined.append([f"END:{names.pop()}" if previous == "END" and names else line])
+    return ["".join(each) for each in joined]
 
 
 def _separated(components: list[Component]) -> list[list[Component]]:

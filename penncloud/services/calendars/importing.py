@@ -23,6 +23,7 @@ from penncloud.services.calendars.calendar_files import (
     describe,
 )
 from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS, Calendars
+from penncloud.services.calendars.components import CONTROLS
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.view import COLOR, CalendarView, NotAllowed, name_for
 from penncloud.services.identity.collections import (
@@ -76,10 +77,13 @@ async def import_file(
     if target is not None:
         target.require_writing()
     async for name, file in _files(environment, data, report):
+        title = file.title or PurePosixPath(name).stem
         try:
-            view = target or await _calendar_for(calendars, user, file, name)
+            view = target or await calendar_titled(
+                calendars, user, title, file.description, file.color
+            )
         except BadCollection as error:
-            report.fail(file.title or name, error)
+            report.fail(title, error)
             continue
         if view.title not in report.calendars:
             report.calendars.append(view.title)
@@ -160,17 +164,16 @@ async def _puts(
     yield list(puts.values())
 
 
-async def _calendar_for(
-    calendars: Calendars, user: str, file: CalendarFile, name: str
+async def calendar_titled(
+    calendars: Calendars, owner: str, title: str, description: str = "", color: str = ""
 ) -> CalendarView:
-    title = " ".join((file.title or PurePosixPath(name).stem).split())[
-        :MAX_TITLE_CHARACTERS
-    ].strip()
-    for view in await calendars.owned_by(user):
-        if view.can_write and title in ("", view.title):
+    """Return the owner's calendar with a title, or create it; for "", the default. Raises BadCollection."""
+    title = " ".join(CONTROLS.sub("", title).split())[:MAX_TITLE_CHARACTERS].strip()
+    for view in await calendars.owned_by(owner):
+        if view.can_write and title.casefold() in ("", view.title.casefold()):
             return view
-    properties = {COLOR: file.color} if file.color else {}
-    return await calendars.create(user, title, description=file.description, properties=properties)
+    properties = {COLOR: color} if color else {}
+    return await calendars.create(owner, title, description=description, properties=properties)
 
 
 async def _files(

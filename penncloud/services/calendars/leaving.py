@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import suppress
 from typing import Final
 
@@ -29,7 +29,7 @@ from penncloud.services.identity.collections import (
 _AT_ONCE: Final = 200
 
 
-def as_file(view: CalendarView) -> AsyncIterator[bytes]:
+def as_file(view: CalendarView) -> AsyncGenerator[bytes, None]:
     """Yield what the user sees of a calendar as an iCalendar file."""
     objects = (item.content async for item in view.items())
     return join_objects(objects, view.title, view.description, view.color)

@@ -88,8 +88,7 @@ class CalendarObject:
         if sum(each.get("RECURRENCE-ID") is None for each in self.components) > 1:
             raise NotOneObject("two of its components have no RECURRENCE-ID")
         _ = self.bounds
-        if self.zones.unknown:
-            raise BadCalendarData(f"the time zone “{min(self.zones.unknown)[:60]}” is unknown")
+        self.zones.check()
 
     def occurrences(self, start_s: float, end_s: float, zone: tzinfo = UTC) -> Iterator[Occurrence]:
         """See `Series.between`. `zone` applies to dates and floating times."""

@@ -70,7 +70,8 @@ class Rule:
         """The most times that it considers on one day."""
         unit = _SECONDS.get(self.frequency, DAY_S)
         hours, minutes, seconds = self._clock_parts()
-        return max(1, DAY_S / unit / self.interval) * len(hours) * len(minutes) * len(seconds)
+        times = max(len(hours) * len(minutes) * len(seconds), len(self.numbers.get("BYSETPOS", ())))
+        return max(1, DAY_S / unit / self.interval) * times
 
     def between(self, low: datetime, high: datetime, budget: Budget) -> Iterator[datetime]:
         """Yield the times from `low` to `high`, both included, in order. Raises TooManyRepetitions."""

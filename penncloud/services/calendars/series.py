@@ -11,6 +11,7 @@ import heapq
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from datetime import UTC, date, datetime, timedelta, tzinfo
+from functools import cached_property
 from itertools import islice
 from math import inf
 from typing import Final
@@ -169,6 +170,12 @@ class Series:
                     return self._occurrence(self.first, original)
         return None
 
+    def given_among(self, positions: set[float]) -> set[float]:
+        """Return those of some positions at which the master has an occurrence."""
+        if self.first is None or not positions:
+            return set()
+        return positions.intersection(map(instant, self._originals(min(positions), max(positions))))
+
     def range_at(self, position: float) -> Occurrence | None:
         """Return the override with RANGE=THISANDFUTURE that applies at a position."""
         passed = bisect_right(self._ranges, position)
@@ -181,15 +188,16 @@ class Series:
 
     def bounds(self) -> tuple[float, float]:
         """Return Unix times around all occurrences, with floating times as UTC, and check the rules' cost."""
-        spans = [each.span() for each in (self.first, *self.overrides.values()) if each]
+        counted = filter(self._counts, self.overrides.values())
+        spans = [each.span() for each in (self.first, *counted) if each]
         if self.first is not None and self.repeats:
             before_s, after_s = self._reach(self.first)
             budget, zone = Budget(MAX_CHECK_STEPS), zone_of(self.first.start) or UTC
-            ends = [_last_time(rule, before_s + after_s, budget) for rule in self.rules]
-            for rule in self._exclusions:
-                _last_time(rule, before_s + after_s, budget)
+            rules = [*self.rules, *self._exclusions]
+            is_dense = sum(rule.steps_per_day for rule in rules) > MAX_TIMES_PER_DAY
+            ends = [_last_time(x, before_s + after_s, budget, is_dense=is_dense) for x in rules]
             starts = [instant(self.first.start), *self._dates]
-            starts += [inf if end is None else instant(end, zone) for end in ends]
+            starts += [instant(end, zone) if end else inf for end in ends[: len(self.rules)]]
             # The margin covers a change of the offset within an occurrence.
             spans.append((min(starts) - after_s - 7200, max(starts) + before_s + 7200))
         return min((x[0] for x in spans), default=-inf), max((x[1] for x in spans), default=inf)
@@ -230,18 +238,19 @@ class Series:
         )
 
     def _counts(self, override: Occurrence) -> bool:
-        """Return False for an override that is excluded, or left over from an earlier form of the series."""
-        original, component = override.recurrence_id or override.start, override.component
-        if self._is_excluded(original):
-            return False
-        if (
-            self.master
-            and component.get("RRULE")
-            and sequence_of(component) < sequence_of(self.master)
-        ):
-            position = instant(original)
-            return position in map(instant, self._originals(position, position))
-        return True
+        original = override.recurrence_id or override.start
+        return not self._is_excluded(original) and instant(original) not in self._left_over
+
+    @cached_property
+    def _left_over(self) -> set[float]:
+        """The positions of overrides that Thunderbird keeps from an earlier form of the series."""
+        latest = sequence_of(self.master) if self.master else 0
+        older = {
+            position
+            for position, each in self.overrides.items()
+            if each.component.get("RRULE") and sequence_of(each.component) < latest
+        }
+        return older - self.given_among(older)
 
     def _reach(self, first: Occurrence) -> tuple[float, float]:
         """Return how long after its original start an occurrence ends, and how much earlier it begins."""
@@ -265,13 +274,15 @@ class Series:
         if not self.rules or any(x.until is None or x.until >= x.start for x in self.rules):
             listed.append(first)
         clocks = sorted(each for each in map(wall_clock, listed) if low <= each <= high)
-        previous = None
+        ruled_out = heapq.merge(*(x.between(low, high, budget) for x in self._exclusions))
+        previous, next_out = None, next(ruled_out, None)
         for local in heapq.merge(clocks, *(x.between(low, high, budget) for x in self.rules)):
             original = (
                 local.replace(tzinfo=own_zone) if isinstance(first, datetime) else local.date()
             )
-            is_ruled_out = any(any(x.between(local, local, budget)) for x in self._exclusions)
-            if local != previous and not is_ruled_out and not self._is_excluded(original):
+            while next_out is not None and next_out < local:
+                next_out = next(ruled_out, None)
+            if local not in (previous, next_out) and not self._is_excluded(original):
                 yield original
             previous = local
 
@@ -287,9 +298,8 @@ class Series:
         return Occurrence(model.component, start, end, original if self.repeats else None)
 
 
-def _last_time(rule: Rule, length_s: float, budget: Budget) -> datetime | None:
+def _last_time(rule: Rule, length_s: float, budget: Budget, *, is_dense: bool) -> datetime | None:
     """Return a time after which a rule gives no other. Raises TooManyRepetitions."""
-    is_dense = rule.steps_per_day > MAX_TIMES_PER_DAY
     if is_dense and rule.count is None and rule.until is None:
         raise TooManyRepetitions(
             f"it repeats more than {MAX_TIMES_PER_DAY} times a day, without end"

@@ -166,10 +166,14 @@ def moved(
 
     _map_dates(content, master, translate)
     components, check = [master], CalendarObject.build(_with(content, [master])).series
+    wanted = {
+        check.position(translate(x.recurrence_id or x.start)) for x in series.overrides.values()
+    }
+    given = wanted if rule is None else check.given_among(wanted)
     for position, override in series.overrides.items():
         old = override.recurrence_id or override.start
         event, new = override.component.copy(), translate(old)
-        if rule is None or check.find(new):
+        if check.position(new) in given:
             scope = (event.get("RECURRENCE-ID") or Property("", "")).parameter("RANGE")
             event.set(time_property("RECURRENCE-ID", new).with_parameters(range=scope))
             if position == _position(occurrence):

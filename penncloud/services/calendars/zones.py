@@ -24,7 +24,10 @@ from penncloud.services.calendars.times import LATEST, Time, parse_time, wall_cl
 _OFFSET: Final = re.compile(r"([+-]?)([01][0-9]|2[0-3]):?([0-5][0-9])([0-5][0-9])?")
 _FIXED: Final = re.compile(r"(?:UTC|GMT) ?([+-])(0?[0-9]|1[0-4])(?::?([0-5][0-9]))?", re.IGNORECASE)
 _MAX_NAME_CHARACTERS: Final = 200
-_MAX_STEPS: Final = 100_000
+# For the zones that an object defines: in all, and for one year.
+_MAX_STEPS: Final = 200_000
+_MAX_YEARLY_STEPS: Final = 10_000
+_YEARS_OF_A_QUERY: Final = 6
 
 
 def find_named_zone(name: str) -> tzinfo | None:
@@ -33,13 +36,20 @@ def find_named_zone(name: str) -> tzinfo | None:
 
 
 class Zones:
-    """Reads the times of one VCALENDAR. One whose zone is not known is floating, and noted in `unknown`."""
+    """Reads the times of one VCALENDAR. One whose zone is not known is floating, until `check` refuses it."""
 
     def __init__(self, calendar: Component) -> None:
-        self.unknown: set[str] = set()
+        self._unknown: set[str] = set()
         self._definitions = {x.text("TZID").strip(): x for x in calendar.named("VTIMEZONE")}
         self._found: dict[str, tzinfo | None] = {"": None}
         self._budget = Budget(_MAX_STEPS)
+        self._yearly_budget = Budget(_MAX_YEARLY_STEPS)
+
+    def check(self) -> None:
+        """Raise BadObject if a zone of the times read so far is unknown, or would make queries fail."""
+        if self._unknown:
+            raise BadCalendarData(f"the time zone “{min(self._unknown)[:60]}” is unknown")
+        Budget(self._budget.steps).spend(_YEARS_OF_A_QUERY * _MAX_YEARLY_STEPS)
 
     def find(self, name: str) -> tzinfo | None:
         """Raises BadCalendarData."""
@@ -47,6 +57,7 @@ class Zones:
             zone = find_named_zone(name)
             if zone is None and (definition := self._definitions.get(name.strip())):
                 zone = _DefinedZone(name, definition, self._budget)
+                self._yearly_budget.spend(zone.yearly_steps)
             self._found[name] = zone or _guessed_zone(name)
         return self._found[name]
 
@@ -59,7 +70,7 @@ class Zones:
             and (name := source.parameter("TZID"))
         ):
             if (zone := self.find(name)) is None:
-                self.unknown.add(name)
+                self._unknown.add(name)
             return value.replace(tzinfo=zone)
         return value
 
@@ -131,6 +142,13 @@ class _DefinedZone(tzinfo):
         self._years: dict[int, list[tuple[datetime, timedelta, timedelta]]] = {}
         if not self._observances:
             raise BadCalendarData(f"the time zone “{name[:60]}” has no offsets")
+
+    @property
+    def yearly_steps(self) -> int:
+        """The most that finding the changes of one year costs."""
+        rules = [rule for each in self._observances for rule in each.rules]
+        days = (32 * len(x.numbers.get("BYMONTH", range(12))) * (3 + (x.count or 0)) for x in rules)
+        return sum(days) + sum(len(each.dates) for each in self._observances)
 
     def __str__(self) -> str:
         return self._name

@@ -1,0 +1,407 @@
+"""The endpoints for calendars and their events."""
+
+from __future__ import annotations
+
+from datetime import date, datetime, tzinfo
+from functools import partial
+from typing import Annotated, Final, Literal
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from penncloud.services.base.times import utc_time
+from penncloud.services.calendars.busy import busy_times
+from penncloud.services.calendars.calendar_files import MAX_FILE_BYTES
+from penncloud.services.calendars.editing import Editor, Scope
+from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.fields import (
+    Alarm,
+    Attendee,
+    BadEvent,
+    EventFields,
+    address_of,
+    alarms_of,
+    attendees_of,
+    rule_of,
+)
+from penncloud.services.calendars.importing import BadImport, ImportReport, import_file
+from penncloud.services.calendars.rules import TooManyRepetitions
+from penncloud.services.calendars.series import Occurrence
+from penncloud.services.calendars.times import Time, instant, zone_of
+from penncloud.services.calendars.view import (
+    COLOR,
+    HIDDEN,
+    CalendarView,
+    Item,
+    NoSuchObject,
+    NotAllowed,
+    ObjectChanged,
+    Shown,
+)
+from penncloud.services.calendars.zones import find_named_zone
+from penncloud.services.identity.collections import BadCollection, BadObject, NoSuchCollection
+from penncloud.web.calendars._transfer import send_calendar
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import (
+    Body,
+    FileBody,
+    FileResponse,
+    Page,
+    Paging,
+    Refusal,
+    matching,
+)
+
+api = Endpoints("calendars")
+
+_CALENDAR: Final = "/calendars/{calendar}"
+_EVENT: Final = _CALENDAR + "/events/{name}"
+_REFUSALS: Final = (
+    Refusal(404, "no_such_calendar", NoSuchCollection),
+    Refusal(404, "no_such_event", NoSuchObject),
+    Refusal(403, "not_allowed", NotAllowed),
+    Refusal(409, "bad_calendar", BadCollection),
+    Refusal(409, "event_changed", ObjectChanged),
+    Refusal(409, "too_many_events", TooManyRepetitions),
+    Refusal(409, "bad_event", BadObject),
+)
+_BAD_FILE: Final = Refusal(409, "bad_file", BadImport)
+
+_Time = Annotated[
+    str,
+    matching(
+        "[0-9]{4}-[0-9]{2}-[0-9]{2}(T[0-9]{2}:[0-9]{2}(:[0-9]{2}([.][0-9]{1,9})?)?(Z|[+-][0-9]{2}:[0-9]{2})?)?",
+        "a date or time such as 2026-01-31, 2026-01-31T09:00 or 2026-01-31T09:00:00+01:00",
+    ),
+]
+_Zone = Annotated[str, Meta(max_length=100, description="such as Europe/Berlin")]
+_Key = Annotated[str, Meta(max_length=100, description="`occurrence` of an event in a series")]
+_Line = Annotated[str, Meta(max_length=1000)]
+
+
+class Calendar(msgspec.Struct):
+    """`key` names it in paths. `access` is what you may do, although `writable` can be false for it."""
+
+    key: str
+    title: str
+    description: str
+    color: str
+    hidden: bool
+    owner: str
+    access: Literal["free_busy", "read", "write", "manage"]
+    writable: bool
+
+
+class NewCalendar(Body, frozen=True):
+    title: _Line
+    description: _Line = ""
+    color: _Line = ""
+
+
+class CalendarChange(Body, frozen=True):
+    """For the calendar of somebody else, this changes only what you see."""
+
+    title: _Line | None = None
+    description: _Line | None = None
+    color: _Line | None = None
+    hidden: bool | None = None
+
+
+class CalendarEvent(msgspec.Struct):
+    """An event, or one occurrence of a series. Whole days have dates, and `end` is not included.
+
+    A `masked` event has only its times, because it is private or you see only when the owner is busy.
+    `rule` is an RRULE of iCalendar.
+    """
+
+    name: str
+    uid: str
+    etag: str
+    occurrence: str | None
+    title: str
+    start: str
+    end: str
+    time_zone: str | None
+    place: str
+    description: str
+    rule: str
+    organizer: str | None
+    attendees: list[Attendee]
+    alarms: list[Alarm]
+    private: bool
+    busy: bool
+    cancelled: bool
+    masked: bool
+
+
+class EventAttendee(Body, frozen=True):
+    address: _Line
+    name: _Line = ""
+    role: Literal["REQ-PARTICIPANT", "OPT-PARTICIPANT", "NON-PARTICIPANT", "CHAIR"] = (
+        "REQ-PARTICIPANT"
+    )
+
+
+class EventAlarm(Body, frozen=True):
+    minutes_before: Annotated[int, Meta(ge=-1_000_000, le=1_000_000)]
+    action: Literal["DISPLAY", "EMAIL"] = "DISPLAY"
+
+
+class EventChange(Body, frozen=True):
+    """Dates make an event of whole days, and `end` is not included. Without it, the length stays.
+
+    A series keeps its time on the clock of `time_zone`. That is by default the zone of the event, and for a
+    new one that of your profile. It also applies to times without an offset.
+    """
+
+    title: _Line | UnsetType = UNSET
+    start: _Time | UnsetType = UNSET
+    end: _Time | UnsetType = UNSET
+    time_zone: _Zone = ""
+    place: _Line | UnsetType = UNSET
+    description: str | UnsetType = UNSET
+    rule: _Line | UnsetType = UNSET
+    attendees: list[EventAttendee] | UnsetType = UNSET
+    alarms: list[EventAlarm] | UnsetType = UNSET
+    private: bool | UnsetType = UNSET
+    busy: bool | UnsetType = UNSET
+
+
+class BusyTime(msgspec.Struct):
+    start: datetime
+    end: datetime
+    tentative: bool
+
+
+@api.route("GET", "/calendars")
+async def list_calendars(call: Call, paging: Paging) -> Page[Calendar]:
+    """List your calendars, those of your groups, and those that are shared with you."""
+    views = await call.cloud.calendars.of(call.user)
+    return paging.cut(map(_calendar, views), lambda each: each.key)
+
+
+@api.route("POST", "/calendars", *_REFUSALS, status=201)
+async def create_calendar(call: Call, body: NewCalendar) -> Calendar:
+    """Create a calendar."""
+    properties = {COLOR: body.color} if body.color else {}
+    view = await call.cloud.calendars.create(
+        call.user, body.title, description=body.description, properties=properties
+    )
+    return _calendar(view)
+
+
+@api.route("PATCH", _CALENDAR, *_REFUSALS)
+async def change_calendar(call: Call, calendar: str, body: CalendarChange) -> Calendar:
+    """Change the settings of a calendar."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    properties = {} if body.color is None else {COLOR: body.color or None}
+    if body.hidden is not None:
+        properties[HIDDEN] = "1" if body.hidden else None
+    await call.cloud.calendars.update(
+        view, title=body.title, description=body.description, properties=properties
+    )
+    return _calendar(view)
+
+
+@api.route("DELETE", _CALENDAR, *_REFUSALS)
+async def delete_calendar(call: Call, calendar: str) -> None:
+    """Delete a calendar with its events. Their attendees are not told."""
+    await call.cloud.calendars.delete(await call.cloud.calendars.open(call.user, calendar))
+
+
+@api.route("GET", _CALENDAR + "/events", *_REFUSALS)
+async def list_calendar_events(
+    call: Call, calendar: str, start: _Time, end: _Time, paging: Paging, *, time_zone: _Zone = ""
+) -> Page[CalendarEvent]:
+    """List the events between two times by their start, with each occurrence of a series."""
+    view, zone = await call.cloud.calendars.open(call.user, calendar), await _zone(call, time_zone)
+    shown = await view.occurrences(instant(_time(start), zone), instant(_time(end), zone), zone)
+    page = paging.cut(shown, _position)
+    return Page([_event(each.item, each.occurrence) for each in page.items], page.after)
+
+
+@api.route("GET", _CALENDAR + "/busy-times", *_REFUSALS, items="busy_times")
+async def list_busy_times(
+    call: Call, calendar: str, start: _Time, end: _Time, paging: Paging, *, time_zone: _Zone = ""
+) -> Page[BusyTime]:
+    """List the times that the events of a calendar occupy."""
+    view, zone = await call.cloud.calendars.open(call.user, calendar), await _zone(call, time_zone)
+    addresses = [f"{view.owner}@{domain}" for domain in call.cloud.cluster.domains]
+    start_s, end_s = instant(_time(start), zone), instant(_time(end), zone)
+    found = await busy_times([view], start_s, end_s, zone, addresses)
+    times = (BusyTime(utc_time(x.start_s), utc_time(x.end_s), x.kind != "BUSY") for x in found)
+    return paging.cut(times, lambda each: f"{each.start.isoformat()} {each.tentative}")
+
+
+@api.route("POST", _CALENDAR + "/events", *_REFUSALS, status=201)
+async def create_calendar_event(call: Call, calendar: str, body: EventChange) -> CalendarEvent:
+    """Create an event, and invite its attendees. It needs a `start`."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    item = await _editor(call).create(view, _fields(body, await _zone(call, body.time_zone)))
+    return _event(item, _occurrence(item, ""))
+
+
+@api.route("GET", _EVENT, *_REFUSALS)
+async def get_calendar_event(
+    call: Call, calendar: str, name: str, occurrence: _Key = ""
+) -> CalendarEvent:
+    """Return an event. For a series, that is by default its first occurrence."""
+    item = await (await call.cloud.calendars.open(call.user, calendar)).get(name)
+    return _event(item, _occurrence(item, occurrence))
+
+
+@api.route("PATCH", _EVENT, *_REFUSALS)
+async def change_calendar_event(
+    call: Call,
+    calendar: str,
+    name: str,
+    body: EventChange,
+    *,
+    occurrence: _Key = "",
+    scope: Scope | None = None,
+    etag: _Line | None = None,
+    move_to: _Line = "",
+) -> CalendarEvent:
+    """Change an event if it still has `etag`, and move it to the calendar `move_to`.
+
+    The times are the new ones of `occurrence`. The `scope` is by default `this` with an occurrence, and
+    otherwise `all`. With `following`, the result has a new name. Of a series, it is the first occurrence
+    unless the scope is `this`.
+    """
+    view = await call.cloud.calendars.open(call.user, calendar)
+    target = await call.cloud.calendars.open(call.user, move_to) if move_to else None
+    old = _occurrence(await view.get(name), occurrence)
+    zone = (None if body.time_zone else zone_of(old.start)) or await _zone(call, body.time_zone)
+    if body.time_zone and body.start is UNSET and not old.is_all_day:
+        body = msgspec.structs.replace(body, start=old.start.isoformat())
+    scope = scope or ("this" if occurrence else "all")
+    item = await _editor(call).update(
+        view, name, _fields(body, zone), key=occurrence, scope=scope, etag=etag, target=target
+    )
+    return _event(item, _occurrence(item, occurrence if scope == "this" and old.key else ""))
+
+
+@api.route("DELETE", _EVENT, *_REFUSALS)
+async def delete_calendar_event(
+    call: Call,
+    calendar: str,
+    name: str,
+    *,
+    occurrence: _Key = "",
+    scope: Scope | None = None,
+    etag: _Line | None = None,
+) -> None:
+    """Delete an event or a part of a series. The parameters are those of a change."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    scope = scope or ("this" if occurrence else "all")
+    await _editor(call).delete(view, name, key=occurrence, scope=scope, etag=etag)
+
+
+@api.route("GET", _CALENDAR + "/export", *_REFUSALS)
+async def export_calendar(call: Call, calendar: str) -> FileResponse:
+    """Download a calendar as an iCalendar file."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    return FileResponse(partial(send_calendar, view=view))
+
+
+@api.route(
+    "POST", "/calendar-imports", _BAD_FILE, *_REFUSALS, max_body_bytes=lambda _: MAX_FILE_BYTES
+)
+async def import_calendar(call: Call, file: FileBody, calendar: _Line = "") -> ImportReport:
+    """Import an iCalendar file, or a zip file with several. Repeating it adds nothing.
+
+    Without `calendar`, each goes into your calendar with its name, which is created if necessary.
+    """
+    target = await call.cloud.calendars.open(call.user, calendar) if calendar else None
+    data = b"".join([piece async for piece in file.pieces])
+    return await import_file(call.cloud.calendars, call.user, data, target)
+
+
+def _editor(call: Call) -> Editor:
+    return call.cloud.feature(CalendarsFeature).editor
+
+
+async def _zone(call: Call, name: str) -> tzinfo:
+    if not name:
+        return (await call.cloud.people.get(call.user)).zone
+    if (zone := find_named_zone(name)) is None:
+        raise BadEvent(f"the time zone “{name}” is unknown")
+    return zone
+
+
+def _time(text: str, zone: tzinfo | None = None) -> Time:
+    try:
+        value = datetime.fromisoformat(text) if "T" in text else date.fromisoformat(text)
+        if zone is None or not isinstance(value, datetime):
+            return value
+        return value.astimezone(zone) if value.tzinfo else value.replace(tzinfo=zone)
+    except (ValueError, OverflowError):
+        raise BadEvent(f"“{text}” is not a date or time") from None
+
+
+def _fields(body: EventChange, zone: tzinfo) -> EventFields:
+    people, alarms = body.attendees, body.alarms
+    return EventFields(
+        title=body.title,
+        start=UNSET if body.start is UNSET else _time(body.start, zone),
+        end=UNSET if body.end is UNSET else _time(body.end, zone),
+        place=body.place,
+        description=body.description,
+        rule=body.rule,
+        attendees=UNSET
+        if people is UNSET
+        else [Attendee(x.address, x.name, x.role) for x in people],
+        alarms=UNSET if alarms is UNSET else [Alarm(x.minutes_before, x.action) for x in alarms],
+        is_private=body.private,
+        is_busy=body.busy,
+    )
+
+
+def _occurrence(item: Item, key: str) -> Occurrence:
+    found = item.content.find(key) if item.content.kind == "VEVENT" else None
+    if found is None:
+        raise NoSuchObject("the event does not exist")
+    return found
+
+
+def _position(shown: Shown) -> str:
+    return f"{shown.start_s + 1e11:012.0f} {shown.item.name} {shown.occurrence.key}"
+
+
+def _calendar(view: CalendarView) -> Calendar:
+    access: Final = ("free_busy", "read", "write", "manage")
+    return Calendar(
+        view.key,
+        view.title,
+        view.description,
+        view.color,
+        view.is_hidden,
+        view.owner,
+        access[view.access - 1],
+        view.can_write,
+    )
+
+
+def _event(item: Item, occurrence: Occurrence) -> CalendarEvent:
+    event, zone = occurrence.component, zone_of(occurrence.start)
+    organizer = event.get("ORGANIZER")
+    return CalendarEvent(
+        name=item.name,
+        uid=item.uid,
+        etag=item.etag,
+        occurrence=occurrence.key or None,
+        title=event.text("SUMMARY"),
+        start=occurrence.start.isoformat(),
+        end=occurrence.end.isoformat(),
+        time_zone=str(zone) if zone else None,
+        place=event.text("LOCATION"),
+        description=event.text("DESCRIPTION"),
+        rule=rule_of(item.content),
+        organizer=address_of(organizer) if organizer else None,
+        attendees=attendees_of(event),
+        alarms=alarms_of(event),
+        private=item.content.is_private,
+        busy=event.word("TRANSP") != "TRANSPARENT",
+        cancelled=event.word("STATUS") == "CANCELLED",
+        masked=item.is_masked,
+    )

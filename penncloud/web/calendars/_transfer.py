@@ -1,0 +1,68 @@
+"""The page that imports and exports calendars."""
+
+from __future__ import annotations
+
+from functools import partial
+from urllib.parse import quote
+
+from penncloud.services.calendars.calendar_files import MAX_FILE_BYTES
+from penncloud.services.calendars.importing import BadImport, ImportReport, import_file
+from penncloud.services.calendars.leaving import as_file, file_name
+from penncloud.services.calendars.view import CalendarView, NotAllowed
+from penncloud.services.identity.collections import NoSuchCollection
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.web.core.application import FORM_BYTES, Application
+from penncloud.web.core.context import Pages
+from penncloud.web.core.errors import sentence
+from penncloud.web.core.request import WebRequest
+
+
+class TransferPages(Pages):
+    def mount(self, app: Application) -> None:
+        route = partial(app.route, errors={NoSuchCollection: 404})
+        limit = MAX_FILE_BYTES + FORM_BYTES
+        upload = route(
+            "/calendar/import", methods=["POST"], csrf_in_body=True, max_body_bytes=limit
+        )
+        upload(self.import_file)
+        route("/calendar/import")(self.show)
+        route("/calendar/<key>/export")(self.export)
+
+    async def show(self, request: WebRequest) -> bytes:
+        return await self._page(request)
+
+    async def import_file(self, request: WebRequest) -> bytes:
+        form, data = request.form_with_file("file")
+        calendars, user, key = self._cloud.calendars, request.login.name, form.text("calendar", "")
+        target = await calendars.open(user, key) if key else None
+        try:
+            report = await import_file(calendars, user, data, target)
+        except (BadImport, NotAllowed) as error:
+            return await self._page(request, sentence(error))
+        except QuotaExceeded as error:
+            problem = f"{sentence(error)} Import the file again to add the remaining events."
+            return await self._page(request, problem)
+        return await self._page(request, report=report)
+
+    async def export(self, request: WebRequest, key: str) -> None:
+        await send_calendar(request, await self._cloud.calendars.open(request.login.name, key))
+
+    async def _page(
+        self, request: WebRequest, problem: str = "", report: ImportReport | None = None
+    ) -> bytes:
+        views = await self._cloud.calendars.of(request.login.name)
+        return self._context.page(
+            request,
+            "calendars/import.html",
+            problem,
+            views=views,
+            report=report,
+            max_bytes=MAX_FILE_BYTES,
+        )
+
+
+async def send_calendar(request: WebRequest, view: CalendarView) -> None:
+    request.setHeader("content-type", "text/calendar; charset=utf-8")
+    name = quote(file_name(view), safe="")
+    request.setHeader("content-disposition", f"attachment; filename*=UTF-8''{name}")
+    await request.send_all(as_file(view))
