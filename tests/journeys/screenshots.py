@@ -54,6 +54,7 @@ class Photographer:
             ("notification-settings", "/notifications/settings"),
             ("account", "/account"),
             ("mail-apps", "/account/mail-apps"),
+            ("calendar-apps", "/account/calendar-apps"),
             ("file-apps", "/account/file-apps"),
             ("confirm-password", "/account/two-factor"),
             ("compose", "/mail/compose"),

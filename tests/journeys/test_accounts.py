@@ -28,6 +28,11 @@ class AccountJourney(Journey):
         page.get_by_role("link", name="Connect a mail app").click()
         expect(page.get_by_role("heading", name="Incoming mail")).to_be_visible()
         self.check_page(visitor)
+        page.get_by_role("link", name="one profile").click()
+        self.check_page(visitor)
+        with page.expect_download() as download:
+            page.get_by_role("link", name="Download profile").click()
+        self.assertIn("com.apple.caldav.account", download.value.path().read_text())
         page.get_by_role("link", name="Create app password").click()
         page.get_by_text("Change password").first.click()
         page.locator("input[name=old]").fill(PASSWORD)
