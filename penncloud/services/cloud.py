@@ -85,6 +85,7 @@ class Cloud(Common):
         self.calendars = self.feature(CalendarsFeature).calendars
         self.address_books = self.feature(ContactsFeature).books
         self.feature(CalendarsFeature).reminders.send_mail = self.mail.notices.send
+        self.contacts = self.feature(ContactsFeature).contacts
         self.deletions = self.feature(LeavingFeature).deletions
         self.exports = self.feature(LeavingFeature).exports
         self.sharing = Sharing(self, self.files, self.mail.notices.send_to_user)

@@ -295,7 +295,7 @@ class PeopleField extends HTMLElement {
       return;
     }
     const known = new Set([...this.#chips.children].map((chip) => chip.dataset.key));
-    const options = [...(content?.children ?? [])].filter((option) => !known.has(chipOf(option).dataset.key));
+    const options = [...(content?.children ?? [])].filter((option) => chipsOf(option).some((chip) => !known.has(chip.dataset.key)));
     options.forEach((option, index) => {
       option.id = `${this.#options.id}-${index}`;
     });
@@ -331,11 +331,11 @@ class PeopleField extends HTMLElement {
 
   #accept(option) {
     this.#input.value = "";
-    this.#add([chipOf(option)]);
+    this.#add(chipsOf(option));
     this.#changed();
   }
 }
 
-const chipOf = (option) => option.querySelector("template").content.firstElementChild;
+const chipsOf = (option) => [...option.querySelector("template").content.children];
 
 customElements.define("people-field", PeopleField);

@@ -226,7 +226,7 @@ class AddressBooks:
             CLEANUP,
             "Contacts",
         )
-        self._people = PeopleCards(common.table, common.cluster.domain)
+        self._people = PeopleCards(common.table, common.people, common.cluster.domain)
 
     async def of(self, user: str) -> list[AddressBook]:
         """Return the user's own address books, and then that of the cloud's people."""
@@ -250,6 +250,7 @@ class AddressBooks:
         """Create an address book, see `AddressBook.update`. Raises BadCollection."""
         if key == PEOPLE_KEY:
             raise CollectionExists(f"“{key}” exists already")
+        settings["properties"] = {**settings.get("properties", {}), _CATEGORIES: "[]"}
         created = await self.collections.create(user, key, **_checked(settings))
         return AddressBook(self.collections, created)
 
@@ -260,4 +261,6 @@ _SUMMARY: Final = msgspec.json.Decoder(Summary)
 def _checked(settings: dict[str, Any]) -> dict[str, Any]:
     if len(settings.get("title", "")) > MAX_TITLE_CHARS:
         raise BadCollection(f"the name of an address book has at most {MAX_TITLE_CHARS} characters")
+    if "title" in settings:
+        settings["title"] = "".join(filter(str.isprintable, " ".join(settings["title"].split())))
     return settings

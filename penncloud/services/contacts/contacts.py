@@ -126,6 +126,7 @@ class Contacts:
     async def delete(self, contact: Contact) -> None:
         """Delete a contact. `undo` brings back the last one. Raises StaleContact."""
         book = contact.book
+        await book.refresh()
         stored = await book.objects([contact.name])
         _require(contact.etag, next(iter(stored), None))
         deleted = _Deleted(book.key, contact.name, book.collections.environment.now())
@@ -235,7 +236,8 @@ def _checked(new: Fields, old: Fields) -> Fields:
         groups=tuple(groups.values()),
     )
     is_composed = old.full_name in (old.composed_name, f"{old.first_name} {old.last_name}".strip())
-    if is_composed and new.full_name == old.full_name and new.composed_name != old.composed_name:
+    has_new_parts = new.composed_name not in ("", old.composed_name)
+    if is_composed and has_new_parts and new.full_name == old.full_name:
         new = msgspec.structs.replace(new, full_name="")  # It follows its parts.
     if not new.full_name and not new.composed_name:
         raise BadObject("enter a name, an organization, a mail address or a phone number")

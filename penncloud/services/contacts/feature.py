@@ -42,6 +42,8 @@ class ContactsFeature(Feature):
 
     name = "contacts"
     rows = (CONTACT_ROWS,)
+    has_pages = True
+    result_kinds = (CONTACT,)
 
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
@@ -65,7 +67,7 @@ class ContactsFeature(Feature):
         taken = set[str]()
         for book in await self.books.own(owner):
             if book.collection.count:
-                stem = name = file_stem(book)
+                stem = name = file_stem(book.title)
                 if stem.casefold() in taken:
                     name = f"{stem} {book.collection.id}"
                 taken.add(name.casefold())
@@ -89,9 +91,9 @@ class ContactsFeature(Feature):
         await self.books.collections.invalidate_tokens(row.decode().partition("/")[2])
 
 
-def file_stem(book: AddressBook) -> str:
-    """Return a name for a file with the address book."""
-    return re.sub(r'[\0-\x1f/\\:*?"<>|]', "_", book.title[:50]).strip(". ") or "Contacts"
+def file_stem(title: str) -> str:
+    """Return a name for a file with an address book or a contact."""
+    return re.sub(r'[\0-\x1f/\\:*?"<>|]', "_", title[:50]).strip(". ") or "Contacts"
 
 
 def contact_path(key: str, name: str) -> str:

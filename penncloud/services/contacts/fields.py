@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import re
 from collections.abc import Callable, Sequence
 from itertools import count
@@ -23,6 +22,9 @@ NO_NAME: Final = "No name"
 _KIND: Final = ("KIND", "X-ADDRESSBOOKSERVER-KIND")
 _MEMBER: Final = ("MEMBER", "X-ADDRESSBOOKSERVER-MEMBER")
 _URN: Final = "urn:uuid:"
+_PICTURE: Final = re.compile(
+    rb"(?P<jpeg>\xff\xd8)|(?P<png>\x89PNG)|(?P<gif>GIF8)|(?P<webp>RIFF.{4}WEBP)", re.DOTALL
+)
 # The TYPE values of each label. The first label whose values a line has is shown.
 LABELS: Final = {
     "work fax": ("work", "fax"),
@@ -160,10 +162,15 @@ def with_fields(card: Card, new: Fields) -> Card:
 def photo_of(card: Card) -> bytes:
     """Return the picture in a card, or nothing. One that is only an address is never fetched."""
     text = next(filter(None, map(embedded, card.all("PHOTO"))), "")
-    try:
-        return base64.b64decode(text + "==")
-    except (binascii.Error, ValueError):
-        return b""
+    text = re.sub("[^A-Za-z0-9+/]+", "", text)
+    # One character cannot be a byte. Some programs cut the text.
+    return base64.b64decode(text[: len(text) - (len(text) % 4 == 1)] + "==")
+
+
+def photo_type(photo: bytes) -> str:
+    """Return the media type of a picture that browsers show and that cannot have scripts, or ""."""
+    found = _PICTURE.match(photo)
+    return f"image/{found.lastgroup}" if found else ""
 
 
 def with_photo(card: Card, jpeg: bytes) -> Card:

@@ -9,7 +9,7 @@ from attrs import frozen
 
 from penncloud.services.base.concurrency import gather, gather_limited
 from penncloud.services.base.folding import fold
-from penncloud.services.contacts.books import AddressBook
+from penncloud.services.contacts.books import AddressBook, PeopleBook
 from penncloud.services.contacts.groups import card_members, group_titles
 from penncloud.services.contacts.index import BY_NAME, Summary, group_prefix, word_key
 from penncloud.services.identity.profiles import is_match, words_of
@@ -34,12 +34,24 @@ class Listing:
 
 
 @frozen
-class Recipients:
+class Suggested:
     """A contact or a group that somebody may mean: its name, and each name and address to write to."""
 
     label: str
     addresses: Sequence[tuple[str, str]]
     is_group: bool = False
+
+
+async def find_contacts(
+    books: Sequence[AddressBook], after: str, limit: int, *, text: str = "", group: str = ""
+) -> Listing:
+    """Search for a text, or else list. `books` are the user's own, or only that of the cloud's people."""
+    if isinstance(book := books[0], PeopleBook):
+        found, last = await book.cards.listing(text, after, limit) if not group else ([], "")
+        return Listing(found, last)
+    if text:
+        return await search_contacts(books, text, limit, after)
+    return await list_contacts(books, after, limit, group)
 
 
 async def list_contacts(
@@ -67,7 +79,7 @@ async def all_groups(books: Sequence[AddressBook]) -> list[str]:
     return sorted({key: title for each in found for key, title in each.items()}.values(), key=fold)
 
 
-async def suggest_recipients(books: Sequence[AddressBook], text: str) -> list[Recipients]:
+async def suggest_recipients(books: Sequence[AddressBook], text: str) -> list[Suggested]:
     """Return what completes a text in a field for recipients."""
     books = [each for each in books if each.collection.count]
     typed, start = words_of(text[:_MAX_TYPED_CHARS]), fold(text[:_MAX_TYPED_CHARS]).strip()
@@ -78,17 +90,15 @@ async def suggest_recipients(books: Sequence[AddressBook], text: str) -> list[Re
         members = await list_contacts(books, "", MAX_SUGGESTED_MEMBERS, group)
         addresses = [(x.label, usable[0]) for x in members.contacts if (usable := _usable(x))]
         if addresses and not members.next:
-            suggested.append(Recipients(group, addresses, is_group=True))
+            suggested.append(Suggested(group, addresses, is_group=True))
     contacts = [x for found, _ in await _search(books, text, 5 * MAX_SUGGESTIONS) for x in found]
     contacts.sort(key=lambda each: (not fold(each.label).startswith(start), each.position))
-    single: dict[str, Recipients] = {}
+    single: dict[str, Suggested] = {}
     for contact in contacts:
         usable = _usable(contact)
         matching = [each for each in usable if is_match(typed, contact.label, each)]
         for address in matching or usable:
-            single.setdefault(
-                address.lower(), Recipients(contact.label, [(contact.label, address)])
-            )
+            single.setdefault(address.lower(), Suggested(contact.label, [(contact.label, address)]))
     return [*suggested, *single.values()][:MAX_SUGGESTIONS]
 
 

@@ -22,7 +22,7 @@ from typing import Final
 import msgspec
 
 from penncloud.services.base.folding import fold
-from penncloud.services.contacts.fields import fields_of, is_group, members_of, photo_of
+from penncloud.services.contacts.fields import fields_of, is_group, members_of, photo_of, photo_type
 from penncloud.services.contacts.vcard import Card
 from penncloud.services.identity.collections import Put, etag_of
 from penncloud.services.identity.profiles import search_words
@@ -51,6 +51,7 @@ class Summary(msgspec.Struct, frozen=True, omit_defaults=True):
     photo: str = ""
     groups: tuple[str, ...] = ()
     words: tuple[str, ...] = ()
+    birthday: str = ""
     # Not stored:
     book: str = ""
     name: str = ""
@@ -87,6 +88,10 @@ def group_id(group: str) -> str:
     return " ".join(group.split())[:MAX_LABEL_CHARS].casefold()
 
 
+def photo_id(photo: bytes) -> str:
+    return etag_of(photo)[:12] if photo_type(photo) else ""
+
+
 def summary_of(card: Card) -> Summary:
     fields, photo = fields_of(card), photo_of(card)
     emails = tuple(each.value[:_MAX_EMAIL_CHARS] for each in fields.emails[:_MAX_EMAILS])
@@ -102,9 +107,10 @@ def summary_of(card: Card) -> Summary:
         emails,
         next(iter(phones), ""),
         fields.organization[:MAX_LABEL_CHARS],
-        etag_of(photo)[:12] if photo else "",
+        photo_id(photo),
         tuple(groups.values())[:MAX_GROUPS_OF_CONTACT],
         tuple(kept)[:_MAX_WORDS],
+        fields.birthday,
     )
 
 
@@ -118,7 +124,7 @@ def put_of(name: str, card: Card, data: bytes) -> Put:
     keys = [BY_NAME + order, *map(word_key, summary.words), *map(mail_key, summary.emails)]
     keys += [group_prefix(each) + order for each in summary.groups]
     index = dict.fromkeys(keys, b"") | {SUMMARY: msgspec.json.encode(summary)}
-    if born := fields_of(card).birthday:
+    if born := summary.birthday:
         index[BY_BIRTHDAY + born[-5:]] = msgspec.json.encode(Birthday(summary.label, born))
     return Put(name, uid, data, index)
 

@@ -14,6 +14,7 @@ from typing import Final
 from attrs import frozen
 
 from penncloud.services.contacts.fields import Fields, Labelled, with_fields
+from penncloud.services.contacts.index import Summary
 from penncloud.services.contacts.vcard import Card, Line
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.services.identity.collections import (
@@ -24,6 +25,7 @@ from penncloud.services.identity.collections import (
     UnknownToken,
     etag_of,
 )
+from penncloud.services.identity.people import People
 from penncloud.services.identity.profiles import (
     CHANGED,
     PEOPLE,
@@ -36,11 +38,13 @@ from penncloud.store.table import Cell, Table, scan_after, scan_all
 
 PEOPLE_KEY: Final = "people"
 _SUFFIX: Final = ".vcf"
+_MAX_FOUND: Final = 200
 
 
 @frozen
 class PeopleCards:
     _table: Table
+    _people: People
     domain: str
 
     async def collection(self) -> Collection:
@@ -65,12 +69,26 @@ class PeopleCards:
         cells = await self._table.get_many(PEOPLE, columns) if columns else []
         return [self._object(x) for x in map(_person, filter(None, cells)) if _is_listed(x)]
 
-    async def following(self, last: str, limit: int) -> tuple[list[Person], str]:
-        """Return the users after the username `last`, and the next `last` if there may be more."""
-        column = PERSON_PREFIX + last.encode()
-        cells = await scan_after(self._table, PEOPLE, column, limit + 1, PERSON_PREFIX)
-        people = [_person(each) for each in cells[:limit]]
-        return list(filter(_is_listed, people)), people[-1].name if len(cells) > limit else ""
+    async def listing(self, text: str, last: str, limit: int) -> tuple[list[Summary], str]:
+        """Return the users after the username `last` that a text finds, and the next `last` or ""."""
+        if text:
+            found = await self._people.search(text.partition("@")[0], _MAX_FOUND)
+            people = sorted((x for x in found.people if x.name > last), key=lambda x: x.name)
+        else:
+            column = PERSON_PREFIX + last.encode("utf-8", "replace")
+            cells = await scan_after(self._table, PEOPLE, column, limit + 1, PERSON_PREFIX)
+            people = list(map(_person, cells))
+        summaries = [
+            Summary(
+                each.label,
+                (f"{each.name}@{self.domain}",),
+                photo=each.photo,
+                book=PEOPLE_KEY,
+                name=each.name + _SUFFIX,
+            )
+            for each in filter(_is_listed, people[:limit])
+        ]
+        return summaries, people[limit - 1].name if len(people) > limit else ""
 
     async def changes(self, collection: Collection, token: str, limit: int) -> Changes:
         found = re.fullmatch(rf"{collection.epoch}-([0-9]{{1,19}})", token)

@@ -16,6 +16,8 @@ from penncloud.web.core.errors import WebError
 MAX_FIELDS: Final = 2000
 # Files and fields of a multipart form.
 MAX_PARTS: Final = 10_000
+# The fields of a multipart form together, without its file.
+MAX_TEXT_BYTES: Final = 1024 * 1024
 # Headers of one part of a multipart form. Browsers send two short ones.
 _MAX_HEADER_BYTES: Final = 8 * 1024
 
@@ -180,6 +182,21 @@ class MultipartFormParser:
 
     def _on_end(self) -> None:
         self.is_complete = True
+
+
+def parse_multipart(content_type: str, data: bytes) -> dict[str, list[bytes]]:
+    """Return the fields and files of a whole multipart form by their names. Raises WebError."""
+    parser = MultipartFormParser(content_type)
+    parts: dict[str, list[list[bytes]]] = {}
+    pieces: list[bytes] = []
+    for event in parser.feed(data):
+        if isinstance(event, PartBegins):
+            parts.setdefault(event.name, []).append(pieces := [])
+        elif isinstance(event, PartData):
+            pieces.append(event.data)
+    if not parser.is_complete:
+        raise WebError(400, "The form is incomplete.")
+    return {name: [b"".join(each) for each in values] for name, values in parts.items()}
 
 
 def _decode_name(value: bytes) -> str:

@@ -29,12 +29,14 @@ class Choice:
 
     value: what the form submits. detail: the username or address, which identifies it.
     person: whom it shows, also somebody outside. problem: why it cannot be used.
+    members: the chips that a suggestion becomes, if it stands for several.
     """
 
     value: str
     detail: str
     person: Person
     problem: str = ""
+    members: Sequence[Choice] = ()
 
 
 def suggestions(context: WebContext, request: WebRequest, choices: Sequence[Choice]) -> bytes:

@@ -36,7 +36,7 @@ from penncloud.platform.patterns import in_words
 from penncloud.services.identity.sessions import Session, csrf_token
 from penncloud.web.core.body import Body
 from penncloud.web.core.errors import ClientGone, WebError
-from penncloud.web.core.forms import Form, parse_form
+from penncloud.web.core.forms import MAX_TEXT_BYTES, Form, parse_form, parse_multipart
 from penncloud.web.core.security import (
     HostNames,
     has_control_character,
@@ -285,6 +285,23 @@ class WebRequest(Request):
             is_form = kind == b"application/x-www-form-urlencoded"
             self._form = parse_form(self.data) if is_form else Form({})
         return self._form
+
+    def form_with_file(self, name: str) -> tuple[Form, bytes]:
+        """Return a form and its file `name`, for a route with `csrf_in_body`. Raises WebError."""
+        form, content = self.form(), b""
+        if not form.fields:
+            parts = parse_multipart(self.getHeader("content-type") or "", self.data)
+            content = parts.pop(name, [b""])[0]
+            if sum(len(each) for values in parts.values() for each in values) > MAX_TEXT_BYTES:
+                raise WebError(413, "The form has too much text.")
+            form = Form(
+                {
+                    key: [each.decode("utf-8", "replace").replace("\r\n", "\n") for each in values]
+                    for key, values in parts.items()
+                }
+            )
+        self.check_csrf(self.getHeader("x-csrf-token") or form.text("csrf", ""))
+        return form, content
 
     def json(self, kind: type[_T]) -> _T:
         """Return the body, decoded from JSON. Raises WebError."""

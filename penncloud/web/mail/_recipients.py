@@ -16,7 +16,8 @@ from penncloud.services.base.addresses import (
     comparable,
     parse_address,
 )
-from penncloud.services.base.concurrency import gather
+from penncloud.services.base.concurrency import both, gather
+from penncloud.services.contacts.finding import Suggested, suggest_recipients
 from penncloud.services.identity.names import find_name
 from penncloud.services.identity.profiles import Person
 from penncloud.services.identity.user_names import AmbiguousNames
@@ -37,6 +38,7 @@ _MAX_LOOKUPS: Final = 10
 _MAX_NAME_CHARS: Final = 64
 # Problems of one field that are shown at a time.
 _MAX_PROBLEMS: Final = 3
+_MAX_SUGGESTIONS: Final = 12
 
 
 class RecipientPages(Pages):
@@ -50,8 +52,18 @@ class RecipientPages(Pages):
     async def suggest(self, request: WebRequest) -> bytes:
         """Return suggestions for the beginning of a name or address, as options of a list."""
         text = request.query.text("q", "")[:100].strip()
-        found = await self._cloud.mail.suggestions.find(request.login.name, text)
-        choices = [_choice(address, person) for address, person in found.items()]
+        user = request.login.name
+        found, books = await both(
+            self._cloud.mail.suggestions.find(user, text), self._cloud.address_books.own(user)
+        )
+        # Colleagues keep their places and photos. Others have the names that the user has given them.
+        own_domain = f"@{self._context.cluster.domain}"
+        known = {address.lower(): _choice(address, person) for address, person in found.items()}
+        for each in map(_contact_choice, await suggest_recipients(books, text)):
+            key = each.value if each.members else each.detail.lower()
+            if key not in known or not key.endswith(own_domain):
+                known[key] = each
+        choices = list(known.values())[:_MAX_SUGGESTIONS]
         return people_field.suggestions(self._context, request, choices)
 
     async def chips(self, request: WebRequest) -> bytes:
@@ -123,6 +135,16 @@ class RecipientPages(Pages):
 
 def _choice(address: str, person: Person, problem: str = "") -> Choice:
     return Choice(as_typed([NamedAddress(person.full_name, address)]), address, person, problem)
+
+
+def _contact_choice(found: Suggested) -> Choice:
+    members = [_choice(x, Person(x, "" if name == x else name)) for name, x in found.addresses]
+    if not found.is_group:
+        return members[0]
+    members = list({each.detail.lower(): each for each in members}.values())
+    count = f"{len(members)} contact{'' if len(members) == 1 else 's'}"
+    value = ", ".join(each.value for each in members)
+    return Choice(value, count, Person("", found.label, is_group=True), members=members)
 
 
 def _sentences(questions: Sequence[str]) -> list[str]:

@@ -20,7 +20,6 @@ from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
-from penncloud.web.core.forms import MultipartFormParser, PartBegins, PartData
 from penncloud.web.core.request import WebRequest
 
 # The other zones are old names, and offsets without summer time.
@@ -28,7 +27,6 @@ _REGIONS: Final = (
     *("Africa/", "America/", "Antarctica/", "Arctic/", "Asia/", "Atlantic/"),
     *("Australia/", "Europe/", "Indian/", "Pacific/", "UTC"),
 )
-_MAX_FIELD_BYTES: Final = 10_000
 
 
 class ProfilePages(Pages):
@@ -40,18 +38,13 @@ class ProfilePages(Pages):
 
     async def change(self, request: WebRequest, name: str = "") -> bytes:
         """Save the fields that the form has, or none of them."""
-        parts = _parts(request)
-        picture = parts.pop("photo", b"")
-        texts = {
-            key: value[:_MAX_FIELD_BYTES].decode("utf-8", "replace") for key, value in parts.items()
-        }
-        request.check_csrf(request.getHeader("x-csrf-token") or texts.get("csrf", ""))
+        form, picture = request.form_with_file("photo")
         actor, person = request.login.name, await self._person(request, name)
-        full_name = texts.get("full_name", person.full_name)
-        time_zone = texts.get("time_zone", person.time_zone)
+        full_name = form.text("full_name", person.full_name)
+        time_zone = form.text("time_zone", person.time_zone)
         try:
             changes = ProfileChange(check_full_name(full_name), check_time_zone(time_zone))
-            if "remove_photo" in texts:
+            if "remove_photo" in form.fields:
                 changes = replace(changes, photo=None)
             elif picture:
                 photo = await make_photo(self._context.renderer, actor, picture)
@@ -97,20 +90,3 @@ class ProfilePages(Pages):
             max_name_chars=MAX_FULL_NAME_CHARS,
             max_bytes=MAX_PICTURE_BYTES,
         )
-
-
-def _parts(request: WebRequest) -> dict[str, bytes]:
-    """Return the fields and files of a form. Raises WebError."""
-    if fields := request.form().fields:
-        return {name: values[0].encode() for name, values in fields.items()}
-    parser = MultipartFormParser(request.getHeader("content-type") or "")
-    parts: dict[str, list[bytes]] = {}
-    pieces: list[bytes] = []
-    for event in parser.feed(request.data):
-        if isinstance(event, PartBegins):
-            pieces = parts[event.name] = []
-        elif isinstance(event, PartData):
-            pieces.append(event.data)
-    if not parser.is_complete:
-        raise WebError(400, "The form is incomplete.")
-    return {name: b"".join(each) for name, each in parts.items()}

@@ -157,6 +157,18 @@ SLACK_PAYLOADS = [
 ]
 SLACK_DAYS = [b"[\n%b,\n%b\n]" % tuple(SLACK_PAYLOADS[:2])]
 
+CARDS = [
+    b"BEGIN:VCARD\r\nVERSION:2.1\r\nN;CHARSET=UTF-8;QUOTED-PRINTABLE:=C3=\r\n=84;b\r\nTEL;CELL:1 2\r\n"
+    b"PHOTO;JPEG;BASE64:\r\n /9j/\r\n\r\nAGENT:\r\nBEGIN:VCARD\r\nFN:c\r\nEND:VCARD\r\nEND:VCARD\r\n",
+    b'BEGIN:VCARD\nVERSION:4.0\nUID:1\nFN:A\\, b\nBDAY:--0229\ni.EMAIL;PREF=1;TYPE="a,b":a@b.test\n'
+    b"i.X-ABLabel:c\nADR:;;d\n e;f\nCATEGORIES:g,h\nPHOTO:data:image/png;base64,iVBO\nEND:VCARD\n",
+    b"BEGIN:VCARD\r\nVERSION:3.0\r\nFN:G\r\nKIND:group\r\nMEMBER:urn:uuid:1\r\nEND:VCARD\r\n",
+]
+CONTACT_TABLES = [
+    b"First Name,Birthday,Labels,E-mail 1 - Value,Address 1 - City,X\nA,3/4/80,* b ::: c,a@b.test,d,e\n",
+    b'Name;Birth Month;Birth Day;Home Street;Mobile Phone\r\n"\xc4";2;29;"a\nb";\'+1\r\n',
+]
+
 PEOPLE_LISTS = [
     b'sep=;\r\nTitle\r\n\r\nUsername;Name;E-Mail;Groups\r\nada;"Lovelace, \xc4da";a@b.test;"x,\ny"\r\n',
     b'First Name,Last Name,E-mail 1 - Value\n="A",\'-B,a@b.test ::: c@cloud.test\n',

@@ -28,7 +28,14 @@ from penncloud.services.chat.slack import payloads
 from penncloud.services.chat.slack.export import Conversation, read_items
 from penncloud.services.chat.slack.mrkdwn import Names
 from penncloud.services.chat.slack.posts import PostReader
+from penncloud.services.contacts import vcard
+from penncloud.services.contacts.fields import Fields, fields_of, with_fields
+from penncloud.services.contacts.imports import BadImport
+from penncloud.services.contacts.imports import ImportReport as ContactReport
+from penncloud.services.contacts.imports import read_file as read_contact_file
+from penncloud.services.contacts.versions import VERSIONS, as_version
 from penncloud.services.files.text_formats import NotEditable, StoredText
+from penncloud.services.identity.collections import BadObject
 from penncloud.services.joining import people_lists
 from penncloud.services.mail import (
     contents,
@@ -240,6 +247,23 @@ def people_list(given):
             assert len(each.address.encode()) < 1000
 
 
+def contact_file(given):
+    with suppress(BadImport):
+        for put in filter(None, read_contact_file(given, ContactReport(), 2026)):
+            card = vcard.read_card(put.data)
+            assert card.is_clean
+            assert card.text("UID") == put.uid
+            for version in VERSIONS:
+                fields_of(vcard.read_card(as_version(put.data, version)))
+
+
+def contact_card(given):
+    with suppress(BadObject):
+        card = vcard.read_card(given)
+        assert vcard.read_card(card.encode()).is_clean
+        assert with_fields(card, Fields("A")).text("FN") == "A"
+
+
 def slack_payload(given):
     with suppress(payloads.BadPayload):
         message = payloads.read_message(payloads.read_payload(given), "Bot")
@@ -396,6 +420,8 @@ TARGETS = {
         Target(return_address, samples.RETURN_ADDRESSES, 4 * _KIB),
         Target(typed_recipients, samples.TYPED, typed_addresses.MAX_TYPED_BYTES),
         Target(people_list, samples.PEOPLE_LISTS, 64 * _KIB),
+        Target(contact_file, [*samples.CARDS, *samples.CONTACT_TABLES], 64 * _KIB),
+        Target(contact_card, samples.CARDS, 256 * _KIB),
         Target(slack_payload, samples.SLACK_PAYLOADS, payloads.MAX_PAYLOAD_BYTES),
         Target(slack_day, samples.SLACK_DAYS, 256 * _KIB),
         Target(search_query, samples.QUERIES, MAX_CHARS),

@@ -1,0 +1,61 @@
+"""`penncloud import contacts`: add the contacts in a file to an address book."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+from typing import Any
+
+from penncloud.cli._cloud import with_cloud
+from penncloud.cli._cluster import add_cluster_options, get_user_name
+from penncloud.cli._command import DONE, FAILED, add_command
+from penncloud.cli._import_progress import printable
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.cloud import Cloud
+from penncloud.services.contacts.imports import MAX_IMPORT_BYTES, import_contacts
+from penncloud.services.identity.accounts import get_account
+
+
+def add_contacts_command(sources: Any) -> None:
+    parser = add_command(
+        sources,
+        "contacts",
+        "import a vCard or CSV file into an address book",
+        _import,
+        details="It reads vCard 2.1, 3.0 and 4.0, and the CSV files of Google, Outlook and Thunderbird."
+        " Running it again adds nothing twice.",
+        example="penncloud import contacts ada contacts.vcf",
+    )
+    parser.add_argument("user", metavar="USER", help="name or address of the account")
+    parser.add_argument("file", metavar="FILE", type=Path, help="the file with the contacts")
+    parser.add_argument(
+        "--book",
+        metavar="TITLE",
+        help="address book, which is created if needed (default: the first)",
+    )
+    add_cluster_options(parser)
+
+
+def _import(arguments: argparse.Namespace) -> int:
+    user, title = get_user_name(arguments, arguments.user), " ".join((arguments.book or "").split())
+    try:
+        with arguments.file.open("rb") as file:
+            data = file.read(MAX_IMPORT_BYTES + 1)
+    except OSError as error:
+        raise ConfigurationError(f"{arguments.file}: {error.strerror}") from error
+
+    async def run(cloud: Cloud) -> int:
+        await get_account(cloud.table, user)
+        books = await cloud.address_books.own(user)
+        book = next((x for x in books if not title or x.title.casefold() == title.casefold()), None)
+        report = await import_contacts(
+            book or await cloud.address_books.create(user, title=title), data
+        )
+        for problem in report.problems:
+            print(printable(problem))
+        known = f", there already: {report.known:,}" if report.known else ""
+        failed = f", failed: {report.failed:,}" if report.failed else ""
+        print(f"Imported contacts: {report.added:,}{known}{failed}")
+        return FAILED if report.failed else DONE
+
+    return with_cloud(arguments, run)

@@ -1,0 +1,244 @@
+"""Address books and contacts in the JSON API."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Annotated, Final, Literal
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from penncloud.services.contacts.books import MAX_TITLE_CHARS, AddressBook, ReadOnlyBook
+from penncloud.services.contacts.contacts import Contact, NoSuchContact, StaleContact
+from penncloud.services.contacts.fields import Fields, Labelled, PostalAddress, photo_of, photo_type
+from penncloud.services.contacts.finding import all_groups, find_contacts
+from penncloud.services.contacts.imports import (
+    MAX_IMPORT_BYTES,
+    BadImport,
+    ImportReport,
+    import_contacts,
+)
+from penncloud.services.identity.collections import BadCollection, BadObject, NoSuchCollection
+from penncloud.services.identity.profiles import BadProfile
+from penncloud.services.previews.portraits import make_photo
+from penncloud.web.contacts._books import send_book
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Base64, Body, FileBody, FileResponse, Page, Paging, Refusal
+
+api = Endpoints("contacts")
+
+_BOOK: Final = "/contacts/books/{book}"
+_CARD: Final = f"{_BOOK}/contacts/{{name}}"
+_NO_BOOK: Final = Refusal(404, "no_such_address_book", NoSuchCollection)
+_NO_CONTACT: Final = Refusal(404, "no_such_contact", NoSuchContact)
+_READ_ONLY: Final = Refusal(403, "read_only", ReadOnlyBook)
+_BAD_BOOK: Final = Refusal(409, "bad_address_book", BadCollection)
+_BAD_CONTACT: Final = Refusal(409, "bad_contact", (BadObject, BadProfile))
+_STALE: Final = Refusal(409, "contact_changed", StaleContact)
+# Base64 of a picture from a phone.
+_MAX_BODY_BYTES: Final = 10_000_000
+
+
+class PublicAddressBook(msgspec.Struct):
+    """`contacts` counts its cards. It is null for the address book of the cloud's people."""
+
+    key: str
+    title: str
+    can_write: bool
+    contacts: int | None
+
+
+class AddressBookSettings(Body, frozen=True):
+    title: Annotated[str, Meta(min_length=1, max_length=MAX_TITLE_CHARS)]
+
+
+class ListedContact(msgspec.Struct):
+    book: str
+    name: str
+    label: str
+    emails: tuple[str, ...]
+    phone: str
+    organization: str
+
+
+class PublicContact(Fields, frozen=True, kw_only=True):
+    """`name` identifies it in its `book`. `etag` changes with it. `photo` is a picture file in Base64."""
+
+    book: str
+    name: str
+    etag: str
+    photo: Base64
+
+
+class ContactChange(Body, frozen=True):
+    """Fields that are left out stay. `photo` is a picture file in Base64; an empty one removes it."""
+
+    full_name: str | UnsetType = UNSET
+    last_name: str | UnsetType = UNSET
+    first_name: str | UnsetType = UNSET
+    middle_name: str | UnsetType = UNSET
+    prefix: str | UnsetType = UNSET
+    suffix: str | UnsetType = UNSET
+    nickname: str | UnsetType = UNSET
+    organization: str | UnsetType = UNSET
+    department: str | UnsetType = UNSET
+    job_title: str | UnsetType = UNSET
+    emails: tuple[Labelled, ...] | UnsetType = UNSET
+    phones: tuple[Labelled, ...] | UnsetType = UNSET
+    addresses: tuple[PostalAddress, ...] | UnsetType = UNSET
+    websites: tuple[Labelled, ...] | UnsetType = UNSET
+    birthday: str | UnsetType = UNSET
+    note: str | UnsetType = UNSET
+    groups: tuple[str, ...] | UnsetType = UNSET
+    photo: Base64 | UnsetType = UNSET
+
+
+class ContactGroup(msgspec.Struct):
+    title: str
+
+
+@api.route("GET", "/contacts", _NO_BOOK)
+async def list_contacts(
+    call: Call, paging: Paging, q: str = "", group: str = "", book: str = ""
+) -> Page[ListedContact]:
+    """List your contacts by their names: all, those in a `book`, and those that `q` finds or in a `group`."""
+    books = call.cloud.address_books
+    chosen = [await books.open(call.user, book)] if book else await books.own(call.user)
+    listing = await find_contacts(chosen, paging.after, paging.limit, text=q, group=group)
+    found = [
+        ListedContact(x.book, x.name, x.label, x.emails, x.phone, x.organization)
+        for x in listing.contacts
+    ]
+    return Page(found, listing.next)
+
+
+@api.route("GET", "/contacts/groups")
+async def list_contact_groups(call: Call, paging: Paging) -> Page[ContactGroup]:
+    """List the groups of your contacts."""
+    titles = await all_groups(await call.cloud.address_books.own(call.user))
+    return paging.cut(map(ContactGroup, titles), lambda each: each.title)
+
+
+@api.route("GET", "/contacts/books")
+async def list_address_books(call: Call, paging: Paging) -> Page[PublicAddressBook]:
+    """List your address books, and that of the cloud's people."""
+    return paging.cut(map(_book, await call.cloud.address_books.of(call.user)), lambda x: x.key)
+
+
+@api.route("POST", "/contacts/books", _BAD_BOOK, status=201)
+async def create_address_book(call: Call, body: AddressBookSettings) -> PublicAddressBook:
+    """Create an address book."""
+    return _book(await call.cloud.address_books.create(call.user, title=body.title))
+
+
+@api.route("PATCH", _BOOK, _NO_BOOK, _READ_ONLY, _BAD_BOOK)
+async def rename_address_book(
+    call: Call, book: str, body: AddressBookSettings
+) -> PublicAddressBook:
+    """Rename an address book."""
+    opened = await call.cloud.address_books.open(call.user, book)
+    await opened.update(title=body.title)
+    return _book(opened)
+
+
+@api.route("DELETE", _BOOK, _NO_BOOK, _READ_ONLY, _BAD_BOOK)
+async def delete_address_book(call: Call, book: str) -> None:
+    """Delete an address book with its contacts."""
+    await (await call.cloud.address_books.open(call.user, book)).remove()
+
+
+@api.route("GET", f"{_BOOK}/export", _NO_BOOK)
+async def export_contacts(
+    call: Call,
+    book: str,
+    format: Literal["vcard3", "vcard4", "csv"] = "vcard3",
+) -> FileResponse:
+    """Download an address book."""
+    opened = await call.cloud.address_books.open(call.user, book)
+    return FileResponse(partial(send_book, book=opened, kind=format))
+
+
+@api.route(
+    "POST",
+    f"{_BOOK}/import",
+    _NO_BOOK,
+    _READ_ONLY,
+    Refusal(409, "bad_file", BadImport),
+    max_body_bytes=lambda _: MAX_IMPORT_BYTES,
+)
+async def import_contact_file(call: Call, book: str, file: FileBody) -> ImportReport:
+    """Add the contacts in a vCard or CSV file. Repeating it adds nothing."""
+    opened = await call.cloud.address_books.open(call.user, book)
+    return await import_contacts(opened, b"".join([piece async for piece in file.pieces]))
+
+
+@api.route(
+    "POST",
+    f"{_BOOK}/contacts",
+    _NO_BOOK,
+    _READ_ONLY,
+    _BAD_CONTACT,
+    status=201,
+    max_body_bytes=lambda _: _MAX_BODY_BYTES,
+)
+async def add_contact(call: Call, book: str, body: ContactChange) -> PublicContact:
+    """Add a contact."""
+    fields, photo = _changed(Fields(), body), await _photo(call, body)
+    return _contact(await call.cloud.contacts.add(call.user, book, fields, photo or b""))
+
+
+@api.route("GET", _CARD, _NO_BOOK, _NO_CONTACT)
+async def get_contact(call: Call, book: str, name: str) -> PublicContact:
+    """Return a contact."""
+    return _contact(await call.cloud.contacts.get(call.user, book, name))
+
+
+@api.route(
+    "PATCH",
+    _CARD,
+    *(_NO_BOOK, _NO_CONTACT, _READ_ONLY, _BAD_CONTACT, _STALE),
+    max_body_bytes=lambda _: _MAX_BODY_BYTES,
+)
+async def change_contact(
+    call: Call, book: str, name: str, body: ContactChange, etag: str = ""
+) -> PublicContact:
+    """Change a contact; with `etag`, only if it still has that one. Other properties of its card stay."""
+    photo = await _photo(call, body)
+    old = await call.cloud.contacts.get(call.user, book, name)
+    fields = _changed(old.fields, body)
+    return _contact(await call.cloud.contacts.edit(old, etag or old.etag, fields, photo))
+
+
+@api.route("DELETE", _CARD, _NO_BOOK, _NO_CONTACT, _READ_ONLY, _STALE)
+async def delete_contact(call: Call, book: str, name: str) -> None:
+    """Delete a contact."""
+    await call.cloud.contacts.delete(await call.cloud.contacts.get(call.user, book, name))
+
+
+def _book(book: AddressBook) -> PublicAddressBook:
+    count = book.collection.count if book.may_write else None
+    return PublicAddressBook(book.key, book.title, book.may_write, count)
+
+
+def _contact(contact: Contact) -> PublicContact:
+    photo = photo_of(contact.card)
+    return PublicContact(
+        **msgspec.structs.asdict(contact.fields),
+        book=contact.book.key,
+        name=contact.name,
+        etag=contact.etag,
+        photo=photo if photo_type(photo) else b"",
+    )
+
+
+def _changed(old: Fields, change: ContactChange) -> Fields:
+    given = msgspec.structs.asdict(change).items()
+    return msgspec.structs.replace(
+        old, **{k: x for k, x in given if x is not UNSET and k != "photo"}
+    )
+
+
+async def _photo(call: Call, change: ContactChange) -> bytes | None:
+    if change.photo is UNSET:
+        return None
+    return change.photo and (await make_photo(call.context.renderer, call.user, change.photo)).large

@@ -1,0 +1,96 @@
+"""The page with a user's address books, and the import and export of files."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+from urllib.parse import quote
+
+from penncloud.services.contacts.books import MAX_TITLE_CHARS, AddressBook
+from penncloud.services.contacts.exports import as_csv, as_vcards
+from penncloud.services.contacts.feature import file_stem
+from penncloud.services.contacts.imports import MAX_IMPORT_BYTES, BadImport, import_contacts
+from penncloud.services.identity.collections import DEFAULT, BadCollection
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.web.core.application import see_other
+from penncloud.web.core.context import Pages
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+
+_TYPES: Final = {"vcf": "text/vcard; charset=utf-8", "csv": "text/csv; charset=utf-8"}
+_VERSIONS: Final = {"vcard3": "3.0", "vcard4": "4.0"}
+
+
+class BookPages(Pages):
+    async def show(self, request: WebRequest) -> bytes:
+        return await self._page(request)
+
+    async def create(self, request: WebRequest) -> bytes:
+        try:
+            await self._cloud.address_books.create(request.login.name, title=_title(request))
+        except BadCollection as error:
+            return await self._page(request, sentence(error))
+        return see_other(request, "/contacts/books")
+
+    async def rename(self, request: WebRequest, key: str) -> bytes:
+        await (await self._open(request, key)).update(title=_title(request))
+        return see_other(request, "/contacts/books")
+
+    async def delete(self, request: WebRequest, key: str) -> bytes:
+        await (await self._open(request, key)).remove()
+        return see_other(request, "/contacts/books")
+
+    async def export(self, request: WebRequest, key: str) -> None:
+        kind = request.query.text("format", "vcard3")
+        if kind != "csv" and kind not in _VERSIONS:
+            raise WebError(400, "The format is vcard3, vcard4 or csv.")
+        await send_book(request, await self._open(request, key), kind)
+
+    async def import_file(self, request: WebRequest) -> bytes:
+        form, data = request.form_with_file("file")
+        book = await self._open(request, form.text("book", DEFAULT))
+        try:
+            report = await import_contacts(book, data)
+        except BadImport as error:
+            return await self._page(request, sentence(error))
+        except QuotaExceeded as error:
+            problem = f"{sentence(error)} Import the file again to add the remaining contacts."
+            return await self._page(request, problem)
+        return await self._page(request, report=report, target=book)
+
+    async def _open(self, request: WebRequest, key: str) -> AddressBook:
+        return await self._cloud.address_books.open(request.login.name, key)
+
+    async def _page(self, request: WebRequest, problem: str = "", **values: Any) -> bytes:
+        return self._context.page(
+            request,
+            "contacts/books.html",
+            problem,
+            books=await self._cloud.address_books.of(request.login.name),
+            default_key=DEFAULT,
+            max_title_chars=MAX_TITLE_CHARS,
+            max_bytes=MAX_IMPORT_BYTES,
+            **{"report": None} | values,
+        )
+
+
+def set_download(request: WebRequest, title: str, extension: str) -> None:
+    name = quote(f"{file_stem(title)}.{extension}", safe="")
+    request.setHeader("content-type", _TYPES[extension])
+    request.setHeader("content-disposition", f"attachment; filename*=UTF-8''{name}")
+
+
+async def send_book(request: WebRequest, book: AddressBook, kind: str) -> None:
+    """Send an address book as `csv`, `vcard3` or `vcard4`."""
+    pieces = as_csv(book) if kind == "csv" else as_vcards(book, _VERSIONS[kind])
+    first = await anext(pieces)  # An early failure gets an ordinary response.
+    set_download(request, book.title, "csv" if kind == "csv" else "vcf")
+    await request.send(first)
+    async for piece in pieces:
+        await request.send(piece)
+    request.finish()
+
+
+def _title(request: WebRequest) -> str:
+    if not (title := request.form().text("title").strip()):
+        raise BadCollection("enter a name for the address book")
+    return title

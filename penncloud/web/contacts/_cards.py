@@ -1,0 +1,206 @@
+"""The pages of one contact."""
+
+from __future__ import annotations
+
+import calendar
+import re
+from typing import Final
+from urllib.parse import urlencode
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.addresses import NamedAddress
+from penncloud.services.contacts.books import ReadOnlyBook
+from penncloud.services.contacts.contacts import Contact, StaleContact
+from penncloud.services.contacts.dates import split_date
+from penncloud.services.contacts.feature import contact_path
+from penncloud.services.contacts.fields import LABELS, Fields, PostalAddress, photo_of, photo_type
+from penncloud.services.contacts.finding import all_groups
+from penncloud.services.contacts.index import group_id, photo_id
+from penncloud.services.identity.collections import DEFAULT, BadObject
+from penncloud.services.identity.profiles import BadProfile
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.mail.typed_addresses import as_typed
+from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
+from penncloud.web.contacts._books import set_download
+from penncloud.web.contacts._form import one_line, read_birthday, read_fields, typed_birthday
+from penncloud.web.core.application import see_other
+from penncloud.web.core.context import Pages
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import Form
+from penncloud.web.core.request import WebRequest
+
+_DONE: Final = {"saved": "Contact saved.", "sender": "The sender is in your contacts."}
+_HOST: Final = re.compile(r"[\w-]+(\.[\w-]+)+(:[0-9]+)?([/?#]\S*)?")
+
+
+@frozen
+class _Typed:
+    """The values of the form. `birthday` has year, month and day, and `key` is that of the address book."""
+
+    fields: Fields
+    birthday: tuple[str, ...]
+    key: str
+
+
+class CardPages(Pages):
+    """Without `key` and `name`, a route is for a new contact."""
+
+    async def show(self, request: WebRequest, key: str, name: str) -> bytes:
+        contact = await self._cloud.contacts.get(request.login.name, key, name)
+        fields = contact.fields
+        person = None
+        if not contact.book.may_write:
+            person = await self._cloud.people.get(name.removesuffix(".vcf"))
+        return self._context.page(
+            request,
+            "contacts/card.html",
+            contact=contact,
+            fields=fields,
+            person=person,
+            url=contact_path(key, name),
+            photo=_photo_url(contact),
+            birthday=_date_text(fields.birthday),
+            compose_url=lambda address: (
+                "/mail/compose?"
+                + urlencode({"to": as_typed([NamedAddress(fields.full_name, address)])})
+            ),
+            phone_url=_phone_url,
+            website_url=_website_url,
+            done=_DONE.get(request.query.text("done", ""), ""),
+        )
+
+    async def photo(self, request: WebRequest, key: str, name: str) -> bytes:
+        """Respond with the picture in a card. Only the browser decodes it."""
+        photo = photo_of((await self._cloud.contacts.get(request.login.name, key, name)).card)
+        if not (kind := photo_type(photo)):
+            raise WebError(404, "There is no such photo.")
+        is_present = request.query.text("id", "") == photo_id(photo)
+        request.setHeader("content-type", kind)
+        request.setHeader(
+            "cache-control", "private, max-age=31536000, immutable" if is_present else "no-store"
+        )
+        return photo
+
+    async def download(self, request: WebRequest, key: str, name: str) -> bytes:
+        contact = await self._cloud.contacts.get(request.login.name, key, name)
+        set_download(request, contact.fields.label, "vcf")
+        return contact.card.encode()
+
+    async def form(self, request: WebRequest, key: str = "", name: str = "") -> bytes:
+        if old := await self._to_edit(request, key, name):
+            born = split_date(old.fields.birthday) if old.fields.birthday else (0, 0, 0)
+            typed = _Typed(old.fields, tuple(str(each or "") for each in born), key)
+            return await self._form(request, old, typed, old.etag)
+        fields = Fields(groups=tuple(filter(None, request.query.all("group"))))
+        typed = _Typed(fields, ("", "", ""), request.query.text("book", DEFAULT))
+        return await self._form(request, None, typed, "")
+
+    async def save(self, request: WebRequest, key: str = "", name: str = "") -> bytes:
+        form, picture = request.form_with_file("photo")
+        user, contacts = request.login.name, self._cloud.contacts
+        old = await self._to_edit(request, key, name)
+        fields, etag = read_fields(form, old.fields if old else Fields()), form.text("etag", "")
+        typed = _Typed(fields, typed_birthday(form), form.text("book", key or DEFAULT))
+        try:
+            fields = replace(fields, birthday=read_birthday(form))
+            photo = await self._new_photo(user, form, picture)
+            if old is None:
+                saved = await contacts.add(user, typed.key, fields, photo or b"")
+            else:
+                old = await contacts.edit(old, etag, fields, photo)
+                etag = old.etag
+                saved = await contacts.move(user, old, typed.key)
+        except StaleContact as error:
+            old = await contacts.get(user, key, name)
+            return await self._form(request, old, typed, old.etag, error)
+        except (BadObject, BadProfile, QuotaExceeded) as error:
+            return await self._form(request, old, typed, etag, error)
+        return see_other(request, f"{contact_path(saved.book.key, saved.name)}?done=saved")
+
+    async def delete(self, request: WebRequest, key: str, name: str) -> bytes:
+        contacts = self._cloud.contacts
+        await contacts.delete(await contacts.get(request.login.name, key, name))
+        return see_other(request, f"/contacts?{urlencode({'deleted': name, 'from': key})}")
+
+    async def undo(self, request: WebRequest, key: str, name: str) -> bytes:
+        await self._cloud.contacts.undo(request.login.name, key, name)
+        return see_other(request, contact_path(key, name))
+
+    async def add_sender(self, request: WebRequest) -> bytes:
+        form = request.form()
+        contact = await self._cloud.contacts.add_sender(
+            request.login.name, form.text("name", ""), form.text("address")
+        )
+        return see_other(request, f"{contact_path(contact.book.key, contact.name)}?done=sender")
+
+    async def _to_edit(self, request: WebRequest, key: str, name: str) -> Contact | None:
+        contact = await self._cloud.contacts.get(request.login.name, key, name) if name else None
+        if contact and not contact.book.may_write:
+            raise ReadOnlyBook
+        return contact
+
+    async def _new_photo(self, user: str, form: Form, picture: bytes) -> bytes | None:
+        if picture:
+            return (await make_photo(self._context.renderer, user, picture)).large
+        return b"" if form.text("remove_photo", "") else None
+
+    async def _form(
+        self,
+        request: WebRequest,
+        old: Contact | None,
+        typed: _Typed,
+        etag: str,
+        error: PennCloudError | None = None,
+    ) -> bytes:
+        books = await self._cloud.address_books.own(request.login.name)
+        groups = {group_id(each): each for each in (*await all_groups(books), *typed.fields.groups)}
+        is_stale = isinstance(error, StaleContact)
+        return self._context.page(
+            request,
+            "contacts/form.html",
+            sentence(error) if error else "",
+            409 if is_stale else 400,
+            fields=typed.fields,
+            birthday=typed.birthday,
+            books=books,
+            key=typed.key,
+            etag=etag,
+            groups=groups.values(),
+            url=contact_path(old.book.key, old.name) if old else "",
+            photo=_photo_url(old) if old else "",
+            is_stale=is_stale,
+            one_line=one_line,
+            no_address=PostalAddress(),
+            labels=sorted(LABELS),
+            months=calendar.month_name[1:],
+            max_bytes=MAX_PICTURE_BYTES,
+        )
+
+
+def _photo_url(contact: Contact) -> str:
+    photo = photo_id(photo_of(contact.card))
+    return f"{contact_path(contact.book.key, contact.name)}/photo?id={photo}" if photo else ""
+
+
+def _date_text(date: str) -> str:
+    if not date:
+        return ""
+    year, month, day = split_date(date)
+    return f"{day} {calendar.month_name[month]} {year or ''}".strip()
+
+
+def _phone_url(number: str) -> str:
+    """Return "" for a number with words, such as an extension. In +49 (0)30, the zero is not dialled."""
+    if not re.fullmatch(r"\+?[0-9 ()./\u00a0\u2010-\u2013-]*[0-9]", number[:100]):
+        return ""
+    return "tel:" + re.sub(r"(?<=[0-9]) ?\(0\)|[^0-9+]", "", number)
+
+
+def _website_url(text: str) -> str:
+    """Return "" for anything but the address of a web page."""
+    if re.match(r"(?i)https?://", text):
+        return text
+    return f"https://{text}" if _HOST.fullmatch(text[:2000]) else ""

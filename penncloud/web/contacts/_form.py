@@ -1,0 +1,69 @@
+"""Reads the form of a contact."""
+
+from __future__ import annotations
+
+import re
+from itertools import zip_longest
+from typing import Final
+
+import msgspec
+
+from penncloud.services.contacts.dates import make_date
+from penncloud.services.contacts.fields import Fields, Labelled, PostalAddress
+from penncloud.services.identity.collections import BadObject
+from penncloud.web.core.forms import Form, parse_number
+
+_TEXTS: Final = (
+    *("full_name", "prefix", "first_name", "middle_name", "last_name", "suffix", "nickname"),
+    *("organization", "department", "job_title", "note"),
+)
+
+
+def one_line(text: str) -> str:
+    """Return a text as an input shows it, which cannot have line breaks."""
+    return re.sub(r"\n+", ", ", text)
+
+
+def read_fields(form: Form, old: Fields) -> Fields:
+    """Return what the form has, without the birthday. A text that only `one_line` has changed stays."""
+    items = (*old.emails, *old.phones, *old.websites, *old.addresses)
+    texts = [getattr(old, each) for each in _TEXTS if each != "note"]
+    texts += [text for each in items for text in msgspec.structs.astuple(each)]
+    original = {one_line(each): each for each in texts}
+
+    def rows(kind: str, *parts: str) -> list[list[str]]:
+        columns = (form.all(f"{kind}_{each}") for each in parts)
+        return [[original.get(x, x) for x in row] for row in zip_longest(*columns, fillvalue="")]
+
+    def labelled(kind: str) -> tuple[Labelled, ...]:
+        return tuple(Labelled(*row) for row in rows(kind, "value", "label") if row[0].strip())
+
+    addresses = rows("address", *PostalAddress.__struct_fields__)
+    return msgspec.structs.replace(
+        Fields(),
+        **{each: original.get(text := form.text(each, ""), text) for each in _TEXTS},
+        emails=labelled("email"),
+        phones=labelled("phone"),
+        websites=labelled("website"),
+        addresses=tuple(PostalAddress(*row) for row in addresses if "".join(row[1:]).strip()),
+        groups=tuple(each for each in form.all("group") if each.strip()),
+    )
+
+
+def typed_birthday(form: Form) -> tuple[str, str, str]:
+    return form.text("year", "").strip(), form.text("month", ""), form.text("day", "").strip(". ")
+
+
+def read_birthday(form: Form) -> str:
+    """Raises BadObject."""
+    year, month, day = typed = typed_birthday(form)
+    if not any(typed):
+        return ""
+    if year and (len(year) != 4 or not parse_number(year)):
+        raise BadObject("write the year of the birthday with four digits, or leave it empty")
+    if not month or not day:
+        raise BadObject("a birthday needs a day and a month")
+    year_number, month_number, day_number = (parse_number(each) or 0 for each in typed)
+    if not (date := make_date(year_number, month_number, day_number)):
+        raise BadObject("the month of the birthday does not have this day")
+    return date

@@ -1,0 +1,305 @@
+"""Contacts through the pages and the API."""
+
+import base64
+import re
+from io import BytesIO
+from zipfile import ZipFile
+
+from PIL import Image
+
+from penncloud.services.contacts.books import ReadOnlyBook
+from penncloud.services.contacts.contacts import UNDO_S
+from penncloud.services.contacts.feature import ContactsFeature
+from penncloud.services.identity.collections import UnknownToken
+from tests.harness.costs import CostCase
+from tests.harness.jobs import run_due_jobs
+from tests.services.test_contact_files import card
+from tests.web.api.case import ApiCase, basic
+
+BOOK = "/contacts/books/default"
+KIM = card("UID:kim", "FN:Kim Lee", "N:Lee;Kim;;;", "EMAIL:kim@example.org", "X-OWN;A=1:kept")
+TEAM = card(
+    "UID:t", "FN:Team", "X-ADDRESSBOOKSERVER-KIND:group", "X-ADDRESSBOOKSERVER-MEMBER:urn:uuid:kim"
+)
+
+
+class ContactsCase(ApiCase):
+    async def create_accounts(self):
+        await super().create_accounts()
+        self.book = await self.cloud.address_books.open("ada", "default")
+        self.browser = self.frontend.browser()
+        await self.browser.log_in("ada")
+
+    async def labels(self, query="", client=None):
+        found = await (client or self.ada).call("GET", f"/contacts?{query}")
+        return [each["label"] for each in found["contacts"]]
+
+    async def add(self, name, book=BOOK, **fields):
+        return await self.ada.call("POST", f"{book}/contacts", {"full_name": name, **fields})
+
+    async def stored(self, name):
+        return (await self.book.objects([name]))[0].data
+
+
+class ContactTests(ContactsCase):
+    async def test_bytes_of_an_app_are_kept(self):
+        data = KIM.replace(b"\r\n", b"\n").replace(b"EMAIL", b"email")
+        await self.book.put("k.vcf", data)
+        self.assertEqual(await self.stored("k.vcf"), data)
+
+    async def test_form_keeps_unknown_properties_and_refuses_a_stale_version(self):
+        stored, _ = await self.book.put("k.vcf", KIM)
+        url = f"{BOOK}/cards/k.vcf/edit"
+        self.assertIn(stored.etag, (await self.browser.get(url)).text)
+        form = {
+            "etag": stored.etag,
+            "full_name": "Kim Lee",
+            "first_name": "Kim",
+            "last_name": "Park",
+        }
+        form |= {"email_value": "Kim <k@example.org>", "day": "29", "month": "2"}
+        self.assertEqual((await self.browser.post(url, form)).status, 303)
+        data = await self.stored("k.vcf")
+        for line in (b"X-OWN;A=1:kept", b"FN:Kim Park", b"EMAIL:k@example.org", b":1604-02-29"):
+            self.assertIn(line + b"\r\n", data)
+        answer = await self.browser.post(url, form | {"note": "typed"})
+        self.assertEqual((answer.status, await self.stored("k.vcf")), (409, data))
+        self.assertIn(">typed</textarea>", answer.text)
+
+    async def test_wrong_input_is_named(self):
+        for form, reason in (
+            ({}, "Enter a name"),
+            ({"email_value": "a@x.org, b@x.org"}, "is not one mail address"),
+            ({"first_name": "A", "day": "30", "month": "2"}, "does not have this day"),
+            ({"first_name": "A", "day": "3", "month": "2", "year": "80"}, "four digits"),
+        ):
+            self.assertIn(reason, (await self.browser.post("/contacts/new", form)).text)
+        self.assertEqual(await self.labels(), [])
+
+    async def test_text_of_a_card_stays_text(self):
+        photo = base64.b64encode(b"<svg onload='x'/>").decode()
+        data = card("UID:1", "FN:<b>", "URL:javascript:x", f"PHOTO;ENCODING=b:{photo}")
+        await self.book.put("a b?.vcf", data)
+        url = re.search(
+            r'href="(/contacts/books/[^"]+)"><span', (await self.browser.get("/contacts")).text
+        )[1]
+        page = (await self.browser.get(url)).text
+        self.assertIn("&lt;b&gt;", page)
+        self.assertNotIn('href="javascript', page)
+        self.assertEqual((await self.browser.get(f"{url}/photo")).status, 404)
+
+    async def test_photo_becomes_a_square_jpeg(self):
+        Image.new("RGB", (30, 20)).save(picture := BytesIO(), "PNG")
+        added = await self.add("Kim", photo=base64.b64encode(picture.getvalue()).decode())
+        answer = await self.browser.get(f"{BOOK}/cards/{added['name']}/photo")
+        image = Image.open(BytesIO(answer.body))
+        self.assertEqual((image.format, image.width), ("JPEG", image.height))
+        changed = await self.ada.call("PATCH", f"{BOOK}/contacts/{added['name']}", {"photo": ""})
+        self.assertEqual((changed["photo"], changed["full_name"]), ("", "Kim"))
+
+    async def test_deletion_can_be_undone_for_a_while(self):
+        await self.book.put("k.vcf", KIM)
+        url = f"{BOOK}/cards/k.vcf"
+        answer = await self.browser.post(f"{url}/delete")
+        self.assertIn(f"{url}/undo", (await self.browser.get(answer.header("location"))).text)
+        self.assertEqual(await self.labels(), [])
+        await self.browser.post(f"{url}/undo")
+        self.assertEqual(await self.stored("k.vcf"), KIM)
+        await self.browser.post(f"{url}/delete")
+        self.now += UNDO_S + 1
+        await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+        self.assertEqual((await self.browser.post(f"{url}/undo")).status, 404)
+
+    async def test_search_by_names_addresses_and_numbers(self):
+        await self.add("Jürgen Groß", phones=[{"value": "+49 30 555-1234"}], organization="Acme")
+        await self.add("Kim", emails=[{"value": "lee@example.org"}])
+        for text in ("jurg", "gross+j", "juergen", "555-12", "5551234", "acme"):
+            self.assertEqual(await self.labels(f"q={text}"), ["Jürgen Groß"], text)
+        self.assertEqual(await self.labels("q=lee@exa"), ["Kim"])
+        self.assertIn("lee@example.org", (await self.browser.get("/search?q=kim")).text)
+
+    async def test_pages_of_several_address_books_miss_nobody(self):
+        other = await self.cloud.address_books.create("ada", "other", title="Other")
+        for book in (self.book, other):
+            for name in "BA":
+                await book.put(f"{name}.vcf", card(f"UID:{name}", f"FN:{name}"))
+        found, cursor = [], ""
+        while cursor is not None:
+            page = await self.ada.call("GET", f"/contacts?limit=1&cursor={cursor}")
+            found += [f"{each['label']} {each['book']}" for each in page["contacts"]]
+            cursor = page["next_cursor"]
+        self.assertEqual(found, ["A default", "A other", "B default", "B other"])
+
+    async def test_contact_moves_to_another_address_book(self):
+        stored, _ = await self.book.put("k.vcf", KIM)
+        await self.cloud.address_books.create("ada", "other", title="Other")
+        form = {"etag": stored.etag, "full_name": "Kim Lee", "book": "other"}
+        await self.browser.post(f"{BOOK}/cards/k.vcf/edit", form)
+        self.assertEqual(await self.labels("book=default"), [])
+        self.assertEqual(await self.labels("book=other"), ["Kim Lee"])
+
+    async def test_others_see_nothing(self):
+        await self.book.put("k.vcf", KIM)
+        await self.cloud.address_books.create("ada", "other", title="Other")
+        grace = self.client(basic("grace"))
+        self.assertEqual(await self.labels("q=kim", grace), [])
+        self.assertEqual(
+            await grace.refusal("GET", f"{BOOK}/contacts/k.vcf"), (404, "no_such_contact")
+        )
+        self.assertEqual((await grace.refusal("GET", "/contacts/books/other/export"))[0], 404)
+        self.assertEqual(
+            (await (await self.with_token("ada", "mail")).refusal("GET", "/contacts"))[0], 403
+        )
+
+
+class GroupTests(ContactsCase):
+    async def test_both_forms_are_one_group(self):
+        await self.add("Ann", groups=["team"])
+        await self.book.put("k.vcf", KIM)
+        await self.book.put("t.vcf", TEAM)
+        self.assertEqual(await self.labels(), ["Ann", "Kim Lee"])
+        self.assertEqual(await self.labels("group=Team"), ["Ann", "Kim Lee"])
+        await self.browser.post("/contacts/groups", {"group": "Team", "title": "Crew"})
+        self.assertEqual(
+            (await self.ada.call("GET", "/contacts/groups"))["groups"], [{"title": "Crew"}]
+        )
+        self.assertEqual(await self.labels("group=Crew"), ["Ann", "Kim Lee"])
+        await self.browser.post("/contacts/groups", {"group": "Crew", "delete": "yes"})
+        self.assertEqual((await self.ada.call("GET", "/contacts/groups"))["groups"], [])
+        self.assertEqual(await self.labels(), ["Ann", "Kim Lee"])
+
+    async def test_groups_are_cards_where_an_app_uses_cards(self):
+        await self.book.put("k.vcf", KIM)
+        await self.book.put("t.vcf", TEAM)
+        changed = await self.ada.call("PATCH", f"{BOOK}/contacts/k.vcf", {"groups": ["Choir"]})
+        self.assertEqual((changed["groups"], await self.stored("k.vcf")), (["Choir"], KIM))
+        self.assertNotIn(b"urn:uuid:kim", await self.stored("t.vcf"))
+        self.assertEqual(await self.labels("group=choir"), ["Kim Lee"])
+
+    async def test_contacts_and_groups_complete_recipients(self):
+        await self.add("Lee, Kim", emails=[{"value": "k@example.org"}], groups=["Choir"])
+        await self.add("Ann", emails=[{"value": "ann@example.org"}], groups=["Choir"])
+        page = (await self.browser.get("/mail/recipients?q=kim")).text
+        self.assertIn('data-text="&#34;Lee, Kim&#34; &lt;k@example.org&gt;"', page)
+        page = (await self.browser.get("/mail/recipients?q=cho")).text
+        self.assertEqual(re.findall('data-key="(.*?)"', page), ["ann@example.org", "k@example.org"])
+
+    async def test_sender_is_added_once(self):
+        for address in ("kim@example.org", "KIM@example.org"):
+            await self.browser.post("/contacts/sender", {"name": "Lee, Kim", "address": address})
+        self.assertEqual(await self.labels(), ["Lee, Kim"])
+
+
+class PeopleTests(ContactsCase):
+    async def changes(self, token, limit=10):
+        return await (await self.cloud.address_books.open("ada", "people")).changes(token, limit)
+
+    async def test_people_are_listed_and_cannot_be_changed(self):
+        await self.cloud.people.update("grace", full_name="Grace Hopper")
+        self.assertEqual(await self.labels("book=people"), ["ada", "admin", "Grace Hopper"])
+        self.assertEqual(await self.labels("book=people&q=hop"), ["Grace Hopper"])
+        people = "/contacts/books/people"
+        self.assertIn("grace@", (await self.browser.get(f"{people}/cards/grace.vcf")).text)
+        for request in (
+            ("PATCH", f"{people}/contacts/grace.vcf", {"note": "x"}),
+            ("DELETE", f"{people}/contacts/grace.vcf"),
+            ("POST", f"{people}/import", KIM),
+            ("DELETE", people),
+        ):
+            self.assertEqual(await self.ada.refusal(*request), (403, "read_only"))
+        with self.assertRaises(ReadOnlyBook):
+            await (await self.cloud.address_books.open("ada", "people")).put("k.vcf", KIM)
+
+    async def test_token_follows_the_directory(self):
+        first = await self.changes("", 2)
+        rest = await self.changes(first.token, 2)
+        self.assertEqual(
+            (first.more, rest.more, len(first.entries), len(rest.entries)), (True, False, 2, 1)
+        )
+        self.assertEqual((await self.changes(rest.token)).entries, ())
+        await self.cloud.people.update("ada", full_name="Ada King")
+        await self.cloud.deletions.start("grace", actor="admin")
+        await self.cloud.people.follow("grace")
+        later = await self.changes(rest.token)
+        self.assertEqual(
+            [(x.name, bool(x.etag)) for x in later.entries],
+            [("ada.vcf", True), ("grace.vcf", False)],
+        )
+        await self.cloud.deletions.complete("grace")
+        with self.assertRaises(UnknownToken):
+            await self.changes(later.token)
+
+
+class MovingTests(ContactsCase):
+    async def test_repeated_import_adds_nothing(self):
+        same_uid = card("UID:kim", "FN:Other")
+        for data, count in (
+            (KIM + same_uid + card("FN:No UID"), 3),
+            (b"Name,Email\nAnn,a@x.org\n", 1),
+        ):
+            reports = [await self.ada.call("POST", f"{BOOK}/import", data) for _ in range(2)]
+            self.assertEqual([(x["added"], x["known"]) for x in reports], [(count, 0), (0, count)])
+        self.assertEqual(await self.labels(), ["Ann", "Kim Lee", "No UID", "Other"])
+
+    async def test_exports_import_again_and_formulas_stay_text(self):
+        added = await self.add(
+            "=1+1",
+            phones=[{"value": "+1 555", "label": "Boat"}],
+            addresses=[{"label": "home", "street": "1\n2", "city": "X"}],
+            birthday="--02-29",
+            groups=["A;B"],
+        )
+        for kind in ("csv", "vcard3", "vcard4"):
+            data = (await self.browser.get(f"{BOOK}/export?format={kind}")).body
+            self.assertEqual(b"\r\n'=1+1," in data, kind == "csv")
+            key = (await self.ada.call("POST", "/contacts/books", {"title": kind}))["key"]
+            await self.ada.call("POST", f"/contacts/books/{key}/import", data)
+            (listed,) = (await self.ada.call("GET", f"/contacts?book={key}"))["contacts"]
+            copy = await self.ada.call("GET", f"/contacts/books/{key}/contacts/{listed['name']}")
+            self.assertEqual(copy, added | {x: copy[x] for x in ("book", "name", "etag")})
+
+    async def test_export_hand_over_and_deletion_of_an_account(self):
+        await self.book.put("k.vcf", KIM)
+        pieces = [piece async for piece in self.cloud.exports.zip("ada", actor="admin")]
+        self.assertEqual(ZipFile(BytesIO(b"".join(pieces))).read("contacts/Contacts.vcf"), KIM)
+        await self.cloud.feature(ContactsFeature).hand_over("ada", "grace")
+        await self.cloud.deletions.start("ada", heir="grace", actor="admin")
+        await self.cloud.deletions.complete("ada")
+        books = await self.cloud.address_books.own("grace")
+        self.assertEqual(
+            [(x.title, x.collection.count) for x in books], [("Contacts", 0), ("Contacts (ada)", 1)]
+        )
+        self.assertFalse((await self.frontend.table.scan(b"contacts/ada")).cells)
+
+    async def test_apps_start_over_after_a_restore(self):
+        await self.book.put("k.vcf", KIM)
+        token = self.book.collection.token
+        await self.cloud.feature(ContactsFeature).repair_restored(b"contacts/ada")
+        await self.book.refresh()
+        with self.assertRaises(UnknownToken):
+            await self.book.changes(token, 10)
+
+
+class CostTests(CostCase):
+    async def add(self, number):
+        book = await self.cloud.address_books.open(self.user, "default")
+        lines = (
+            f"UID:{number}",
+            f"FN:Kim {number:03}",
+            f"EMAIL:k{number:03}@x.org",
+            "CATEGORIES:All",
+        )
+        await book.put(f"{number:03}.vcf", card(*lines))
+
+    async def requests(self):
+        return {
+            "list": ("Kim 099", "GET", "/contacts"),
+            "group": ("Kim 099", "GET", "/contacts?group=All"),
+            "search": ("Kim 007", "GET", "/contacts?q=007"),
+            "card": ("Kim 007", "GET", f"{BOOK}/cards/007.vcf"),
+            "form": ("Kim 007", "GET", f"{BOOK}/cards/007.vcf/edit"),
+            "recipients": ("Kim 000", "GET", "/mail/recipients?q=kim"),
+        }
+
+    async def test_costs_do_not_grow(self):
+        await self.check_costs(110, 220)
