@@ -20,7 +20,7 @@ addEventListener("click", ({ target }) => {
   }
 });
 
-const stops = [...document.querySelectorAll('.contacts [name="q"], .contact-list a')];
+const stops = [...document.querySelectorAll(".contact-list a")];
 addEventListener("keydown", (event) => {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   const next = step && stops.includes(event.target) && stops[stops.indexOf(event.target) + step];

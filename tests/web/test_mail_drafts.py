@@ -245,7 +245,7 @@ class SuggestionTests(MailCase):
         for text in ("", "zzz", "%C3%BC%00"):
             self.assertEqual(await self.suggestions(text), [])
 
-    async def test_suggestions_read_the_store_twice(self) -> None:
+    async def test_suggestions_read_each_source_once(self) -> None:
         """Suggestions need two reads, in addition to that of the session."""
         migrations = self.frontend.context.cloud.migrations
         await migrations.advance(DataVersion(*[migrations.latest] * 3))
@@ -263,4 +263,4 @@ class SuggestionTests(MailCase):
             self.patch(type(self.frontend.table), name, counted)
         await self.suggestions("b")
         rows = [row for row in reads if not row.startswith(b"user/")]
-        self.assertEqual(sorted(rows), [b"mail/alice", b"people"])
+        self.assertEqual(sorted(rows), [b"contacts/alice", b"mail/alice", b"people"])
