@@ -73,6 +73,8 @@ class Cloud(Common):
         super().__init__(table, environment, cluster, role, hasher=hasher, directory=directory)
         for declaration in FEATURES:
             self.features.append(declaration(self))
+        post = self.feature(MailFeature).calendar_mail
+        self.scheduling = self.feature(CalendarsFeature).connect(post)
         for feature in self.features:
             self.jobs.declare(feature.jobs())
             self.migrations.declare(feature.migrations())
@@ -86,6 +88,9 @@ class Cloud(Common):
         self.address_books = self.feature(ContactsFeature).books
         self.feature(CalendarsFeature).reminders.send_mail = self.mail.notices.send
         self.contacts = self.feature(ContactsFeature).contacts
+        self.mail.delivery.receive_calendar = partial(
+            post.pass_on, self.scheduling.reception.receive_mail
+        )
         self.deletions = self.feature(LeavingFeature).deletions
         self.exports = self.feature(LeavingFeature).exports
         self.sharing = Sharing(self, self.files, self.mail.notices.send_to_user)

@@ -49,6 +49,7 @@ _CLIENT_NAME_TIMEOUT_S: Final = 10.0
 # Smaller messages are summarized in the reactor's thread, because changing the thread takes longer.
 _MAX_DIRECT_BYTES: Final = 16 * 1024
 
+_CALENDAR: Final = b"text/calendar"
 _FIELD = re.compile(rb"([!-9;-~]+)[ \t]*:")
 # The line that begins a message in an mbox file.
 _MBOX_LINE = re.compile(rb">?From \S+ .*\d:\d\d")
@@ -162,6 +163,8 @@ class IncomingMessage:
         self._max_head_bytes = HEAD_BYTES if delivery.rspamd is None else MAX_SCANNED_BYTES
         self._digest = hashlib.sha256(str(envelope.sender or "").encode() + b"\x00")
         self._sender_check: SenderCheck | None = None
+        self._mentions_calendar = False
+        self._tail = b""  # of the data so far
         self._may_be_delivered = False
         self._token = ""
         self._owners: Sequence[str] = ()
@@ -201,6 +204,11 @@ class IncomingMessage:
 
     async def _store(self, data: bytes) -> None:
         if data:
+            # Google puts the calendar part behind a long text, where the summary does not see it.
+            if self._writer.size + len(data) > HEAD_BYTES:
+                seam = self._tail + data[: len(_CALENDAR)]
+                self._mentions_calendar |= _CALENDAR in data or _CALENDAR in seam
+            self._tail = data[-len(_CALENDAR) :]
             self._head += data[: self._max_head_bytes - len(self._head)]
             await self._writer.write(data)
 
@@ -331,6 +339,8 @@ class IncomingMessage:
             summary = await run_in_thread(summarize, head, size)
         if verdict.verifies(summary.sender):
             summary = evolve(summary, is_external=False)
+        if self._mentions_calendar:
+            summary = evolve(summary, has_calendar=True)
         # A client that did not receive our reply sends the same message again. An equal digest identifies it.
         # Without a Message-ID, different messages may have the same content.
         has_message_id = bool(self._headers.message_id)
@@ -341,6 +351,7 @@ class IncomingMessage:
             summary=summary,
             return_path=str(self._envelope.sender or ""),
             token_is_digest=has_message_id,
+            author=verdict.author,
         )
 
     def confirm(self) -> None:

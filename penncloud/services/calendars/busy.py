@@ -36,14 +36,15 @@ async def busy_times(
     end_s: float,
     zone: tzinfo = UTC,
     addresses: Collection[str] = (),
+    *,
+    without_uid: str = "",
 ) -> list[Busy]:
     """Return the busy times within a range, in order and merged. Raises TooManyRepetitions."""
     found = []
     for view in views:
         for each in await view.occurrences(start_s, end_s, zone):
-            if each.end_s > each.start_s and (
-                kind := busy_kind(each.occurrence.component, addresses)
-            ):
+            kind = busy_kind(each.occurrence.component, addresses)
+            if kind and each.end_s > each.start_s and each.item.uid != without_uid:
                 found.append(Busy(max(each.start_s, start_s), min(each.end_s, end_s), kind))
     merged: list[Busy] = []
     for busy in sorted(found, key=lambda each: (each.kind, each.start_s)):

@@ -42,7 +42,14 @@ from penncloud.store.table import Cell
 
 FEATURE: Final = "calendars"
 CALENDAR_ROWS: Final = RowKind(
-    "calendars/{owner}", "The calendars of an owner.", COLUMNS, is_counted=True
+    "calendars/{owner}",
+    "The calendars of an owner. Those of `_rooms` are the rooms and instruments.",
+    {
+        **COLUMNS,
+        "send/HASH/TIME-ID": "`Pending` as MessagePack: undelivered messages about the event with a UID",
+        "inbox/NAME": "a message in the scheduling inbox of CalDAV",
+    },
+    is_counted=True,
 )
 PERSONAL_ROWS: Final = RowKind(
     "calendar-settings/{owner}",
@@ -55,6 +62,8 @@ PERSONAL_ROWS: Final = RowKind(
 CLEANUP: Final = JobKind(
     "calendars-cleanup", "Removes deleted calendars, and forgets old deletions.", is_per_owner=True
 )
+ROOMS: Final = "_rooms"  # owns the calendars of rooms, which every user can read
+SHOWN_ROOMS: Final = "rooms"  # a property of a user's default calendar: names, with spaces
 MAX_TITLE_CHARACTERS: Final = 200
 MAX_PERSONAL_BYTES: Final = 16_000
 _COLOR: Final = re.compile(r"#[0-9a-fA-F]{6}(?:[0-9a-fA-F]{2})?")
@@ -85,7 +94,9 @@ class Calendars:
     async def of(self, user: str) -> list[CalendarView]:
         """Return all that a user sees: the own ones, the default first, and then those of others."""
         own, shared = await both(self.owned_by(user), self._shared_with(user))
-        return own + shared
+        shown = own[0].collection.properties.get(SHOWN_ROOMS, "").split()
+        rooms = [x for x in await self.collections.all(ROOMS) if x.name in shown] if shown else []
+        return own + shared + await gather(self._room(user, each) for each in rooms)
 
     async def owned_by(self, owner: str) -> list[CalendarView]:
         """Return the calendars of a user or group with all rights, as their owner sees them."""
@@ -96,6 +107,8 @@ class Calendars:
         owner, separator, name = key.partition(SEPARATOR)
         if not separator:
             return self._view(user, await self.collections.get(user, key), Access.MANAGE)
+        if owner == ROOMS and name != DEFAULT:
+            return await self._room(user, await self.collections.get(ROOMS, name))
         if owner != user and is_valid_name(owner):
             try:
                 collection = await self.collections.get(owner, name)
@@ -159,6 +172,9 @@ class Calendars:
     async def delete(self, view: CalendarView) -> None:
         """Delete a calendar with its objects and shares. Raises NotAllowed, BadCollection."""
         require_managing(view)
+        if self.scheduler and view.collection.name != DEFAULT:
+            present = await self.collections.refreshed(view.collection)
+            await self.scheduler.forget(self._view(view.owner, present, Access.MANAGE))
         await self.collections.delete(view.collection)
         for grant in await self._common.grants.given(FEATURE, view.owner):
             if grant.item in (view.collection.id, busy_item(view.collection)):
@@ -205,6 +221,12 @@ class Calendars:
         view.personal = _decode_personal(
             await self._common.table.get(*_personal_cell(user, collection))
         )
+        return view
+
+    async def _room(self, user: str, collection: Collection) -> CalendarView:
+        view = self._view(user, collection, Access.READ)
+        cell = await self._common.table.get(*_personal_cell(user, collection))
+        view.personal = {TITLE: collection.title} | _decode_personal(cell)
         return view
 
     def _view(

@@ -20,6 +20,9 @@ from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.leaving import exported_files, hand_over
 from penncloud.services.calendars.notifications import CalendarNotifications
 from penncloud.services.calendars.reminders import Reminders
+from penncloud.services.calendars.scheduling.addresses import Post
+from penncloud.services.calendars.scheduling.dispatch import SENDING
+from penncloud.services.calendars.scheduling.scheduler import Scheduling
 from penncloud.services.calendars.search import EVENT, search_events
 from penncloud.services.calendars.sharing import CalendarSharing
 from penncloud.services.calendars.subscriptions import REFRESH, Subscriptions
@@ -45,11 +48,17 @@ class CalendarsFeature(Feature):
         self.reminders = Reminders(common, self.calendars)
         common.notifications.sources.append(CalendarNotifications(self.calendars))
 
+    def connect(self, post: Post) -> Scheduling:
+        """Start scheduling, which needs the addresses and the outbox of mail."""
+        self.calendars.scheduler = self._scheduling = Scheduling(self._common, self.calendars, post)
+        return self._scheduling
+
     def jobs(self) -> Mapping[JobKind, Handler | None]:
         return {
             CLEANUP: self.calendars.collections.clean_up,
             REMIND: self.reminders.run,
             REFRESH: self.subscriptions.run,
+            SENDING: self._scheduling.dispatch.run,
         }
 
     async def search(
@@ -67,6 +76,11 @@ class CalendarsFeature(Feature):
 
     async def hand_over(self, owner: str, heir: str) -> None:
         await hand_over(self._common, self.calendars, owner, heir)
+
+    async def delete(self, owner: str) -> None:
+        for view in await self.calendars.owned_by(owner):
+            await self._scheduling.forget(view)
+        await super().delete(owner)
 
     async def repair_restored(self, row: bytes) -> None:
         await self.calendars.collections.invalidate_tokens(row.decode().partition("/")[2])

@@ -14,6 +14,8 @@ from penncloud.services.calendars.view import CalendarView, Item
 
 REMINDER: Final = Kind("reminder", "Reminders of events", is_mailed=False)
 SHARED: Final = Kind("calendar_share", "Calendars shared with you")
+INVITATION: Final = Kind("invitation", "Invitations to events, and their changes")
+ANSWER: Final = Kind("invitation_answer", "Answers to your invitations", is_mailed=False)
 _MAX_KEY_BYTES: Final = 200
 
 
@@ -30,7 +32,7 @@ def reminder_key(view: CalendarView, item: Item, digest: str) -> str:
 @frozen
 class CalendarNotifications(Source):
     name = FEATURE
-    kinds = (REMINDER, SHARED)
+    kinds = (REMINDER, INVITATION, ANSWER, SHARED)
 
     _calendars: Calendars
 

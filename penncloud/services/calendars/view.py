@@ -134,6 +134,9 @@ class Scheduler(Protocol):
     async def follow(self, change: Change) -> None:
         """Act on a change that is stored."""
 
+    async def forget(self, view: CalendarView) -> None:
+        """Prepare the deletion of a whole calendar."""
+
 
 def name_for(uid: str) -> str:
     """Return the name for an object that no app has named."""

@@ -57,6 +57,7 @@ class NewEntry:
     flags: frozenset[str] = frozenset()
     date: float | None = None  # Unix seconds; None: now
     moved: tuple[str, str] | None = None  # see `Entry`
+    author: str = ""  # the address of the user who has sent it, or that in From if it is proven
 
 
 class Additions:

@@ -98,6 +98,7 @@ class _Text:
 
     subtype: str
     text: str
+    parameters: str = ""
 
     async def written(self) -> AsyncIterator[bytes]:
         """Yield the header section and the encoded text."""
@@ -106,7 +107,7 @@ class _Text:
             lines += "\n"
         encoded = quopri.encodestring(lines.encode("utf-8", "replace"), quotetabs=False)
         yield (
-            f"Content-Type: text/{self.subtype}; charset=utf-8\r\n"
+            f"Content-Type: text/{self.subtype}; charset=utf-8{self.parameters}\r\n"
             "Content-Transfer-Encoding: quoted-printable\r\n\r\n"
         ).encode() + encoded.replace(b"\n", b"\r\n")
 
@@ -160,6 +161,8 @@ class OutgoingMessage:
     extra: tuple[tuple[str, str], ...] = ()
     html: str = ""
     images: AsyncIterator[Attachment | ForwardedPart] | None = None
+    # Instead of `html`: the method of an iTIP message, and its data.
+    calendar: tuple[str, bytes] | None = None
 
 
 async def compose(message: OutgoingMessage, boundary: str) -> AsyncIterator[bytes]:
@@ -171,6 +174,11 @@ async def compose(message: OutgoingMessage, boundary: str) -> AsyncIterator[byte
         if message.images is not None:
             html = _Multipart("related", f"=_r{boundary}", html, message.images)
         root = _Multipart("alternative", f"=_a{boundary}", root, _only(html))
+    elif message.calendar:
+        # Outlook offers its buttons only for an alternative, and not for an attachment.
+        method, data = message.calendar
+        calendar = _Text("calendar", data.decode(), f"; method={checked(method)}")
+        root = _Multipart("alternative", f"=_a{boundary}", root, _only(calendar))
     if message.attachments is not None:
         root = _Multipart("mixed", f"=_m{boundary}", root, message.attachments)
     async for piece in root.written():

@@ -24,6 +24,7 @@ from penncloud.services.mail.administration import MailAdministration
 from penncloud.services.mail.aliases import Aliases
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.bulk_changes import BulkChanges
+from penncloud.services.mail.calendar_mail import CalendarMail
 from penncloud.services.mail.conversations import GROUPING, Conversations
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.drafts import Drafts
@@ -214,6 +215,7 @@ class MailFeature(Feature):
         self.admin = MailAdministration(self.aliases, self.queue, common.audit, common.migrations)
         self.rules = Rules(self.delivery, common.accounts, common.migrations, common.audit)
         self.notices = Notices(environment, self.outbox, cluster.domain)
+        self.calendar_mail = CalendarMail(environment, self.delivery, self.outbox)
         self.drafts = Drafts(self.delivery, cluster.max_message_bytes)
         self.suggestions = RecipientSuggestions(self.delivery, common.people)
         self._results = MailResults(common, self.bodies, self.delivery, self.shared)

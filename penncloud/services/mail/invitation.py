@@ -10,8 +10,10 @@ from zoneinfo import ZoneInfo
 
 from attrs import frozen
 
+from penncloud.services.mail.contents import Contents
 from penncloud.services.mail.headers import clean_text
 
+CALENDAR_TYPES: Final = ("text/calendar", "application/ics")
 MAX_CHARS: Final = 256 * 1024
 _MAX_VALUE_CHARS: Final = 500
 _LINE: Final = re.compile(r'([A-Za-z0-9-]++)((?:;[^=:;"]++=(?:"[^"]*+"|[^":;]*+))*+):(.*+)', re.S)
@@ -70,6 +72,12 @@ class Invitation:
     @property
     def lasts_days(self) -> bool:
         return self.end is not None and self.end.value - self.start.value >= timedelta(days=1)
+
+
+def calendar_text(shown: Contents) -> str:
+    """Return the first calendar part of a message, or "". Attached messages do not count."""
+    items = (each for each in shown.items if each.part.content_type in CALENDAR_TYPES)
+    return next((each.text(MAX_CHARS)[0] for each in items), "")
 
 
 def parse_invitation(text: str) -> Invitation | None:

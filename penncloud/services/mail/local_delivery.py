@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final
 
 from attrs import evolve
@@ -23,7 +23,7 @@ from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.delivery_batches import DeliveryBatches
 from penncloud.services.mail.destinations import Author, Destination, LocalRecipient
 from penncloud.services.mail.filters import Actions
-from penncloud.services.mail.folders import INBOX
+from penncloud.services.mail.folders import INBOX, JUNK, TRASH
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.mailbox_storage import MailboxClosed, MailboxRow
@@ -65,6 +65,8 @@ class LocalDelivery:
         self.domain = common.cluster.domain
         self.other_domains: Sequence[str] = common.cluster.other_domains
         self.return_addresses = ReturnAddresses(common.table, common.environment, self.domain)
+        # Is called for each mailbox that gets a message with a calendar part, also again after a failure.
+        self.receive_calendar: Callable[[str, NewEntry], Awaitable[None]] | None = None
         self._common = common
         self._accounts = common.accounts
         self._aliases = aliases
@@ -298,6 +300,10 @@ class LocalDelivery:
             # The garbage collector may have checked this mailbox before the body was stored.
             await self.bodies.release(new_entry.id, mailbox_reference("inbox", name))
             raise
+        if new_entry.summary.has_calendar and self.receive_calendar and folder_id == INBOX:
+            filed = delivered.settings.actions_for(new_entry.summary).folder
+            if not delivered.postponed and filed not in (JUNK, TRASH):
+                await self.receive_calendar(name, new_entry)
         if delivered.postponed and forwarders is not None:
             forwarders[name] = delivered.postponed
         elif delivered.uid is None:

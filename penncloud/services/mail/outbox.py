@@ -97,6 +97,7 @@ class Submission:
     write: Callable[[str], AsyncIterator[bytes]]
     delay_s: float = 0.0
     bcc: str = ""
+    keeps_copy: bool = True
 
 
 @define
@@ -126,7 +127,9 @@ class Outbox:
         user = submission.user
         if await self.was_sent(user, token):
             return False
-        message = await self.begin(user, submission.sender, submission.recipients)
+        message = await self.begin(
+            user, submission.sender, submission.recipients, keeps_copy=submission.keeps_copy
+        )
         try:
             async for piece in submission.write(message.id):
                 await message.write(piece)
@@ -301,7 +304,9 @@ class Outbox:
         if item.group or (item.user and item.keeps_copy):
             await self._keep_copy(item, summary)
         addresses = [parse_address(recipient.address) for recipient in item.recipients]
-        inbox = NewEntry(f"submission-{item.id}", item.message_id, summary, item.sender)
+        author = f"{item.user}@{self._local_delivery.domain}" if item.user else ""
+        token = f"submission-{item.id}"
+        inbox = NewEntry(token, item.message_id, summary, item.sender, author=author)
         # The accounts were found when the message was accepted. Groups may have changed since.
         prefix = mailbox_reference("inbox", "")
         references = await self._bodies.references(item.message_id)

@@ -8,6 +8,7 @@ from attrs import field, frozen
 
 from penncloud.services.mail import contents, html, mime
 from penncloud.services.mail.headers import Headers, parse_date, select_fields
+from penncloud.services.mail.invitation import CALENDAR_TYPES
 
 # Part of a message that is read: normal headers and the beginning of the text fit.
 HEAD_BYTES = 64 * 1024
@@ -74,6 +75,7 @@ class Summary:
     # From a program or a mailing list, which must not get automatic replies.
     is_automatic: bool = False
     is_external: bool = False
+    has_calendar: bool = False  # It may be an invitation, or the answer to one.
     sent: float | None = None
     fields: str = ""
     headers: Headers = field(default=Headers(()), eq=False, repr=False)
@@ -105,6 +107,7 @@ def summarize(head: bytes, size: int) -> Summary:
         is_automatic=_is_automatic(headers),
         # Our SMTP server adds Received above all other fields; messages written here begin with Date.
         is_external=any(name == "received" for name, _ in headers.fields[:1]),
+        has_calendar=any(each.part.content_type in CALENDAR_TYPES for each in found.items),
         sent=parse_date(headers.text("date")),
         fields=_listed_fields(head, structure.root.start, size),
         headers=headers,

@@ -1,0 +1,90 @@
+"""Who is behind the address of an organizer or attendee."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final, Protocol
+
+from attrs import frozen
+
+from penncloud.services.base.addresses import NamedAddress, comparable
+from penncloud.services.base.concurrency import gather_limited
+from penncloud.services.calendars.fields import MAX_ATTENDEES
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.scheduling.participants import attendees
+from penncloud.services.calendars.scheduling.rooms import Room, Rooms
+
+AT_ONCE: Final = 16
+
+
+class Post(Protocol):
+    """The addresses of the cloud, and its outgoing mail."""
+
+    def is_local(self, address: str) -> bool: ...
+
+    async def recipients(self, address: str, author: str) -> tuple[Sequence[str], bool]:
+        """Return the users that an author reaches at an address, and whether others need mail."""
+
+    async def can_send_from(self, user: str, address: str) -> bool: ...
+
+    async def send(
+        self,
+        user: str,
+        token: str,
+        sender: NamedAddress,
+        recipient: NamedAddress,
+        *,
+        subject: str,
+        text: str,
+        calendar: tuple[str, bytes],
+    ) -> str:
+        """Send a method with its data once for each token. Return why that is refused, or ""."""
+
+
+@frozen
+class Route:
+    """Where the messages for an address go. It is false for an address that does not exist."""
+
+    users: Sequence[str] = ()
+    is_mailed: bool = False
+    room: Room | None = None
+
+    def __bool__(self) -> bool:
+        return bool(self.users or self.is_mailed or self.room)
+
+    @property
+    def user(self) -> str:
+        """The user whose personal address it is, or ""."""
+        return self.users[0] if len(self.users) == 1 and not self.is_mailed else ""
+
+
+@frozen
+class Addresses:
+    post: Post
+    rooms: Rooms
+    domain: str
+
+    def main(self, user: str) -> str:
+        return comparable(f"{user}@{self.domain}")
+
+    async def route(self, address: str, author: str) -> Route:
+        if self.post.is_local(address) and (room := await self.rooms.at(address)):
+            return Route(room=room)
+        return Route(*await self.post.recipients(address, author))
+
+    async def routes(self, addresses: Iterable[str], author: str) -> dict[str, Route]:
+        wanted = list(addresses)
+        found = await gather_limited(AT_ONCE, (self.route(each, author) for each in wanted))
+        return dict(zip(wanted, found, strict=True))
+
+    async def own(self, user: str, *contents: CalendarObject | None) -> list[str]:
+        """Return the user's main address, and after it the aliases under which the user is invited."""
+        main = self.main(user)
+        listed = {a for x in contents if x for event in x.components for a in attendees(event)}
+        local = [] if main in listed else sorted(filter(self.post.is_local, listed))
+        routes = await self.routes(local[:MAX_ATTENDEES], user)
+        return [main, *(address for address, route in routes.items() if route.user == user)]
+
+    async def speaks_for(self, owner: str, address: str) -> bool:
+        """Return whether a user or group may organize events under an address."""
+        return address == self.main(owner) or await self.post.can_send_from(owner, address)

@@ -1,0 +1,53 @@
+"""When users and rooms are busy. Every user may ask, and learns only the times (RFC 6638, 5)."""
+
+from __future__ import annotations
+
+from datetime import UTC, tzinfo
+
+from attrs import frozen
+
+from penncloud.services.base.addresses import comparable
+from penncloud.services.calendars.busy import Busy, busy_times
+from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.scheduling.addresses import Addresses
+from penncloud.services.calendars.view import CalendarView
+from penncloud.services.identity.people import People
+
+
+@frozen
+class Availability:
+    _calendars: Calendars
+    _addresses: Addresses
+    _people: People
+
+    async def busy(
+        self,
+        user: str,
+        address: str,
+        start_s: float,
+        end_s: float,
+        zone: tzinfo = UTC,
+        *,
+        without_uid: str = "",
+    ) -> list[Busy] | None:
+        """Return the busy times at an address, or None unless it is that of one user or of a room.
+
+        `zone` applies to whole days if the person has chosen none. Raises TooManyRepetitions.
+        """
+        address = comparable(address)
+        route = await self._addresses.route(address, user)
+        if route.room:
+            views, own = [await self._addresses.rooms.calendar(route.room.name)], []
+        elif route.user:
+            person = await self._people.get(route.user)
+            views, own = await self.calendars_of(route.user), [self._addresses.main(route.user)]
+            zone = person.zone if person.time_zone else zone
+        else:
+            return None
+        return await busy_times(
+            views, start_s, end_s, zone, [*own, address], without_uid=without_uid
+        )
+
+    async def calendars_of(self, user: str) -> list[CalendarView]:
+        """Return the calendars whose events make a user busy: the own ones, without subscriptions."""
+        return [each for each in await self._calendars.owned_by(user) if each.can_write]

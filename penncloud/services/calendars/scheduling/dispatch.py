@@ -1,0 +1,273 @@
+"""Delivers the messages of a change, whatever fails meanwhile.
+
+They are stored as one cell in the mutation that changes the event, and delivered at once. Then the cell is
+deleted. A job delivers what is left, so every step can be repeated. The cells of one event are delivered in
+the order of their changes.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from contextlib import suppress
+from typing import Final
+from urllib.parse import quote
+
+import msgspec
+
+from penncloud.platform.long_work import Pace
+from penncloud.services.base.addresses import NamedAddress
+from penncloud.services.base.concurrency import gather_limited, retry_on_conflict
+from penncloud.services.base.jobs import JobKind
+from penncloud.services.base.notifications import Notification
+from penncloud.services.calendars.calendars import CALENDAR_ROWS, FEATURE, Calendars
+from penncloud.services.calendars.components import Property
+from penncloud.services.calendars.notifications import ANSWER, INVITATION
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.scheduling import texts
+from penncloud.services.calendars.scheduling.addresses import AT_ONCE, Addresses
+from penncloud.services.calendars.scheduling.outgoing import News, reply
+from penncloud.services.calendars.scheduling.participants import (
+    COMMENT,
+    FAILED,
+    address_of,
+    answer_of,
+    attendees,
+    label_of,
+    set_attendees,
+)
+from penncloud.services.calendars.scheduling.reception import Copy, Reception, write_copy
+from penncloud.services.calendars.scheduling.versions import draft_of, stamp_of, written
+from penncloud.services.calendars.times import parse_time
+from penncloud.services.calendars.view import SEPARATOR, CalendarView
+from penncloud.services.common import Common
+from penncloud.services.identity.collections import BadObject, NoSuchCollection
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.store.table import PutCell, scan_all
+
+SENDING: Final = JobKind(
+    "calendars-invitations",
+    "Delivers the invitations and answers that a failed server has left.",
+    delay_s=120.0,
+    is_per_owner=True,
+)
+MAX_PENDING_BYTES: Final = 1_000_000
+_PREFIX: Final = b"send/"
+
+
+class Letter(msgspec.Struct):
+    """A message with its recipients.
+
+    times: start and end of what it is about, for `parse_time`. when: the same as a text for people.
+    users: pairs of an address and a user. rooms: pairs of an address and a name.
+    """
+
+    news: News
+    data: bytes
+    times: tuple[str, str]
+    when: str
+    users: list[tuple[str, str]] = []
+    rooms: list[tuple[str, str]] = []
+    mailed: list[str] = []
+
+
+class Pending(msgspec.Struct):
+    """The messages for a change that `actor` has made to the object `name` in `calendar`."""
+
+    actor: str
+    calendar: str
+    name: str
+    letters: list[Letter]
+
+
+def pending_cell(uid: str, stamp_s: float, token: str, pending: Pending) -> PutCell:
+    column = _PREFIX + f"{_digest(uid)}/{int(stamp_s):012}-{token}".encode()
+    return PutCell(column, msgspec.msgpack.encode(pending))
+
+
+def event_url(view: CalendarView, name: str) -> str:
+    return f"/calendar/{quote(view.key, safe='')}/events/{quote(name, safe='')}"
+
+
+def notification_prefix(uid: str) -> str:
+    return f"{FEATURE}/invitation/{_digest(uid)}/"
+
+
+class Dispatch:
+    """Every method raises Unavailable."""
+
+    def __init__(
+        self, common: Common, calendars: Calendars, addresses: Addresses, reception: Reception
+    ) -> None:
+        self._common = common
+        self._calendars = calendars
+        self._addresses = addresses
+        self._reception = reception
+
+    async def run(self, owner: str, uid: str = "") -> None:
+        """Deliver what is pending for the events of an owner, or for one of them."""
+        table, row = self._common.table, CALENDAR_ROWS.row(owner)
+        async for cell in scan_all(table, row, _PREFIX + (_digest(uid).encode() if uid else b"")):
+            pending = msgspec.msgpack.decode(cell.value, type=Pending)
+            problems: dict[str, str] = {}
+            for number, letter in enumerate(pending.letters):
+                problems |= await self._deliver(pending, letter, f"{cell.col.decode()}-{number}")
+            # The attendees have their copies now, so these get the answers of the rooms.
+            for letter in pending.letters:
+                for address, room in letter.rooms:
+                    with suppress(NoSuchCollection):
+                        message = CalendarObject(letter.data)
+                        await self._book(
+                            owner, cell.col, pending, message, address=address, room=room
+                        )
+            if problems:
+                await self._report(owner, cell.col, pending, problems)
+            await table.delete(row, cell.col)
+
+    async def _deliver(self, pending: Pending, letter: Letter, token: str) -> dict[str, str]:
+        """Return the reasons by the addresses that were not reached."""
+        message, problems = CalendarObject(letter.data), dict[str, str]()
+        pace = Pace(self._common.environment)
+
+        async def to_user(address: str, user: str) -> None:
+            await pace.step()
+            try:
+                effect = await self._reception.receive(user, message, "local")
+            except (BadObject, QuotaExceeded, NoSuchCollection):
+                problems[address] = "the calendar has no space for it"
+            else:
+                if effect.is_foreign:
+                    problems[address] = "the calendar has another event with the same UID"
+                elif effect.stored and letter.news != "refreshed" and user != pending.actor:
+                    await self._notify(
+                        user, effect.stored, letter, message, token=token, actor=pending.actor
+                    )
+
+        await gather_limited(AT_ONCE, (to_user(*each) for each in letter.users))
+        for address in letter.mailed:
+            if problem := await self._mail(pending.actor, token, letter, message, address):
+                problems[address] = problem
+        return problems
+
+    async def _notify(
+        self,
+        user: str,
+        copy: Copy,
+        letter: Letter,
+        message: CalendarObject,
+        *,
+        token: str,
+        actor: str,
+    ) -> None:
+        person = await self._common.people.get(user)
+        start, end = map(parse_time, letter.times)
+        time = texts.time_span(start, end, person.zone) if person.time_zone else letter.when
+        prefix = notification_prefix(message.uid)
+        notification = Notification(
+            prefix + _digest(token),
+            ANSWER.name if letter.news == "answered" else INVITATION.name,
+            texts.headline(letter.news, message.components[0])[1],
+            time,
+            event_url(copy.view, copy.item.name),
+            actor,
+        )
+        if letter.news != "answered":
+            await self._common.notifications.clear(user, prefix, notification.key.__ne__)
+        await self._common.notifications.add(user, notification)
+
+    async def _mail(
+        self, actor: str, token: str, letter: Letter, message: CalendarObject, address: str
+    ) -> str:
+        event = message.components[0]
+        author = event.get("ATTENDEE" if letter.news == "answered" else "ORGANIZER")
+        recipient = attendees(event).get(address) or event.get("ORGANIZER")
+        return await self._addresses.post.send(
+            actor,
+            f"{token}-{address}",
+            _named(author, address_of(author)),
+            _named(recipient, address),
+            subject=f"{texts.headline(letter.news, event)[0]} \N{EN DASH} {letter.when}",
+            text=texts.mail_text(letter.news, event, letter.when),
+            calendar=(message.calendar.word("METHOD"), message.data),
+        )
+
+    async def _book(
+        self,
+        owner: str,
+        column: bytes,
+        pending: Pending,
+        message: CalendarObject,
+        *,
+        address: str,
+        room: str,
+    ) -> None:
+        async def is_due() -> bool:
+            return await self._common.table.get(CALENDAR_ROWS.row(owner), column) is not None
+
+        zone = (await self._common.people.get(pending.actor)).zone
+        refusals = await self._addresses.rooms.book(room, message, zone, is_due)
+        if refusals is None:
+            return
+        draft, answers, news = draft_of(message), [], ""
+        for each in written(draft):
+            reason = refusals.get("") or refusals.get(each.key, "")
+            if answer_of(attendees(each.component)[address]) != "DECLINED":
+                news = news or reason
+            answers.append((each, "DECLINED" if reason else "ACCEPTED"))
+        answer = draft_of(reply(draft, answers, [address], stamp_of(message.components[0])))
+        for event, (each, _) in zip(answer.components, answers, strict=True):
+            set_attendees(
+                event, [address], **{COMMENT: refusals.get("") or refusals.get(each.key, "")}
+            )
+        view = await self._calendars.open(owner, pending.calendar)
+        await self._reception.record_answer(view, pending.name, answer, address)
+        if news:
+            name = label_of(answer.components[0].get("ATTENDEE"))
+            title = f"{name} is not free for “{texts.title_of(message.main)}”"
+            await self._tell_actor(owner, column + room.encode(), pending, title, news)
+
+    async def _report(
+        self, owner: str, column: bytes, pending: Pending, problems: dict[str, str]
+    ) -> None:
+        message = CalendarObject(pending.letters[0].data)
+        with suppress(NoSuchCollection, BadObject):
+            view = await self._calendars.open(owner, pending.calendar)
+            await _mark_failed(view, pending.name, problems)
+        address, reason = next(iter(problems.items()))
+        more = f" and {len(problems) - 1} more" if len(problems) > 1 else ""
+        title = f"“{texts.title_of(message.components[0])}” has not reached {address}{more}"
+        await self._tell_actor(owner, column, pending, title, f"{reason[0].upper()}{reason[1:]}.")
+
+    async def _tell_actor(
+        self, owner: str, cause: bytes, pending: Pending, title: str, text: str
+    ) -> None:
+        url = "/calendar"
+        with suppress(NoSuchCollection):
+            prefix = "" if owner == pending.actor else owner + SEPARATOR
+            view = await self._calendars.open(pending.actor, prefix + pending.calendar)
+            if await view.get_many([pending.name]):
+                url = event_url(view, pending.name)
+        key = f"{FEATURE}/problem/{_digest(cause.decode())}"
+        await self._common.notifications.add(
+            pending.actor, Notification(key, ANSWER.name, title, text, url)
+        )
+
+
+@retry_on_conflict
+async def _mark_failed(view: CalendarView, name: str, addresses: dict[str, str]) -> None:
+    for item in await view.get_many([name]):
+        draft = draft_of(item.content)
+        for event in draft.components:
+            set_attendees(event, addresses, schedule_status=FAILED)
+            if (line := event.get("ORGANIZER")) and address_of(line) in addresses:
+                event.set(line.with_parameters(schedule_status=FAILED))
+        content = CalendarObject.build(draft.calendar)
+        await write_copy(view, name, content, item.notes, ignores_quota=True)
+
+
+def _named(line: Property | None, address: str) -> NamedAddress:
+    name = " ".join(line.parameter("CN").split())[:100] if line else ""
+    return NamedAddress("" if "@" in name else name, address)
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:24]

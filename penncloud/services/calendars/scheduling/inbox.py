@@ -1,0 +1,41 @@
+"""The scheduling inbox (RFC 6638, 2.2): the latest messages, from which apps tell the user what is new.
+
+The messages have been applied already. Most apps never delete them, so only the newest are kept.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.services.calendars.calendars import CALENDAR_ROWS
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.identity.collections import etag_of
+from penncloud.store.table import DeleteCell, PutCell, Table, prefix_stop, scan_all
+
+MAX_MESSAGES: Final = 50
+MAX_MESSAGE_BYTES: Final = 50_000
+_PREFIX: Final = b"inbox/"
+
+
+@frozen
+class Inbox:
+    _table: Table
+
+    async def add(self, user: str, message: CalendarObject) -> None:
+        if len(message.data) <= MAX_MESSAGE_BYTES:
+            row, column = CALENDAR_ROWS.row(user), _PREFIX + f"{etag_of(message.data)}.ics".encode()
+            page = await self._table.scan(
+                row, _PREFIX, prefix_stop(_PREFIX), limit=2 * MAX_MESSAGES, max_value=0
+            )
+            others = sorted((x for x in page.cells if x.col != column), key=lambda x: -x.version)
+            surplus = [DeleteCell(each.col) for each in others[MAX_MESSAGES - 1 :]]
+            await self._table.mutate(row, [PutCell(column, message.data), *surplus])
+
+    async def all(self, user: str) -> dict[str, bytes]:
+        cells = scan_all(self._table, CALENDAR_ROWS.row(user), _PREFIX)
+        return {cell.col.removeprefix(_PREFIX).decode(): cell.value async for cell in cells}
+
+    async def delete(self, user: str, name: str) -> None:
+        await self._table.delete(CALENDAR_ROWS.row(user), _PREFIX + name.encode())

@@ -1,0 +1,218 @@
+"""What a REQUEST, CANCEL or REPLY does to a stored event (RFC 5546, 2.1.5 and 3.2).
+
+Each function returns the changed event, or None if the message is outdated or was applied before. Whether its
+sender may change the event is decided elsewhere. They raise BadObject.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from penncloud.services.calendars.components import CONTROLS, Component, Property, new_calendar
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.scheduling.participants import (
+    ANSWERED,
+    COMMENT,
+    REPLY_STAMP,
+    UNANSWERED,
+    address_of,
+    answer_of,
+    find_attendee,
+    new_attendee,
+    set_attendees,
+    without_bookkeeping,
+)
+from penncloud.services.calendars.scheduling.versions import (
+    counterpart,
+    draft_of,
+    is_cancelled,
+    is_moved,
+    own_component,
+    recurrence_id_of,
+    revision_of,
+    stamp_of,
+    written,
+)
+from penncloud.services.calendars.series import Occurrence, sequence_of
+from penncloud.services.calendars.times import instant, stamp_property
+
+# What attendees set for themselves, besides alarms.
+_PERSONAL: Final = ("TRANSP", "CATEGORIES", "COLOR", "X-MOZ-LASTACK", "X-MOZ-SNOOZE-TIME")
+_ANSWERS: Final = ("ACCEPTED", "TENTATIVE", "DECLINED", "DELEGATED", UNANSWERED)
+_MAX_COMMENT_CHARACTERS: Final = 300
+
+
+def read_message(text: str) -> CalendarObject:
+    """Return the iCalendar part of a mail."""
+    return CalendarObject(CONTROLS.sub("", text).encode())
+
+
+def method_of(message: CalendarObject) -> str:
+    return message.calendar.word("METHOD")
+
+
+def replying_attendee(message: CalendarObject, sender: str) -> str:
+    """Return whose answer a REPLY is. Some programs list all attendees in it."""
+    event = message.components[0]
+    return address_of(find_attendee(event, [sender]) or event.get("ATTENDEE"))
+
+
+def apply_request(
+    stored: CalendarObject | None, message: CalendarObject, own: list[str], *, is_complete: bool
+) -> CalendarObject | None:
+    """`own` are the recipient's addresses. `is_complete`: what the message leaves out no longer exists."""
+    draft = draft_of(message)
+    news = written(draft)
+    kept = written(stored) if stored else []
+    if stored and is_complete:
+        if max(map(stamp_of, message.components)) <= max(map(stamp_of, stored.components)):
+            return None
+        kept = []
+    elif stored:
+        first, former = draft.series.first, stored.series.first
+        news = [each for each in news if _is_newer(each, stored)]
+        if not news or (first and news[0] is not first and not _is_same(first, former)):
+            return None
+        if first and former and news[0] is first and is_moved(former, first):
+            kept = []
+        replaced = {_position(stored, each) for each in news}
+        kept = [each for each in kept if _position(stored, each) not in replaced]
+    for each in news:
+        _make_own(each, counterpart(stored, each.recurrence_id), own, is_complete=is_complete)
+    ordered = sorted(kept + news, key=lambda each: each.recurrence_id is not None)
+    zones = [zone for x in (stored, message) if x for zone in x.calendar.named("VTIMEZONE")]
+    return CalendarObject.build(new_calendar(zones + [each.component for each in ordered]))
+
+
+def apply_cancel(stored: CalendarObject, message: CalendarObject) -> CalendarObject | None:
+    """The event stays as a cancelled one, so that the user notices, and a late REQUEST cannot restore it."""
+    draft, has_changed = draft_of(stored), False
+    for event in message.components:
+        original = recurrence_id_of(message, event)
+        found = counterpart(draft, original)
+        if found and revision_of(event) < revision_of(found.component):
+            continue
+        line = event.get("RECURRENCE-ID")
+        has_range = line is not None and line.parameter("RANGE").upper() == "THISANDFUTURE"
+        if original is None:
+            ended = written(draft)
+        else:
+            ended = [found] if found else []
+            position = draft.series.position(original)
+            ended += [x for at, x in draft.series.overrides.items() if has_range and at > position]
+        for each in ended:
+            if not is_cancelled(each.component):
+                target, has_changed = own_component(draft, each), True
+                target.set(Property("STATUS", "CANCELLED"))
+                target.set(Property("SEQUENCE", str(sequence_of(event))))
+                target.set(stamp_property("DTSTAMP", stamp_of(event)))
+                if has_range and each is found and (name := target.get("RECURRENCE-ID")):
+                    target.set(name.with_parameters(range="THISANDFUTURE"))
+    return CalendarObject.build(draft.calendar) if has_changed else None
+
+
+def apply_reply(
+    stored: CalendarObject, message: CalendarObject, address: str, *, adds_attendee: bool = False
+) -> CalendarObject | None:
+    """`adds_attendee`: also if the address is not invited, because the invitation was passed on."""
+    draft, has_changed = draft_of(stored), False
+    # The master comes last, so that new overrides start from the previous answer.
+    for event in sorted(message.components, key=lambda x: x.get("RECURRENCE-ID") is None):
+        line = find_attendee(event, [address])
+        found = counterpart(draft, recurrence_id_of(message, event))
+        if not line or not found or answer_of(line) not in _ANSWERS:
+            continue
+        known = find_attendee(found.component, [address])
+        if not (known or adds_attendee) or _is_for_another_time(message, event, found):
+            continue
+        comment = line.parameter(COMMENT) or event.text("COMMENT")
+        state = {
+            "PARTSTAT": answer_of(line),
+            COMMENT: " ".join(comment.split())[:_MAX_COMMENT_CHARACTERS],
+            REPLY_STAMP: stamp_property("DTSTAMP", stamp_of(event)).value,
+        }
+        if known and not _is_later_reply(state, known):
+            continue
+        targets, has_changed = [own_component(draft, found)], True
+        if known is None:
+            targets[0].properties.append(new_attendee(address, line.parameter("CN")))
+        elif found.recurrence_id is None:
+            targets += [
+                each.component
+                for each in draft.series.overrides.values()
+                if (other := find_attendee(each.component, [address]))
+                and other.parameter(REPLY_STAMP) == known.parameter(REPLY_STAMP)
+                and answer_of(other) == answer_of(known)
+            ]
+        for target in targets:
+            set_attendees(target, [address], rsvp="", schedule_status=ANSWERED, **state)
+    return CalendarObject.build(draft.calendar) if has_changed else None
+
+
+def _is_later_reply(state: dict[str, str], known: Property) -> bool:
+    if state[REPLY_STAMP] == known.parameter(REPLY_STAMP):
+        return state["PARTSTAT"] != answer_of(known)
+    return state[REPLY_STAMP] > known.parameter(REPLY_STAMP)
+
+
+def _is_for_another_time(message: CalendarObject, event: Component, found: Occurrence) -> bool:
+    """Apps also count up SEQUENCE for changes that an attendee is not sent, so the dates decide."""
+    if sequence_of(event) >= sequence_of(found.component):
+        return False
+    start, end = event.get("DTSTART"), event.get("DTEND")
+    if start is None or instant(message.zones.time(start)) != instant(found.start):
+        return True
+    return end is not None and instant(message.zones.time(end)) != instant(found.end)
+
+
+def _position(stored: CalendarObject, each: Occurrence) -> float | None:
+    return None if each.recurrence_id is None else stored.series.position(each.recurrence_id)
+
+
+def _is_same(first: Occurrence, former: Occurrence | None) -> bool:
+    return former is not None and revision_of(first.component) == revision_of(former.component)
+
+
+def _is_newer(each: Occurrence, stored: CalendarObject) -> bool:
+    position, master = _position(stored, each), stored.series.first
+    before = master if position is None else stored.series.overrides.get(position)
+    event = each.component
+    if before is None:
+        # Occurrences count their revisions on their own.
+        return master is None or (
+            stamp_of(event) >= stamp_of(master.component)
+            or sequence_of(event) >= sequence_of(master.component)
+        )
+    if is_cancelled(before.component) and stamp_of(event) > stamp_of(before.component):
+        return True
+    return revision_of(event) > revision_of(before.component)
+
+
+def _make_own(
+    each: Occurrence, before: Occurrence | None, own: list[str], *, is_complete: bool
+) -> None:
+    """Replace the sender's alarms and idea of the answer by those of the recipient."""
+    event = each.component
+    event.properties = list(map(without_bookkeeping, event.properties))
+    event.children = [child for child in event.children if child.name != "VALARM"]
+    if find_attendee(event, own) is None:  # It has come through a list, or was passed on.
+        event.properties.append(new_attendee(own[0]))
+    if not is_complete:
+        set_attendees(event, own, partstat=UNANSWERED)
+    if before is None:
+        return
+    model = before.component
+    event.children += model.named("VALARM")
+    private = ("CLASS",) if model.word("CLASS") not in ("", "PUBLIC") else ()
+    personal = [line for line in model.properties if line.name in _PERSONAL + private]
+    event.remove(*(line.name for line in personal))
+    event.properties += personal
+    line = find_attendee(model, own)
+    if line and not is_moved(before, each) and not is_cancelled(model):
+        set_attendees(event, own, partstat=answer_of(line), rsvp=line.parameter("RSVP"))
+
+
+def has_declined(content: CalendarObject, own: Collection[str]) -> bool:
+    lines = [find_attendee(each, own) for each in content.components]
+    return all(line and answer_of(line) == "DECLINED" for line in lines)

@@ -1,0 +1,263 @@
+"""What a change by the organizer or by an attendee stores, and which messages it sends (RFC 6638, 3.2)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from typing import Final, Literal
+
+from attrs import frozen
+
+from penncloud.services.calendars.components import Component, Property, new_calendar
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.scheduling.participants import (
+    UNANSWERED,
+    address_of,
+    answer_of,
+    attendees,
+    find_attendee,
+    is_served,
+    state_of,
+    without_bookkeeping,
+)
+from penncloud.services.calendars.scheduling.versions import (
+    as_component,
+    changed_exclusions,
+    counterpart,
+    differs,
+    is_cancelled,
+    is_moved,
+    written,
+)
+from penncloud.services.calendars.series import Occurrence, sequence_of
+from penncloud.services.calendars.times import Time, instant, stamp_property, time_property
+
+# `refreshed`: only the list of attendees has changed, and nobody is notified.
+News = Literal["invited", "changed", "cancelled", "answered", "refreshed"]
+# If more occurrences change at once, the whole series is sent.
+MAX_SINGLE_MESSAGES: Final = 5
+_MAX_COMPARED_DATES: Final = 100
+_OF_ORGANIZER_ONLY: Final = ("X-MOZ-", "X-APPLE-TRAVEL", "CATEGORIES", "COLOR")
+_IN_REPLY: Final = ("UID", "ORGANIZER", "SEQUENCE", "SUMMARY", "RECURRENCE-ID", "RRULE")
+_TIMES: Final = ("DTSTART", "DTEND", "DURATION")
+
+
+@frozen
+class Message:
+    """`about` is the master or occurrence that texts for people describe."""
+
+    news: News
+    content: CalendarObject
+    about: Occurrence
+
+
+def revise_as_organizer(
+    old: CalendarObject | None, draft: CalendarObject, own: Collection[str]
+) -> None:
+    """Keep the stored answers in a draft. For what has moved, ask again and count up SEQUENCE (3.2.8)."""
+    for each in written(draft):
+        event, before = each.component, counterpart(old, each.recurrence_id)
+        earlier = attendees(before.component) if before else {}
+        has_moved = before is None or is_moved(before, each)
+        if old is not None:
+            least = sequence_of(before.component if before else old.main)
+            least += has_moved or bool(earlier.keys() - attendees(event).keys())
+            if sequence_of(event) < least:
+                event.set(Property("SEQUENCE", str(least)))
+        for index, line in enumerate(event.properties):
+            if line.name == "ATTENDEE" and is_served(line) and address_of(line) not in own:
+                known = None if has_moved else earlier.get(address_of(line))
+                asked = Property("ATTENDEE", "", f";PARTSTAT={UNANSWERED};RSVP=TRUE")
+                event.properties[index] = line.with_parameters(**state_of(known or asked))
+
+
+def revise_as_attendee(old: CalendarObject, draft: CalendarObject, own: Collection[str]) -> None:
+    """Keep the organizer's revision and the answers of others in a draft.
+
+    Apps count up SEQUENCE and DTSTAMP when they save, which would make the next update look outdated.
+    """
+    for each in written(draft):
+        event, before = each.component, counterpart(old, each.recurrence_id)
+        model = before.component if before else old.main
+        for name in ("SEQUENCE", "DTSTAMP"):
+            if line := model.get(name):
+                event.set(line)
+            elif name == "SEQUENCE":
+                event.remove(name)
+        others = {key: line for key, line in attendees(model).items() if key not in own}
+        for index, line in enumerate(event.properties):
+            known = others.get(address_of(line)) if line.name == "ATTENDEE" else None
+            if known and answer_of(known) != answer_of(line):
+                event.properties[index] = line.with_parameters(partstat=answer_of(known))
+
+
+def invited(content: CalendarObject | None) -> dict[str, frozenset[str]]:
+    """Return the attendees to whom the server sends, each with the keys of its components."""
+    found: dict[str, set[str]] = {}
+    for each in written(content) if content else ():
+        for address, line in attendees(each.component).items():
+            if is_served(line) and not is_cancelled(each.component):
+                found.setdefault(address, set()).add(each.key)
+    return {address: frozenset(keys) for address, keys in found.items()}
+
+
+def messages_to(
+    address: str,
+    old: CalendarObject | None,
+    new: CalendarObject | None,
+    stamp_s: float,
+    *,
+    is_mail: bool,
+) -> list[Message]:
+    """Return what an attendee is sent for a change by the organizer.
+
+    A calendar of this cloud always gets all that the attendee is invited to. Gmail and Outlook expect a
+    message for each occurrence that has changed.
+    """
+    had = [each for each in written(old) if _attends(each, address)] if old else []
+    has = [each for each in written(new) if _attends(each, address)] if new else []
+    if new is None or not has:
+        ended = had[:1] if had and had[0].recurrence_id is None else had
+        return [_cancellation(old, ended, stamp_s)] if old and ended else []
+    whole = _request(new, _series_for(new, has), stamp_s)
+    if old is None or not had:
+        return [Message("invited", whole, has[0])]
+    master, former = (x[0] if x[0].recurrence_id is None else None for x in (has, had))
+    if former and not master and is_mail:
+        return [_cancellation(old, [former], stamp_s), Message("invited", whole, has[0])]
+    dates = changed_exclusions(old, new)
+    if _is_news(former, master) or len(dates) > _MAX_COMPARED_DATES:
+        return [Message("changed", whole, has[0])]
+    singles = list(_single_messages(address, old, new, dates, stamp_s))
+    if len(singles) > (MAX_SINGLE_MESSAGES if is_mail else 1):
+        return [Message("changed", whole, has[0])]
+    if is_mail:
+        return singles
+    if singles:
+        return [Message(singles[0].news, whole, singles[0].about)]
+    is_same = _guests(had) == _guests(has)
+    return [] if is_same else [Message("refreshed", whole, has[0])]
+
+
+def reply_for(
+    old: CalendarObject | None, new: CalendarObject | None, own: Collection[str], stamp_s: float
+) -> Message | None:
+    """Return the reply for a change by an attendee. Deleting declines (3.2.2.3, 3.2.2.4)."""
+    source = new or old
+    assert source is not None
+    answers: list[tuple[Occurrence, str]] = []
+    has_series_changed = False
+    for each in written(source):
+        before = counterpart(old, each.recurrence_id)
+        answer = _answer(each, own) and (_answer(each, own) if new else "DECLINED")
+        # The organizer applies an answer for the series to the overrides that the reply leaves out.
+        if answer and (has_series_changed or answer != (_answer(before, own) or UNANSWERED)):
+            answers.append((each, answer))
+            has_series_changed |= each.recurrence_id is None
+    if old and new:
+        for original in changed_exclusions(old, new)[:_MAX_COMPARED_DATES]:
+            before = old.series.find(original)
+            if before and _answer(before, own) not in ("", "DECLINED"):
+                answers.append((before, "DECLINED"))
+    if not answers:
+        return None
+    return Message("answered", reply(source, answers, own, stamp_s), answers[0][0])
+
+
+def reply(
+    source: CalendarObject,
+    answers: Iterable[tuple[Occurrence, str]],
+    own: Collection[str],
+    stamp_s: float,
+) -> CalendarObject:
+    """Return a REPLY. It has the dates, without which Outlook cannot show it."""
+    events = []
+    for occurrence, answer in answers:
+        event = as_component(occurrence)
+        if line := find_attendee(event, own):
+            event.properties = [x for x in event.properties if x.name in _IN_REPLY + _TIMES]
+            event.properties.append(line.with_parameters(partstat=answer, rsvp=""))
+            events.append(event)
+    return _message("REPLY", source, events, stamp_s)
+
+
+def _answer(occurrence: Occurrence | None, own: Collection[str]) -> str:
+    if occurrence is None or is_cancelled(occurrence.component):
+        return ""
+    line = find_attendee(occurrence.component, own)
+    return answer_of(line) if line else ""
+
+
+def _attends(occurrence: Occurrence, address: str) -> bool:
+    line = find_attendee(occurrence.component, [address])
+    return line is not None and is_served(line) and not is_cancelled(occurrence.component)
+
+
+def _guests(occurrences: Iterable[Occurrence]) -> set[tuple[str, str]]:
+    return {(each.key, address) for each in occurrences for address in attendees(each.component)}
+
+
+def _is_news(before: Occurrence | None, after: Occurrence | None) -> bool:
+    return differs(before, after) if before and after else before is not after
+
+
+def _single_messages(
+    address: str, old: CalendarObject, new: CalendarObject, dates: Iterable[Time], stamp_s: float
+) -> Iterator[Message]:
+    overridden = [each.recurrence_id for each in written(old) + written(new)]
+    originals = {instant(each): each for each in (*dates, *overridden) if each}
+    count = 0
+    for _, original in sorted(originals.items()):
+        before, after = (
+            each if (each := x.series.find(original)) and _attends(each, address) else None
+            for x in (old, new)
+        )
+        if count <= MAX_SINGLE_MESSAGES and _is_news(before, after):
+            count += 1
+            if after:
+                content = _request(new, [as_component(after)], stamp_s)
+                yield Message("changed" if before else "invited", content, after)
+            elif before:
+                yield _cancellation(old, [before], stamp_s)
+
+
+def _series_for(content: CalendarObject, attended: list[Occurrence]) -> list[Component]:
+    """Return the components of an attendee, without the occurrences that are only for others (3.2.6)."""
+    events, keys = [each.component.copy() for each in attended], {each.key for each in attended}
+    if "" in keys:
+        events[0].properties += [
+            time_property("EXDATE", each.recurrence_id)
+            for each in written(content)
+            if each.recurrence_id and each.key not in keys
+        ]
+    return events
+
+
+def _request(source: CalendarObject, events: list[Component], stamp_s: float) -> CalendarObject:
+    return _message("REQUEST", source, events, stamp_s)
+
+
+def _cancellation(source: CalendarObject, ended: list[Occurrence], stamp_s: float) -> Message:
+    events = list(map(as_component, ended))
+    for event in events:
+        event.set(Property("SEQUENCE", str(sequence_of(event) + 1)))
+        event.set(Property("STATUS", "CANCELLED"))
+    return Message("cancelled", _message("CANCEL", source, events, stamp_s), ended[0])
+
+
+def _message(
+    method: str, source: CalendarObject, events: list[Component], stamp_s: float
+) -> CalendarObject:
+    organizer = next(filter(None, (each.get("ORGANIZER") for each in source.components)))
+    for event in events:
+        event.set(event.get("ORGANIZER") or organizer)
+        event.children = [each for each in event.children if each.name != "VALARM"]
+        event.properties = [
+            without_bookkeeping(line)
+            for line in event.properties
+            if not line.name.startswith(_OF_ORGANIZER_ONLY)
+        ]
+        event.set(stamp_property("DTSTAMP", stamp_s))
+        event.set(Property("SEQUENCE", str(sequence_of(event))))
+    calendar = new_calendar([*source.calendar.named("VTIMEZONE"), *events])
+    calendar.properties.append(Property("METHOD", method))
+    return CalendarObject.build(calendar)

@@ -1,0 +1,108 @@
+"""The organizer and the attendees of an event, and the parameters of their lines."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final, Literal, NamedTuple
+from urllib.parse import unquote
+
+from penncloud.services.base.addresses import comparable
+from penncloud.services.calendars.components import Component, Property
+
+Answer = Literal["ACCEPTED", "TENTATIVE", "DECLINED"]
+UNANSWERED: Final = "NEEDS-ACTION"
+# Values of SCHEDULE-STATUS (RFC 6638, 3.2.9).
+SENT: Final = "1.1"
+DELIVERED: Final = "1.2"
+ANSWERED: Final = "2.0"
+UNKNOWN: Final = "3.7"
+FAILED: Final = "5.1"
+COMMENT: Final = "X-RESPONSE-COMMENT"  # as Google writes it
+REPLY_STAMP: Final = "RECEIVED-DTSTAMP"  # as Thunderbird writes it
+_PROBLEMS: Final = {
+    UNKNOWN: "This address does not exist, or you cannot write to it.",
+    FAILED: "The invitation could not be delivered.",
+}
+
+
+class Participant(NamedTuple):
+    """`problem` tells why the invitation has not arrived, or why the attendee has declined."""
+
+    address: str
+    name: str
+    answer: str
+    is_room: bool
+    problem: str
+
+
+def participants(event: Component) -> list[Participant]:
+    return [
+        Participant(
+            address_of(line),
+            line.parameter("CN"),
+            answer_of(line),
+            line.parameter("CUTYPE").upper() in ("ROOM", "RESOURCE"),
+            _PROBLEMS.get(line.parameter("SCHEDULE-STATUS"), "")
+            or (line.parameter(COMMENT) if answer_of(line) == "DECLINED" else ""),
+        )
+        for line in event.all("ATTENDEE")
+    ]
+
+
+def address_of(line: Property | None) -> str:
+    """Return the mail address in a form for comparing. Apple writes an id as the value, and adds EMAIL."""
+    if line is None:
+        return ""
+    value = line.value.strip()
+    if value[:7].lower() == "mailto:":
+        return comparable(unquote(value[7:]).strip())
+    return comparable(line.parameter("EMAIL") or value)
+
+
+def label_of(line: Property | None) -> str:
+    return " ".join(((line and line.parameter("CN")) or address_of(line)).split())
+
+
+def answer_of(line: Property) -> str:
+    return line.parameter("PARTSTAT").upper() or UNANSWERED
+
+
+def is_served(line: Property) -> bool:
+    """Return False if the user's app sends the messages itself, or nobody does (RFC 6638, 7.1)."""
+    return line.parameter("SCHEDULE-AGENT").upper() in ("", "SERVER")
+
+
+def attendees(event: Component) -> dict[str, Property]:
+    return {address_of(line): line for line in event.all("ATTENDEE")}
+
+
+def find_attendee(event: Component, addresses: Collection[str]) -> Property | None:
+    return next((x for x in event.all("ATTENDEE") if address_of(x) in addresses), None)
+
+
+def set_attendees(event: Component, addresses: Collection[str], **parameters: str) -> None:
+    event.properties = [
+        line.with_parameters(**parameters)
+        if line.name == "ATTENDEE" and address_of(line) in addresses
+        else line
+        for line in event.properties
+    ]
+
+
+def new_attendee(address: str, name: str = "", **parameters: str) -> Property:
+    line = Property("ATTENDEE", f"mailto:{address}")
+    return line.with_parameters(cn=name, partstat=UNANSWERED, rsvp="TRUE", **parameters)
+
+
+def state_of(line: Property) -> dict[str, str]:
+    """Return the parameters that replies and deliveries set, for `Property.with_parameters`."""
+    names = ("PARTSTAT", "RSVP", "SCHEDULE-STATUS", REPLY_STAMP, COMMENT)
+    return {name: line.parameter(name) for name in names}
+
+
+def without_bookkeeping(line: Property) -> Property:
+    """Return a line without the parameters that must not be in a message (RFC 6638, 7)."""
+    if line.name not in ("ATTENDEE", "ORGANIZER"):
+        return line
+    names = ("SCHEDULE-AGENT", "SCHEDULE-STATUS", "SCHEDULE-FORCE-SEND", REPLY_STAMP, COMMENT)
+    return line.with_parameters(**dict.fromkeys(names, ""))

@@ -1,0 +1,268 @@
+"""Applies the messages that reach a user to the user's calendars.
+
+Anybody can name any ORGANIZER or ATTENDEE in a mail. So without proof of the sender, a message can only add
+an unanswered invitation. All else waits until the user confirms it. No message replaces an event of another
+organizer, even if it has the same UID.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final, Literal
+
+from attrs import evolve, frozen
+
+from penncloud.services.base.addresses import comparable
+from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
+from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.scheduling.addresses import AT_ONCE, Addresses
+from penncloud.services.calendars.scheduling.inbox import Inbox
+from penncloud.services.calendars.scheduling.incoming import (
+    apply_cancel,
+    apply_reply,
+    apply_request,
+    has_declined,
+    method_of,
+    read_message,
+    replying_attendee,
+)
+from penncloud.services.calendars.scheduling.outgoing import invited
+from penncloud.services.calendars.scheduling.versions import organizer_of
+from penncloud.services.calendars.times import DAY_S
+from penncloud.services.calendars.view import CalendarView, Item, name_for
+from penncloud.services.common import Common
+from penncloud.services.identity.collections import (
+    DEFAULT,
+    BadObject,
+    NoSuchCollection,
+    etag_of,
+)
+from penncloud.services.identity.quotas import QuotaExceeded
+
+# Keys of `Item.notes`.
+INVITED: Final = (
+    "invited"  # it is the copy of an attendee, and has come by `mail` or from the `cloud`
+)
+ORGANIZER: Final = "organizer"  # under this address, all who can change it send its messages
+TAG: Final = "schedule-tag"
+UNTOUCHED: Final = "untouched"  # the time at which mail has added it, until the user changes it
+UNPROVEN: Final = "unproven"  # the sender of that mail may be forged
+# Mail adds no further invitations while so many from the last days are untouched.
+MAX_UNTOUCHED: Final = 100
+UNTOUCHED_DAYS: Final = 30
+MAX_MAILED_BYTES: Final = 256 * 1024
+# In larger meetings, attendees see the answers of others only with the organizer's next change.
+MAX_REFRESHED: Final = 30
+
+# `local`: from a calendar of this cloud. The others are mail; `confirmed`: by the recipient.
+Trust = Literal["local", "proven", "unproven", "confirmed"]
+
+
+@frozen
+class Copy:
+    view: CalendarView
+    item: Item
+
+
+@frozen
+class Effect:
+    """What a message would do. `result` is None if it changes nothing. `is_foreign`: it may not."""
+
+    stored: Copy | None
+    result: CalendarObject | None = None
+    is_foreign: bool = False
+
+
+def schedule_tag(item: Item) -> str:
+    """Return a text that changes like the ETag, but not with the answers of others (RFC 6638, 3.2.10)."""
+    return item.notes.get(TAG, item.etag)
+
+
+class Reception:
+    """Every method raises Unavailable."""
+
+    def __init__(self, common: Common, calendars: Calendars, addresses: Addresses) -> None:
+        self._common = common
+        self._calendars = calendars
+        self._addresses = addresses
+        self.inbox = Inbox(common.table)
+
+    async def receive_mail(self, owner: str, text: str, sender: str, author: str) -> None:
+        """Apply the calendar part of a mail from `sender`. `author` is the proven address, or ""."""
+        with suppress(
+            BadObject, QuotaExceeded, NoSuchCollection
+        ):  # The page of the mail tells why.
+            message = read_message(text)
+            if len(message.data) > MAX_MAILED_BYTES:
+                return
+            is_reply = method_of(message) == "REPLY"
+            sender, author = comparable(sender), comparable(author)
+            claimed = replying_attendee(message, sender) if is_reply else organizer_of(message)
+            is_proven = bool(author) and (
+                author == claimed or await self._is_alias(claimed, author)
+            )
+            await self.receive(owner, message, "proven" if is_proven else "unproven", sender)
+
+    async def receive(
+        self, user: str, message: CalendarObject, trust: Trust, sender: str = ""
+    ) -> Effect:
+        """Apply a message as far as `trust` allows. Raises BadObject, QuotaExceeded, NoSuchCollection."""
+        effect = await self._apply(user, message, trust, sender)
+        if effect.result and method_of(message) == "REPLY":
+            address = replying_attendee(message, sender)
+            await self._refresh_others(user, effect.result, message, address)
+        return effect
+
+    async def record_answer(
+        self, view: CalendarView, name: str, message: CalendarObject, address: str
+    ) -> None:
+        """Apply a REPLY to the organizer's event, whose place is known."""
+        await _record_reply(view, name, message, address)
+        for item in await view.get_many([name]):
+            await self._refresh_others(view.owner, item.content, message, address)
+
+    async def effect(
+        self, user: str, message: CalendarObject, trust: Trust, sender: str = ""
+    ) -> Effect:
+        """Return what a message would do, without doing it. Raises BadObject."""
+        method, organizer = method_of(message), organizer_of(message)
+        if message.kind != "VEVENT" or method not in ("REQUEST", "CANCEL", "REPLY"):
+            return Effect(None)
+        copy = await self.find(user, message.uid, is_organized=method == "REPLY")
+        stored = copy.item.content if copy else None
+        if method == "REPLY":
+            if stored is None or trust == "unproven":
+                return Effect(copy)
+            address, adds = replying_attendee(message, sender), trust == "confirmed"
+            return Effect(copy, apply_reply(stored, message, address, adds_attendee=adds))
+        notes = copy.item.notes if copy else {}
+        if trust == "local" and notes.get(ORGANIZER) == organizer:
+            return Effect(copy)  # The organizer has put it into the calendar of this attendee.
+        if UNPROVEN in notes and trust in ("local", "proven") and method == "REQUEST":
+            stored = None  # Otherwise a forged invitation could keep the real one out.
+        if (
+            not organizer
+            or organizer == self._addresses.main(user)
+            or (stored and organizer_of(stored) != organizer)
+            or (copy and await self._is_organized(user, copy))
+        ):
+            return Effect(copy, is_foreign=True)
+        if stored and trust == "unproven":
+            return Effect(copy)
+        if method == "CANCEL":
+            return Effect(copy, stored and apply_cancel(stored, message))
+        own = await self._addresses.own(user, message)
+        if copy is None and trust != "confirmed" and has_declined(message, own):
+            return Effect(None)
+        message.check()
+        result = apply_request(stored, message, own, is_complete=trust == "local")
+        if result is not None:
+            result.check()
+        return Effect(copy, result)
+
+    async def find(self, user: str, uid: str, *, is_organized: bool = False) -> Copy | None:
+        """Return the user's event with a UID. One that the user organizes can be in a shared calendar."""
+        for copy in await self.copies(await self._calendars.owned_by(user), uid):
+            if not is_organized or await self._is_organized(user, copy):
+                return copy
+        if is_organized:
+            shared = [each for each in await self._calendars.of(user) if not each.is_own]
+            for copy in await self.copies(shared, uid):
+                if not copy.item.is_masked and await self._is_organized(user, copy):
+                    return copy
+        return None
+
+    async def copies(self, views: list[CalendarView], uid: str) -> list[Copy]:
+        views = [each for each in views if each.can_write and each.collection.count]
+        items = await gather(each.find(uid) for each in views)
+        return [Copy(view, item) for view, item in zip(views, items, strict=True) if item]
+
+    @retry_on_conflict
+    async def _apply(self, user: str, message: CalendarObject, trust: Trust, sender: str) -> Effect:
+        # It is read first, so that the write fails if another message has added the event meanwhile.
+        default = await self._calendars.open(user, DEFAULT)
+        effect = await self.effect(user, message, trust, sender)
+        if (result := effect.result) is None:
+            return effect
+        copy = effect.stored
+        notes = dict(copy.item.notes) if copy else {}
+        if copy and method_of(message) == "REPLY":
+            # An app that stores its older version would drop a new override.
+            has_grown = len(result.components) > len(copy.item.content.components)
+            notes[TAG] = etag_of(result.data) if has_grown else schedule_tag(copy.item)
+        else:
+            notes.pop(UNPROVEN, None)
+            notes |= {INVITED: "cloud" if trust == "local" else "mail", TAG: etag_of(result.data)}
+        if copy is None and trust in ("proven", "unproven"):
+            if not await self._takes_mail(default):
+                return Effect(None)
+            notes[UNTOUCHED] = f"{int(self._common.environment.now()):012}"
+            notes |= {UNPROVEN: ""} if trust == "unproven" else {}
+        view = copy.view if copy else default
+        name = copy.item.name if copy else name_for(result.uid)
+        if copy is None and await view.get_many([name]):
+            return Effect(None, is_foreign=True)
+        await write_copy(view, name, result, notes, ignores_quota=method_of(message) != "REQUEST")
+        if trust != "confirmed":
+            await self.inbox.add(user, message)
+        return Effect(Copy(view, await view.get(name)), result)
+
+    async def _takes_mail(self, default: CalendarView) -> bool:
+        if not await self._common.accounts.exists(default.owner):
+            return False  # The members of a group answer for themselves.
+        since_s = max(0, int(self._common.environment.now()) - UNTOUCHED_DAYS * DAY_S)
+        keys = default.collections.index(default.collection, f"u/{since_s:012}", "u0")
+        return len([each async for each in keys]) < MAX_UNTOUCHED
+
+    async def _is_organized(self, user: str, copy: Copy) -> bool:
+        organizer = organizer_of(copy.item.content)
+        return INVITED not in copy.item.notes and await self._addresses.speaks_for(user, organizer)
+
+    async def _is_alias(self, claimed: str, author: str) -> bool:
+        post = self._addresses.post
+        return post.is_local(author) and await post.can_send_from(author.partition("@")[0], claimed)
+
+    async def _refresh_others(
+        self, organizer: str, event: CalendarObject, message: CalendarObject, address: str
+    ) -> None:
+        """Show an answer in the copies of the other attendees."""
+        others = [x for x in invited(event) if x != address and self._addresses.post.is_local(x)]
+        if len(others) > MAX_REFRESHED:
+            return
+
+        async def refresh(user: str) -> None:
+            copy = await self.find(user, event.uid)
+            if copy and organizer_of(copy.item.content) == organizer_of(event):
+                await _record_reply(copy.view, copy.item.name, message, address)
+
+        routes = await self._addresses.routes(others, organizer)
+        users = {each.user for each in routes.values()} - {"", organizer}
+        await gather_limited(AT_ONCE, map(refresh, sorted(users)))
+
+
+@retry_on_conflict
+async def _record_reply(
+    view: CalendarView, name: str, message: CalendarObject, address: str
+) -> None:
+    with suppress(BadObject, NoSuchCollection):
+        for item in await view.get_many([name]):
+            if item.uid == message.uid and (result := apply_reply(item.content, message, address)):
+                notes = {**item.notes, TAG: schedule_tag(item)}
+                await write_copy(view, name, result, notes, ignores_quota=True)
+
+
+async def write_copy(
+    view: CalendarView,
+    name: str,
+    content: CalendarObject,
+    notes: Mapping[str, str],
+    *,
+    ignores_quota: bool,
+) -> None:
+    replaced = await view.collections.objects(view.collection, [name])
+    put = view.as_put(name, content, notes, replaced[0].data if replaced else b"")
+    if UNTOUCHED in notes:
+        put = evolve(put, index={**put.index, f"u/{notes[UNTOUCHED]}": b""})
+    await view.write([put], ignores_quota=ignores_quota)

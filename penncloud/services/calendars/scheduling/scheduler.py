@@ -1,0 +1,338 @@
+"""Turns each change of an event with attendees into messages, for pages, API and CalDAV alike."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from math import inf
+from typing import Final
+
+from twisted.logger import Logger
+
+from penncloud.platform.long_work import Pace
+from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.components import Component
+from penncloud.services.calendars.fields import MAX_ATTENDEES
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.scheduling import outgoing, texts
+from penncloud.services.calendars.scheduling.addresses import Addresses, Post, Route
+from penncloud.services.calendars.scheduling.availability import Availability
+from penncloud.services.calendars.scheduling.dispatch import (
+    MAX_PENDING_BYTES,
+    SENDING,
+    Dispatch,
+    Letter,
+    Pending,
+    notification_prefix,
+    pending_cell,
+)
+from penncloud.services.calendars.scheduling.participants import (
+    DELIVERED,
+    FAILED,
+    SENT,
+    UNKNOWN,
+    Answer,
+    address_of,
+    answer_of,
+    attendees,
+    find_attendee,
+    is_served,
+    new_attendee,
+    set_attendees,
+)
+from penncloud.services.calendars.scheduling.reception import (
+    INVITED,
+    ORGANIZER,
+    TAG,
+    UNPROVEN,
+    UNTOUCHED,
+    Reception,
+)
+from penncloud.services.calendars.scheduling.rooms import Rooms
+from penncloud.services.calendars.scheduling.versions import (
+    draft_of,
+    organizer_of,
+    own_component,
+)
+from penncloud.services.calendars.times import DAY_S, parse_time, time_text
+from penncloud.services.calendars.view import (
+    CalendarView,
+    Change,
+    Item,
+    NoSuchObject,
+    NotAllowed,
+)
+from penncloud.services.common import Common
+from penncloud.services.identity.collections import BadObject, etag_of
+from penncloud.store.table import Unavailable
+
+# Keys of `Item.notes`.
+_STAMP: Final = "stamp"  # the DTSTAMP of its last message, in Unix seconds
+
+
+class TooManyAttendees(BadObject):
+    """The event has more than `MAX_ATTENDEES`, or its messages are too large."""
+
+
+class Scheduling:
+    """The `Scheduler` of all calendars. Every method raises Unavailable."""
+
+    _log = Logger()
+
+    def __init__(self, common: Common, calendars: Calendars, post: Post) -> None:
+        self._common = common
+        self._calendars = calendars
+        self.rooms = Rooms(common, calendars)
+        self.addresses = Addresses(post, self.rooms, common.cluster.domain)
+        self.availability = Availability(calendars, self.addresses, common.people)
+        self.reception = Reception(common, calendars, self.addresses)
+        self.dispatch = Dispatch(common, calendars, self.addresses, self.reception)
+
+    async def answer(self, view: CalendarView, name: str, answer: Answer, key: str = "") -> Item:
+        """Answer for the calendar's owner, for one occurrence or for all. Raises as `CalendarView.put`."""
+        item = await view.get(name)
+        draft = draft_of(item.content)
+        events = draft.components
+        if key:
+            if (occurrence := draft.series.find(parse_time(key))) is None:
+                raise NoSuchObject("the event does not take place at this time")
+            events = [own_component(draft, occurrence)]
+        own = await self.addresses.own(view.owner, draft)
+        if not any(find_attendee(each, own) for each in events):
+            raise NotAllowed("you are not invited to this event")
+        for event in events:
+            set_attendees(event, own, partstat=answer, rsvp="")
+        return await view.put(name, CalendarObject.build(draft.calendar), item.etag)
+
+    async def own_answer(self, view: CalendarView, item: Item, event: Component) -> str:
+        """Return the answer of the calendar's owner in a component, or "" if there is nothing to answer."""
+        if not organizer_of(item.content) or await self._organizes(view, item.content, item.notes):
+            return ""
+        line = find_attendee(event, await self.addresses.own(view.owner, item.content))
+        return answer_of(line) if line else ""
+
+    async def prepare(self, change: Change) -> None:
+        view, notes = change.view, change.notes
+        for key in (TAG, UNTOUCHED, UNPROVEN):
+            notes.pop(key, None)
+        old, new = (_scheduled(x) for x in (change.old and change.old.content, change.new))
+        if (content := new or old) is None:
+            return
+        # Apps move an event to another calendar by storing it there and deleting it here.
+        if not (change.old and change.new) and (twin := await self._twin(change, content)):
+            if change.new is None:
+                return
+            old = twin.content
+            notes |= twin.notes
+        if old and new and organizer_of(old) != organizer_of(new):
+            old = None
+            notes.pop(INVITED, None)
+        # Messages of the same second still need an order.
+        stamp_s = max(int(self._common.environment.now()), int(notes.get(_STAMP, 0)) + 1)
+        draft = new and draft_of(new)
+        if await self._organizes(view, content, notes):
+            notes[ORGANIZER] = organizer_of(content)
+            letters = await self._as_organizer(change, old, draft, stamp_s)
+        else:
+            letters = await self._as_attendee(change, old, draft, stamp_s)
+        if new and draft:
+            if draft.calendar != new.calendar:
+                change.new = new = CalendarObject.build(draft.calendar)
+            notes[TAG] = etag_of(new.data)
+        if letters:
+            notes[_STAMP] = str(stamp_s)
+            pending = Pending(view.user, view.collection.name, change.name, letters)
+            token = self._common.environment.entropy(8).hex()
+            change.operations.append(pending_cell(content.uid, stamp_s, token, pending))
+            await self._common.jobs.expect_change(SENDING, view.owner)
+
+    async def follow(self, change: Change) -> None:
+        content = change.new or (change.old and change.old.content)
+        if not change.operations or not content:
+            return
+        try:
+            if INVITED in change.notes:
+                prefix = notification_prefix(content.uid)
+                await self._common.notifications.clear(change.view.owner, prefix)
+            await self.dispatch.run(change.view.owner, content.uid)
+        except Unavailable as error:  # The change is stored, so the user must not repeat it.
+            self._log.warn("invitations are left to a job: {error}", error=str(error))
+
+    async def forget(self, view: CalendarView) -> None:
+        """Free the rooms that the events of a calendar have booked. People are not told."""
+        rooms = {each.address.lower(): each.name for each in await self.rooms.all()}
+        if rooms:
+            async for item in view.between(self._common.environment.now(), inf, kind="VEVENT"):
+                if ORGANIZER in item.notes:
+                    for address in rooms.keys() & outgoing.invited(item.content).keys():
+                        await self.rooms.release(rooms[address], item.content)
+
+    async def _twin(self, change: Change, content: CalendarObject) -> Item | None:
+        """Return the same person's copy of an event in another calendar that the user can change."""
+        view = change.view
+        views = [each for each in await self._calendars.of(view.user) if each.key != view.key]
+        for copy in await self.reception.copies(views, content.uid):
+            is_organized = ORGANIZER in copy.item.notes and (
+                change.new or ORGANIZER in change.notes
+            )
+            is_same = organizer_of(copy.item.content) == organizer_of(content)
+            if is_same and (copy.view.owner == view.owner or is_organized):
+                return copy.item
+        return None
+
+    async def _organizes(
+        self, view: CalendarView, content: CalendarObject, notes: Mapping[str, str]
+    ) -> bool:
+        organizer = organizer_of(content)
+        return INVITED not in notes and (
+            notes.get(ORGANIZER) == organizer
+            or await self.addresses.speaks_for(view.owner, organizer)
+            or (not view.is_own and await self.addresses.speaks_for(view.user, organizer))
+        )
+
+    async def _as_organizer(
+        self, change: Change, old: CalendarObject | None, draft: CalendarObject | None, stamp_s: int
+    ) -> list[Letter]:
+        content, actor = draft or old, change.view.user
+        assert content is not None
+        organizer, before = organizer_of(content), outgoing.invited(old)
+        routes = await self._routes(actor, before, draft)
+        host = (await self.addresses.route(organizer, actor)).user
+        own = {organizer, *(key for key, route in routes.items() if host and route.user == host)}
+        is_over = all(self._is_over(each) for each in (old, draft) if each)
+        if is_over and old is None:
+            return []  # Its answers are history, and stay.
+        if draft:
+            outgoing.revise_as_organizer(old, draft, own)
+        after, repeated = outgoing.invited(draft), _to_repeat(old, draft)
+        groups: dict[object, list[Letter]] = {}
+        statuses: dict[str, set[str]] = {SENT: set(), DELIVERED: set(), UNKNOWN: set()}
+        pace, size = Pace(self._common.environment), 0
+        for address, route in routes.items():
+            if address in own or (route.is_mailed and is_over):
+                continue
+            if not route:
+                statuses[UNKNOWN].add(address)
+                continue
+            is_again = address in repeated and address in after
+            # Attendees of the same occurrences get the same messages.
+            group = (before.get(address), after.get(address), is_again, route.is_mailed)
+            if group not in groups:
+                await pace.step()
+                messages = outgoing.messages_to(
+                    address, None if is_again else old, draft, stamp_s, is_mail=route.is_mailed
+                )
+                groups[group] = list(map(_letter, messages))
+                size += sum(len(each.data) for each in groups[group])
+                if size > MAX_PENDING_BYTES:
+                    raise TooManyAttendees("the event is too large to be sent to its attendees")
+            for letter in groups[group]:
+                _address_to(letter, address, route)
+                if letter.news != "refreshed":
+                    statuses[SENT if route.is_mailed else DELIVERED].add(address)
+        for event in draft.components if draft else ():
+            set_attendees(event, repeated, schedule_force_send="")
+            for status, addresses in statuses.items():
+                set_attendees(event, addresses & after.keys(), schedule_status=status)
+        return [letter for letters in groups.values() for letter in letters]
+
+    async def _routes(
+        self, actor: str, before: Mapping[str, object], draft: CalendarObject | None
+    ) -> dict[str, Route]:
+        """Return the routes of all former and present attendees. Groups in the draft become their members."""
+        routes: dict[str, Route] = {}
+        for _ in ("as written", "with the members"):
+            listed = outgoing.invited(draft)
+            if len(listed) > MAX_ATTENDEES:
+                raise TooManyAttendees(f"an event can have at most {MAX_ATTENDEES} attendees")
+            wanted = [*list(before)[:MAX_ATTENDEES], *listed]
+            routes |= await self.addresses.routes({x: 0 for x in wanted if x not in routes}, actor)
+            for event in draft.components if draft else ():
+                await self._describe(event, routes, before)
+        # An address with several users behind it stays only for those who need mail.
+        return {k: x for k, x in routes.items() if x.user or x.is_mailed or not x.users}
+
+    async def _describe(
+        self, event: Component, routes: Mapping[str, Route], before: Mapping[str, object]
+    ) -> None:
+        for address, line in attendees(event).items():
+            route = routes.get(address)
+            if not route or not is_served(line):
+                continue
+            if route.room:
+                kind = "ROOM" if route.room.kind == "room" else "RESOURCE"
+                set_attendees(event, [address], cn=route.room.title, cutype=kind)
+            elif route.users and not route.user and not (route.is_mailed and address in before):
+                present = attendees(event)
+                known = {routes[each].user for each in present if each in routes}
+                people = await self._common.people.get_many(route.users[: MAX_ATTENDEES + 1])
+                event.properties += [
+                    new_attendee(main, people[user].full_name, member=line.value)
+                    for user in route.users
+                    if user not in known and (main := self.addresses.main(user)) not in present
+                ]
+                if not route.is_mailed:
+                    event.properties.remove(line)
+
+    async def _as_attendee(
+        self, change: Change, old: CalendarObject | None, draft: CalendarObject | None, stamp_s: int
+    ) -> list[Letter]:
+        view, content = change.view, draft or old
+        assert content is not None
+        own = await self.addresses.own(view.owner, old, draft)
+        if old and draft:
+            outgoing.revise_as_attendee(old, draft, own)
+        line = next(filter(None, (each.get("ORGANIZER") for each in content.components)))
+        is_forced = line.parameter("SCHEDULE-FORCE-SEND").upper() == "REPLY"
+        message = outgoing.reply_for(None if is_forced and draft else old, draft, own, stamp_s)
+        # Deleting spam must not tell its sender that the address exists.
+        is_spam = draft is None and change.old is not None and UNPROVEN in change.old.notes
+        if message is None or not is_served(line) or is_spam or self._is_over(content):
+            return []
+        route = await self.addresses.route(address_of(line), view.user)
+        if route and change.notes.get(INVITED) == "mail":
+            route = Route(is_mailed=True)  # The organizer's calendar may be elsewhere.
+        status = SENT if route.is_mailed else DELIVERED if route.users else UNKNOWN
+        for event in draft.components if draft else ():
+            event.set(line.with_parameters(schedule_status=status, schedule_force_send=""))
+        if status == UNKNOWN:
+            return []
+        letter = _letter(message)
+        _address_to(letter, address_of(line), route)
+        return [letter]
+
+    def _is_over(self, content: CalendarObject) -> bool:
+        """An app that uploads an old calendar must not send mail about every past meeting."""
+        return content.bounds[1] < self._common.environment.now() - DAY_S
+
+
+def _scheduled(content: CalendarObject | None) -> CalendarObject | None:
+    return content if content and content.kind == "VEVENT" and organizer_of(content) else None
+
+
+def _to_repeat(old: CalendarObject | None, draft: CalendarObject | None) -> set[str]:
+    """Return those whom the last invitation has not reached, or whom the app names (RFC 6638, 7.2)."""
+    return {
+        address
+        for content, name, values in (
+            (old, "SCHEDULE-STATUS", (FAILED, UNKNOWN)),
+            (draft, "SCHEDULE-FORCE-SEND", ("REQUEST",)),
+        )
+        for event in (content.components if content else ())
+        for address, line in attendees(event).items()
+        if line.parameter(name).upper() in values
+    }
+
+
+def _letter(message: outgoing.Message) -> Letter:
+    about = message.about
+    times = time_text(about.start), time_text(about.end)
+    return Letter(message.news, message.content.data, times, texts.when(about))
+
+
+def _address_to(letter: Letter, address: str, route: Route) -> None:
+    if route.is_mailed:
+        letter.mailed.append(address)
+    elif route.room:
+        letter.rooms.append((address, route.room.name))
+    else:
+        letter.users += [(address, user) for user in route.users]

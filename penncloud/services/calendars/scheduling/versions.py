@@ -1,0 +1,130 @@
+"""Compares two versions of an event, occurrence by occurrence."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from penncloud.services.calendars.components import BadCalendarData, Component
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.rules import rule_parts
+from penncloud.services.calendars.scheduling.participants import address_of
+from penncloud.services.calendars.series import Occurrence, sequence_of
+from penncloud.services.calendars.times import Time, instant, parse_time, time_property
+
+RULES: Final = ("RRULE", "RDATE", "EXRULE", "EXDATE")
+_TOLD: Final = ("SUMMARY", "LOCATION", "DESCRIPTION", "URL", "ATTACH", "CONFERENCE")
+
+
+def draft_of(content: CalendarObject) -> CalendarObject:
+    """Return a copy whose components can be changed. `CalendarObject.build` makes the result."""
+    return CalendarObject(content.data, content.calendar.copy())
+
+
+def organizer_of(content: CalendarObject) -> str:
+    lines = (each.get("ORGANIZER") for each in content.components)
+    return next(filter(None, map(address_of, lines)), "")
+
+
+def written(content: CalendarObject) -> list[Occurrence]:
+    """Return the master, whose `recurrence_id` is None, and the overrides."""
+    series = content.series
+    return [each for each in (series.first, *series.overrides.values()) if each]
+
+
+def counterpart(other: CalendarObject | None, recurrence_id: Time | None) -> Occurrence | None:
+    """Return the master or an occurrence of another version."""
+    if other is None:
+        return None
+    return other.series.first if recurrence_id is None else other.series.find(recurrence_id)
+
+
+def recurrence_id_of(message: CalendarObject, event: Component) -> Time | None:
+    """Unlike `written`, this needs no DTSTART, which replies and cancellations can lack."""
+    line = event.get("RECURRENCE-ID")
+    return None if line is None else message.zones.time(line)
+
+
+def as_component(occurrence: Occurrence) -> Component:
+    """Return a copy of the master, or an override that describes only this occurrence."""
+    event = occurrence.component.copy()
+    if occurrence.recurrence_id is not None:
+        event.remove(*RULES, "DURATION")
+        event.set(time_property("RECURRENCE-ID", occurrence.recurrence_id))
+        event.set(time_property("DTSTART", occurrence.start))
+        event.set(time_property("DTEND", occurrence.end))
+    return event
+
+
+def own_component(draft: CalendarObject, occurrence: Occurrence) -> Component:
+    """Return the component of a draft for the master or an occurrence, and add an override if necessary."""
+    original = occurrence.recurrence_id
+    if original is None or draft.series.position(original) in draft.series.overrides:
+        return occurrence.component
+    draft.calendar.children.append(event := as_component(occurrence))
+    return event
+
+
+def is_cancelled(event: Component) -> bool:
+    return event.word("STATUS") == "CANCELLED"
+
+
+def stamp_of(event: Component) -> float:
+    try:
+        return instant(parse_time(event.text("DTSTAMP")))
+    except BadCalendarData:
+        return 0.0
+
+
+def revision_of(event: Component) -> tuple[int, float]:
+    """Later revisions are greater (RFC 5546, 2.1.5)."""
+    return sequence_of(event), stamp_of(event)
+
+
+def is_moved(before: Occurrence, after: Occurrence) -> bool:
+    """Return whether attendees have to answer again. A series that only ends at another time is not moved."""
+    if before.span() != after.span():
+        return True
+    return after.recurrence_id is None and _rules(before, "UNTIL", "COUNT") != _rules(
+        after, "UNTIL", "COUNT"
+    )
+
+
+def differs(before: Occurrence, after: Occurrence) -> bool:
+    """Return whether attendees are told of a change. Apps rewrite much else when they save an alarm."""
+    if is_moved(before, after) or (after.recurrence_id is None and _rules(before) != _rules(after)):
+        return True
+    return _texts(before.component) != _texts(after.component)
+
+
+def changed_exclusions(old: CalendarObject | None, new: CalendarObject) -> list[Time]:
+    """Return the values of EXDATE that only one of two versions has."""
+    before, after = _exclusions(old), _exclusions(new)
+    return [(before | after)[each] for each in sorted(before.keys() ^ after.keys())]
+
+
+def _exclusions(content: CalendarObject | None) -> dict[float, Time]:
+    if content is None or content.series.master is None:
+        return {}
+    times = [
+        content.series.aligned(content.zones.time(line, text))
+        for line in content.series.master.all("EXDATE")
+        for text in filter(str.strip, line.value.split(","))
+    ]
+    return {instant(each): each for each in times}
+
+
+def _rules(master: Occurrence, *ignored: str) -> tuple[object, ...]:
+    event = master.component
+    rules = [
+        sorted(
+            (name, value)
+            for name, value in rule_parts(line.value).items()
+            if name not in ignored and (name, value) not in (("INTERVAL", "1"), ("WKST", "MO"))
+        )
+        for line in event.all("RRULE")
+    ]
+    return rules, {text for line in event.all("RDATE") for text in line.value.split(",")}
+
+
+def _texts(event: Component) -> set[tuple[str, str]]:
+    return {(x.name, x.text.strip()) for x in event.properties if x.name in _TOLD and x.value}
