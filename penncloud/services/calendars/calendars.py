@@ -47,7 +47,7 @@ CALENDAR_ROWS: Final = RowKind(
     {
         **COLUMNS,
         "send/HASH/TIME-ID": "`Pending` as MessagePack: undelivered messages about the event with a UID",
-        "inbox/NAME": "a message in the scheduling inbox of CalDAV",
+        "inbox/NAME": "a line with the Unix time, and a message in the scheduling inbox of CalDAV",
     },
     is_counted=True,
 )

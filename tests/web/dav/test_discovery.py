@@ -26,7 +26,7 @@ class DiscoveryTests(HomeCase):
         expected = {
             "c:calendar-home-set": "/calendars/ann/",
             "v:addressbook-home-set": "/addressbooks/ann/",
-            "c:calendar-user-address-set": "mailto:ann@lab.test /principals/ann/",
+            "c:calendar-user-address-set": "mailto:ann@lab.test",
         }
         found = {name: await self.value("/principals/ann/", name) for name in expected}
         self.assertEqual(found, expected)

@@ -5,12 +5,14 @@ The messages have been applied already. Most apps never delete them, so only the
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from attrs import frozen
 
 from penncloud.services.calendars.calendars import CALENDAR_ROWS
 from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.view import Item
 from penncloud.services.identity.collections import etag_of
 from penncloud.store.table import DeleteCell, PutCell, Table, prefix_stop, scan_all
 
@@ -22,6 +24,7 @@ _PREFIX: Final = b"inbox/"
 @frozen
 class Inbox:
     _table: Table
+    _now: Callable[[], float]
 
     async def add(self, user: str, message: CalendarObject) -> None:
         if len(message.data) <= MAX_MESSAGE_BYTES:
@@ -31,11 +34,16 @@ class Inbox:
             )
             others = sorted((x for x in page.cells if x.col != column), key=lambda x: -x.version)
             surplus = [DeleteCell(each.col) for each in others[MAX_MESSAGES - 1 :]]
-            await self._table.mutate(row, [PutCell(column, message.data), *surplus])
+            await self._table.mutate(
+                row, [PutCell(column, b"%d\n%s" % (self._now(), message.data)), *surplus]
+            )
 
-    async def all(self, user: str) -> dict[str, bytes]:
-        cells = scan_all(self._table, CALENDAR_ROWS.row(user), _PREFIX)
-        return {cell.col.removeprefix(_PREFIX).decode(): cell.value async for cell in cells}
+    async def all(self, user: str) -> list[Item]:
+        items = []
+        async for cell in scan_all(self._table, CALENDAR_ROWS.row(user), _PREFIX):
+            name, (time, _, data) = cell.col.removeprefix(_PREFIX), cell.value.partition(b"\n")
+            items.append(Item(name.decode(), "", etag_of(data), float(time), data, {}))
+        return items
 
     async def delete(self, user: str, name: str) -> None:
         await self._table.delete(CALENDAR_ROWS.row(user), _PREFIX + name.encode())

@@ -87,7 +87,7 @@ class Reception:
         self._common = common
         self._calendars = calendars
         self._addresses = addresses
-        self.inbox = Inbox(common.table)
+        self.inbox = Inbox(common.table, common.environment.now)
 
     async def receive_mail(self, owner: str, text: str, sender: str, author: str) -> None:
         """Apply the calendar part of a mail from `sender`. `author` is the proven address, or ""."""

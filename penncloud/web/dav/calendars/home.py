@@ -6,11 +6,14 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from penncloud.services.base.concurrency import both
 from penncloud.services.calendars.objects import (
     NotOneObject,
     UnsupportedComponent,
 )
 from penncloud.services.calendars.rules import TooManyRepetitions
+from penncloud.services.calendars.scheduling.reception import ORGANIZER
+from penncloud.services.calendars.scheduling.scheduler import TooManyAttendees
 from penncloud.services.calendars.view import (
     ORDER,
     Item,
@@ -18,10 +21,11 @@ from penncloud.services.calendars.view import (
     NotAllowed,
     ObjectChanged,
 )
-from penncloud.services.identity.collections import MAX_OBJECT_BYTES, BadObject
+from penncloud.services.identity.collections import DEFAULT, MAX_OBJECT_BYTES, BadObject
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import sentence
+from penncloud.web.dav.calendars.boxes import Box
 from penncloud.web.dav.calendars.filters import READER
 from penncloud.web.dav.calendars.folder import (
     COLOR_PROPERTY,
@@ -34,8 +38,9 @@ from penncloud.web.dav.calendars.folder import (
     settings_of,
 )
 from penncloud.web.dav.calendars.reports import REPORTS, TIME_ZONE, parse_zone
+from penncloud.web.dav.calendars.scheduling import check_tag, post, tag_of
 from penncloud.web.dav.core.errors import DavError
-from penncloud.web.dav.core.resources import Property
+from penncloud.web.dav.core.resources import Property, Target
 from penncloud.web.dav.core.server import WebDav, reports
 from penncloud.web.dav.core.xml import (
     BAD_VALUE,
@@ -44,17 +49,19 @@ from penncloud.web.dav.core.xml import (
     escape,
     stored_text,
 )
-from penncloud.web.dav.homes.names import CAL, CALENDARS_URL
+from penncloud.web.dav.homes.names import CAL, CALENDARS_URL, INBOX, OUTBOX, href_of
 from penncloud.web.dav.homes.properties import DISPLAY_NAME, common_properties, of_folder
 from penncloud.web.dav.homes.reports import MAX_REPORT_ELEMENTS
 from penncloud.web.dav.homes.tree import Folder, Home, Node, make_collection
 
+_TAG: Final = f"{CAL}schedule-tag"
 _DATA: Final = f"{CAL}calendar-data"
 # The first class that matches counts.
 _CONDITIONS: Final = {
     UnsupportedComponent: "supported-calendar-component",
     NotOneObject: "valid-calendar-object-resource",
     TooManyRepetitions: "max-instances",
+    TooManyAttendees: "max-attendees-per-instance",
 }
 
 
@@ -79,11 +86,21 @@ _PROPERTIES: Final[Mapping[str, Property]] = {
     ),
     f"{CAL}max-resource-size": _of_calendar(lambda _: str(MAX_OBJECT_BYTES)),
     f"{CAL}supported-collation-set": _of_calendar(lambda _: READER.collations),
+    _TAG: Property(lambda node, _: tag_of(node), in_allprop=False),
+    f"{CAL}schedule-calendar-transp": _of_calendar(
+        lambda view: "<cal:opaque/>" if view.is_own and view.can_write else "<cal:transparent/>"
+    ),
+    f"{CAL}schedule-default-calendar-URL": Property(
+        lambda node, home: (
+            href_of(CALENDARS_URL, home.user, DEFAULT) if node.path == (INBOX,) else None
+        ),
+        in_allprop=False,
+    ),
 }
 
 
 class CalendarHome(Home[Folder]):
-    methods = (*Home.methods, "MKCALENDAR")
+    methods = (*Home.methods, "MKCALENDAR", "POST")
     properties = _PROPERTIES
     errors = {
         **Home.errors,
@@ -101,15 +118,46 @@ class CalendarHome(Home[Folder]):
 
     async def folders(self) -> list[Folder]:
         calendars = self.cloud.calendars
-        return [CalendarFolder(calendars, view) for view in await calendars.of(self.user)]
+        views, inbox = await both(calendars.of(self.user), self.folder(INBOX))
+        return [*(CalendarFolder(calendars, x) for x in views), inbox, await self.folder(OUTBOX)]
 
     async def folder(self, key: str) -> Folder:
+        if key in (INBOX, OUTBOX):
+            return await Box.open(self.cloud.scheduling.reception.inbox, self.user, key)
         return CalendarFolder(self.cloud.calendars, await self.cloud.calendars.open(self.user, key))
 
     async def create(self, key: str, settings: Sequence[PropertyChange]) -> None:
         arguments = settings_of(settings)
         title = arguments.pop("title", None) or ""
         await self.cloud.calendars.create(self.user, title, name=key, **arguments)
+
+    async def prepare(
+        self, resources: Sequence[Node[Folder]], names: frozenset[str]
+    ) -> Sequence[Node[Folder]]:
+        unread = {x.path[1]: x for x in resources if not x.is_collection and x.stored is None}
+        if _TAG in names and unread and (folder := next(iter(unread.values())).folder):
+            for stored in await folder.objects(list(unread)):
+                unread[stored.name].stored = stored
+        return await super().prepare(resources, names)
+
+    def add_headers(self, resource: Node[Folder]) -> None:
+        super().add_headers(resource)
+        if tag := tag_of(resource):
+            self.request.setHeader("schedule-tag", tag)
+
+    async def put(
+        self, target: Target[Node[Folder]], data: bytes, *, overwrite: bool
+    ) -> Node[Folder]:
+        has_tag = self.request.method == b"PUT" and check_tag(self.request, target.existing)
+        return await super().put(target, data, overwrite=overwrite and not has_tag)
+
+    async def delete(self, resource: Node[Folder]) -> None:
+        check_tag(self.request, resource)
+        folder, item = resource.folder, resource.stored
+        is_silent = (self.request.getHeader("schedule-reply") or "").strip().upper() == "F"
+        if is_silent and isinstance(folder, CalendarFolder) and isinstance(item, Item):
+            folder.schedules = ORGANIZER in item.notes  # Only replies are left out (RFC 6638, 8.1).
+        await super().delete(resource)
 
     def refusal(self, error: BadObject) -> DavError:
         for kind, condition in _CONDITIONS.items():
@@ -142,6 +190,7 @@ def mount_calendars(app: Application, context: WebContext) -> None:
     WebDav(app, context, CalendarHome).mount(
         f"{CALENDARS_URL}/<user>",
         REPORT=reports(REPORTS, MAX_REPORT_ELEMENTS),
+        POST=post,
         MKCOL=make_collection,
         MKCALENDAR=make_collection,
     )

@@ -23,6 +23,7 @@ from penncloud.services.calendars.times import stamp_property
 from penncloud.services.calendars.view import Item
 from penncloud.services.calendars.zones import Zones
 from penncloud.services.identity.collections import BadObject
+from penncloud.web.dav.calendars.boxes import Box
 from penncloud.web.dav.calendars.contents import renderer
 from penncloud.web.dav.calendars.filters import (
     READER,
@@ -90,7 +91,7 @@ async def _query(call: Call, body: Element) -> None:
     listing, top, zone = await _begin(call, body)
 
     async def candidates(folder: Folder) -> AsyncIterator[Item]:
-        if isinstance(folder, CalendarFolder):
+        if isinstance(folder, CalendarFolder) or (isinstance(folder, Box) and top.folder):
             async for item in folder.select(kind, time_range, zone):
                 yield item
 

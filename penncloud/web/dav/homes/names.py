@@ -14,17 +14,20 @@ SERVER: Final = "{http://calendarserver.org/ns/}"
 PRINCIPALS_URL: Final = "/principals"
 CALENDARS_URL: Final = "/calendars"
 ADDRESS_BOOKS_URL: Final = "/addressbooks"
+# Collections in the home of calendars (RFC 6638, 2).
+INBOX: Final = "inbox"
+OUTBOX: Final = "outbox"
 # For the header DAV. Clients read it at any address, so all have the same.
-COMPLIANCE: Final = "1, 3, extended-mkcol, calendar-access, addressbook"
+COMPLIANCE: Final = "1, 3, extended-mkcol, calendar-access, calendar-auto-schedule, addressbook"
 
 
 def href(address: str) -> str:
     return f"<d:href>{escape(address)}</d:href>"
 
 
-def href_of(url: str, user: str) -> str:
+def href_of(url: str, *names: str) -> str:
     """Return the element with the address of a user's collection below `url`."""
-    return href(f"{url}/{quote(user, safe='')}/")
+    return href(url + "/" + "".join(f"{quote(name, safe='')}/" for name in names))
 
 
 def supported_reports(names: Iterable[str]) -> str:

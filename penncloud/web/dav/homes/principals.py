@@ -9,6 +9,7 @@ from xml.etree.ElementTree import Element
 from attrs import define
 
 from penncloud.services.base.locks import Path
+from penncloud.services.calendars.scheduling.rooms import Room
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.profiles import Person
 from penncloud.web.core.application import Application
@@ -36,6 +37,8 @@ from penncloud.web.dav.homes.names import (
     CALENDARS_URL,
     CARD,
     COMPLIANCE,
+    INBOX,
+    OUTBOX,
     PRINCIPALS_URL,
     SERVER,
     href,
@@ -48,9 +51,10 @@ MAX_FOUND_PRINCIPALS: Final = 100
 _MAX_SEARCHED_TEXTS: Final = 5
 _PRINCIPALS: Final = (PRINCIPALS_URL[1:],)
 _NAME: Final = "{DAV:}displayname"
+_ADDRESSES: Final = f"{CAL}calendar-user-address-set"
 _SEARCHED: Final = {
     _NAME: "Name",
-    f"{CAL}calendar-user-address-set": "Calendar address",
+    _ADDRESSES: "Calendar address",
     f"{SERVER}email-address-set": "Mail address",
 }
 
@@ -67,9 +71,17 @@ DISCOVERY: Final[Mapping[str, Property]] = {
 
 @define(kw_only=True)
 class Principal(Resource):
-    """A user, or without a `person` one of the collections above the users."""
+    """A user or room, or without a `person` one of the collections above the users."""
 
     person: Person | None = None
+    kind: str = "INDIVIDUAL"  # RFC 6638, 2.4.2
+    aliases: Sequence[str] = ()  # only of the user who asks
+
+    @staticmethod
+    def of_room(room: Room) -> Principal:
+        person = Person(room.address.partition("@")[0], room.title)
+        kind = "ROOM" if room.kind == "room" else "RESOURCE"
+        return Principal((*_PRINCIPALS, person.name), True, "", 0, {}, person=person, kind=kind)
 
     @staticmethod
     def at(path: Path, person: Person | None = None) -> Principal:
@@ -87,9 +99,23 @@ def _of_person(value: Any) -> Property:
     )
 
 
-def _addresses(person: Person, tree: ResourceTree[Any]) -> str:
-    mailto = escape(f"mailto:{_mail_address(person, tree)}")
-    return f'<d:href preferred="1">{mailto}</d:href>{href_of(PRINCIPALS_URL, person.name)}'
+def _of_user(url: str, *names: str) -> Property:
+    """Return the address of a collection that rooms do not have."""
+    return Property(
+        lambda x, _: (
+            href_of(url, x.person.name, *names) if x.person and x.kind == "INDIVIDUAL" else None
+        ),
+        in_allprop=False,
+    )
+
+
+def _addresses(principal: Principal, tree: ResourceTree[Any]) -> str | None:
+    """They are all mail addresses, because apps put any of them into invitations."""
+    if principal.person is None:
+        return None
+    mailto = escape(f"mailto:{_mail_address(principal.person, tree)}")
+    aliases = "".join(href(f"mailto:{each}") for each in principal.aliases)
+    return f'<d:href preferred="1">{mailto}</d:href>{aliases}'
 
 
 async def _search(call: Call, body: Element) -> None:
@@ -121,6 +147,11 @@ async def _search(call: Call, body: Element) -> None:
     await listing.add(
         [Principal.at((*_PRINCIPALS, x.name), x) for x in users[:MAX_FOUND_PRINCIPALS]]
     )
+    texts = [(each.findtext("{DAV:}match") or "").strip().lower() for each in searches]
+    combine = any if body.get("test") == "anyof" else all
+    for room in await cloud.scheduling.rooms.all() if searches else ():
+        if combine(x and x in f"{room.title} mailto:{room.address}".lower() for x in texts):
+            await listing.add([Principal.of_room(room)])
     await listing.stream.finish()
 
 
@@ -164,10 +195,12 @@ class Principals(ResourceTree[Principal]):
         ),
         "{DAV:}current-user-privilege-set": Property(lambda *_: privileges(), in_allprop=False),
         "{DAV:}principal-URL": _of_person(lambda x, _: href_of(PRINCIPALS_URL, x.name)),
-        f"{CAL}calendar-home-set": _of_person(lambda x, _: href_of(CALENDARS_URL, x.name)),
-        f"{CARD}addressbook-home-set": _of_person(lambda x, _: href_of(ADDRESS_BOOKS_URL, x.name)),
-        f"{CAL}calendar-user-address-set": _of_person(_addresses),
-        f"{CAL}calendar-user-type": _of_person(lambda *_: "INDIVIDUAL"),
+        f"{CAL}calendar-home-set": _of_user(CALENDARS_URL),
+        f"{CAL}schedule-inbox-URL": _of_user(CALENDARS_URL, INBOX),
+        f"{CAL}schedule-outbox-URL": _of_user(CALENDARS_URL, OUTBOX),
+        f"{CARD}addressbook-home-set": _of_user(ADDRESS_BOOKS_URL),
+        _ADDRESSES: Property(_addresses, in_allprop=False),
+        f"{CAL}calendar-user-type": Property(lambda x, _: x.person and x.kind, in_allprop=False),
         f"{SERVER}email-address-set": _of_person(
             lambda x, tree: f"<cs:email-address>{escape(_mail_address(x, tree))}</cs:email-address>"
         ),
@@ -176,10 +209,24 @@ class Principals(ResourceTree[Principal]):
     async def lookup(self, path: Path) -> Principal:
         if path in ((), _PRINCIPALS):
             return Principal.at(path)
+        if path[:-1] == _PRINCIPALS and (
+            room := await self.cloud.scheduling.rooms.at(f"{path[-1]}@")
+        ):
+            return Principal.of_room(room)
         name = self.cloud.mail.delivery.user_name(path[-1])
         if path[:-1] != _PRINCIPALS or not (name == self.user or await self._is_user(name)):
             raise NoSuchAccount("There is no user at this address.")
         return Principal.at(path, await self.cloud.people.get(name))
+
+    async def prepare(
+        self, resources: Sequence[Principal], names: frozenset[str]
+    ) -> Sequence[Principal]:
+        for each in resources:
+            if _ADDRESSES in names and each.person and each.person.name == self.user:
+                others = (await self.cloud.mail.delivery.sender_addresses(self.user))[1:]
+                routes = await self.cloud.scheduling.addresses.routes(others, self.user)
+                each.aliases = [key for key, route in routes.items() if route.user == self.user]
+        return resources
 
     async def _is_user(self, name: str) -> bool:
         account = await self.cloud.accounts.get(name)

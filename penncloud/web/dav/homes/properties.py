@@ -50,6 +50,7 @@ def _used(node: Node[Any], home: Home[Any]) -> str | None:
 def _privileges(node: Node[Any]) -> list[str]:
     folder = node.folder
     names = list(_WRITING) if folder is None or folder.may_write else []
+    names += folder.privileges if folder else ()
     return [*names, "d:write-properties"] if folder and folder.may_configure else names
 
 

@@ -75,6 +75,7 @@ class Folder(ABC):
     may_write: bool  # its objects
     may_configure: bool  # its properties
     resource_type: str  # the element beside `collection`
+    privileges: Sequence[str] = ()  # besides those to read and write
 
     @abstractmethod
     async def objects(self, names: Sequence[str]) -> Sequence[Stored]:

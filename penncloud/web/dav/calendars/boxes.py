@@ -1,0 +1,74 @@
+"""The scheduling inbox and outbox as collections of the home (RFC 6638, 2)."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
+from datetime import tzinfo
+from typing import Final
+
+from penncloud.services.calendars.scheduling.inbox import Inbox
+from penncloud.services.calendars.view import Item, NotAllowed
+from penncloud.services.identity.collections import BadObject, Changes, Entry, UnknownToken, etag_of
+from penncloud.web.dav.core.xml import PropertyChange
+from penncloud.web.dav.homes.names import INBOX, OUTBOX
+from penncloud.web.dav.homes.tree import Folder
+
+_PRIVILEGES: Final = {
+    INBOX: ["cal:schedule-deliver", "cal:schedule-query-freebusy"],
+    OUTBOX: [f"cal:schedule-send{each}" for each in ("", "-invite", "-reply", "-freebusy")],
+}
+
+
+class Box(Folder):
+    """The outbox, which is always empty, or else the inbox."""
+
+    may_configure = False
+
+    def __init__(self, inbox: Inbox, user: str, key: str, messages: Sequence[Item] = ()) -> None:
+        self._inbox = inbox
+        self.messages = messages
+        self.key, self.owner, self.title = key, user, key.capitalize()
+        self.token = etag_of("".join(each.name for each in messages).encode())
+        self.properties = {}
+        self.may_write = key == INBOX
+        self.privileges = _PRIVILEGES[key]
+        self.resource_type = f"<cal:schedule-{key}/>"
+
+    @classmethod
+    async def open(cls, inbox: Inbox, user: str, key: str) -> Box:
+        return cls(inbox, user, key, await inbox.all(user) if key == INBOX else ())
+
+    async def objects(self, names: Sequence[str]) -> list[Item]:
+        return [each for each in self.messages if each.name in names]
+
+    async def select(
+        self, kind: str, time_range: tuple[float, float] | None, zone: tzinfo
+    ) -> AsyncIterator[Item]:
+        """See `CalendarFolder.select`."""
+        for each in self.messages:
+            with suppress(BadObject):  # A reply can lack its dates.
+                if kind in ("", each.content.kind) and (
+                    time_range is None or each.content.overlaps(*time_range, zone)
+                ):
+                    yield each
+
+    async def changes(self, token: str, limit: int) -> Changes:
+        """The inbox is small, so after any change the client reads it again."""
+        if token not in ("", self.token):
+            raise UnknownToken("the sync token is too old")
+        listed = () if token else self.messages
+        entries = [Entry(each.name, each.etag, len(each.data), each.modified) for each in listed]
+        return Changes(entries, self.token, more=False)
+
+    async def put(self, name: str, data: bytes, etag: str | None) -> Item:
+        raise NotAllowed("only the server adds messages here")
+
+    async def delete(self, name: str, etag: str | None) -> None:
+        await self._inbox.delete(self.owner, name)
+
+    async def change_properties(self, changes: Sequence[PropertyChange]) -> None:
+        raise NotAllowed(f"the {self.key} cannot be changed")
+
+    async def remove(self) -> None:
+        raise NotAllowed(f"the {self.key} cannot be deleted")
