@@ -66,7 +66,9 @@ def apply_request(
     news = written(draft)
     kept = written(stored) if stored else []
     if stored and is_complete:
-        if max(map(stamp_of, message.components)) <= max(map(stamp_of, stored.components)):
+        is_later = max(map(stamp_of, message.components)) > max(map(stamp_of, stored.components))
+        # The stamps of an event that is deleted and stored again begin anew.
+        if not is_later and sequence_of(message.main) <= sequence_of(stored.main):
             return None
         kept = []
     elif stored:
