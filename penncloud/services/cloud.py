@@ -13,6 +13,7 @@ from penncloud.platform.environment import Environment
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.feature import BaseFeature
 from penncloud.services.base.migrator import Migrator
+from penncloud.services.calendars.birthdays import show_birthdays
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
@@ -91,6 +92,7 @@ class Cloud(Common):
         self.mail.delivery.receive_calendar = partial(
             post.pass_on, self.scheduling.reception.receive_mail
         )
+        self.feature(ContactsFeature).show_birthdays = partial(show_birthdays, self.calendars)
         self.deletions = self.feature(LeavingFeature).deletions
         self.exports = self.feature(LeavingFeature).exports
         self.sharing = Sharing(self, self.files, self.mail.notices.send_to_user)

@@ -2,6 +2,7 @@
 
 import base64
 import re
+from datetime import UTC, datetime
 from io import BytesIO
 from zipfile import ZipFile
 
@@ -188,6 +189,35 @@ class GroupTests(ContactsCase):
         for address in ("kim@example.org", "KIM@example.org"):
             await self.browser.post("/contacts/sender", {"name": "Lee, Kim", "address": address})
         self.assertEqual(await self.labels(), ["Lee, Kim"])
+
+
+class BirthdayTests(ContactsCase):
+    async def calendars(self):
+        self.now += 121
+        await run_due_jobs(self.cloud.jobs, self.cloud.table, self.cloud.environment)
+        return (await self.cloud.calendars.of("ada"))[1:]
+
+    async def test_calendar_follows_the_contacts(self):
+        await self.book.put("k.vcf", card("UID:k", "FN:Kim", "BDAY:--0229", version="4.0"))
+        await self.book.put("a.vcf", card("UID:a", "FN:Ada", "BDAY:1815-12-10"))
+        (view,) = await self.calendars()
+        start, end = (datetime(year, 1, 1, tzinfo=UTC).timestamp() for year in (2027, 2029))
+        shown = [
+            f"{datetime.fromtimestamp(x.start_s, UTC):%F} {x.item.content.main.text('SUMMARY')}"
+            for x in await view.occurrences(start, end)
+        ]
+        kim, ada = "Birthday of Kim", "Birthday of Ada (1815)"
+        expected = (
+            f"2027-02-28 {kim}",
+            f"2027-12-10 {ada}",
+            f"2028-02-29 {kim}",
+            f"2028-12-10 {ada}",
+        )
+        self.assertEqual((view.title, view.can_write, *shown), ("Birthdays", False, *expected))
+        await self.book.delete("k.vcf")
+        self.assertEqual([each.collection.count for each in await self.calendars()], [1])
+        await self.book.put("a.vcf", card("UID:a", "FN:Ada"))
+        self.assertEqual(await self.calendars(), [])
 
 
 class PeopleTests(ContactsCase):

@@ -43,6 +43,12 @@ CONTACT_ROWS: Final = RowKind(
 CLEANUP: Final = JobKind(
     "contacts-cleanup", "Removes deleted address books and contacts.", is_per_owner=True
 )
+BIRTHDAYS: Final = JobKind(
+    "contacts-birthdays",
+    "Copies the birthdays of contacts to a calendar.",
+    delay_s=120.0,
+    is_per_owner=True,
+)
 MAX_TITLE_CHARS: Final = 100
 MAX_GROUPS: Final = 200
 # The property of a collection with the name and size of each group in CATEGORIES, by `group_id`.
@@ -141,8 +147,11 @@ class AddressBook:
     ) -> None:
         """Call `Collections.change`. `replaced`: the summaries of the cards among them that exist."""
         stored = (each.index.get(SUMMARY) for each in changes if isinstance(each, Put))
+        added = [_SUMMARY.decode(each) for each in stored if each]
+        if _birthdays(added) != _birthdays(replaced):
+            await self.collections.jobs.expect_change(BIRTHDAYS, self.collection.owner)
         sizes = self.categories()
-        for step, summaries in (-1, replaced), (1, map(_SUMMARY.decode, filter(None, stored))):
+        for step, summaries in (-1, replaced), (1, added):
             for group in (group for each in summaries for group in each.groups):
                 title, size = sizes.pop(group_id(group), (group, 0))
                 if size + step > 0 and len(sizes) < MAX_GROUPS:
@@ -171,6 +180,7 @@ class AddressBook:
 
     async def remove(self) -> None:
         """Delete the address book with its cards. Raises BadCollection."""
+        await self.collections.jobs.expect_change(BIRTHDAYS, self.collection.owner)
         await self.collections.delete(self.collection)
 
     async def refresh(self) -> None:
@@ -256,6 +266,10 @@ class AddressBooks:
 
 
 _SUMMARY: Final = msgspec.json.Decoder(Summary)
+
+
+def _birthdays(contacts: Sequence[Summary]) -> set[tuple[str, str]]:
+    return {(each.label, each.birthday) for each in contacts if each.birthday}
 
 
 def _checked(settings: dict[str, Any]) -> dict[str, Any]:

@@ -13,7 +13,13 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import both, gather, retry_on_conflict
-from penncloud.services.contacts.books import CONTACT_ROWS, AddressBook, AddressBooks, ReadOnlyBook
+from penncloud.services.contacts.books import (
+    BIRTHDAYS,
+    CONTACT_ROWS,
+    AddressBook,
+    AddressBooks,
+    ReadOnlyBook,
+)
 from penncloud.services.contacts.dates import iso_date
 from penncloud.services.contacts.fields import (
     Fields,
@@ -34,7 +40,7 @@ from penncloud.services.contacts.index import (
 )
 from penncloud.services.contacts.vcard import Card, read_card
 from penncloud.services.identity.collections import DEFAULT, BadObject, Delete, StoredObject
-from penncloud.store.table import DeleteCell, IfVersion, PutCell
+from penncloud.store.table import DeleteCell, IfVersion, PutCell, Unavailable
 
 UNDO_S: Final = 3600
 MAX_ITEMS: Final = 100
@@ -194,6 +200,9 @@ class Contacts:
             card = with_photo(card, photo)
         stored, _ = await book.put(old.name, card.encode(), partial(_require, old.etag))
         await groups.set_memberships(uid, fields.groups, categories)
+        if fields.birthday != old.fields.birthday:
+            with suppress(Unavailable):  # This only makes it appear sooner.
+                await book.collections.jobs.schedule(BIRTHDAYS, book.collection.owner)
         return _contact(book, stored, card, await CardGroups.read(book))
 
 

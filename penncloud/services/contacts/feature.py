@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from typing import Final
 from urllib.parse import quote
+
+import msgspec
 
 from penncloud.platform.long_work import Pace
 from penncloud.services.base.declarations import ExportedFile, Feature
@@ -14,6 +16,7 @@ from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.common import Common
 from penncloud.services.contacts.books import (
+    BIRTHDAYS,
     CLEANUP,
     CONTACT_ROWS,
     MAX_TITLE_CHARS,
@@ -21,10 +24,11 @@ from penncloud.services.contacts.books import (
     AddressBooks,
 )
 from penncloud.services.contacts.contacts import Contacts
+from penncloud.services.contacts.dates import split_date
 from penncloud.services.contacts.exports import as_vcards
 from penncloud.services.contacts.finding import MAX_CANDIDATES, search_contacts
 from penncloud.services.contacts.imports import ImportReport, add_missing
-from penncloud.services.contacts.index import Summary, put_of
+from penncloud.services.contacts.index import BY_BIRTHDAY, Birthday, Summary, put_of
 from penncloud.services.contacts.vcard import read_card
 from penncloud.services.identity.collections import (
     DEFAULT,
@@ -35,10 +39,11 @@ from penncloud.services.identity.collections import (
 )
 
 CONTACT: Final = ResultKind("contact", "Contacts", "account", page="/contacts")
+_ShowBirthdays = Callable[[str, set[tuple[str, int, int, int]]], Awaitable[None]]
 
 
 class ContactsFeature(Feature):
-    """Address books."""
+    """Address books. `show_birthdays` gets a user, and the name, year, month and day of each birthday."""
 
     name = "contacts"
     rows = (CONTACT_ROWS,)
@@ -49,9 +54,20 @@ class ContactsFeature(Feature):
         super().__init__(common.table)
         self.books = AddressBooks(common)
         self.contacts = Contacts(self.books)
+        self.show_birthdays: _ShowBirthdays | None = None
 
     def jobs(self) -> Mapping[JobKind, Handler | None]:
-        return {CLEANUP: self.contacts.clean_up}
+        return {CLEANUP: self.contacts.clean_up, BIRTHDAYS: self.copy_birthdays}
+
+    async def copy_birthdays(self, owner: str) -> None:
+        found = set[tuple[str, int, int, int]]()
+        for book in await self.books.own(owner):
+            entries = book.collections.index(book.collection, BY_BIRTHDAY, f"{BY_BIRTHDAY}~")
+            async for _, _, value in entries:
+                born = msgspec.json.decode(value, type=Birthday)
+                found.add((born.label, *split_date(born.date)))
+        if self.show_birthdays is not None:
+            await self.show_birthdays(owner, found)
 
     async def search(
         self, user: str, query: SearchQuery, limit: int, kind: ResultKind, after: str

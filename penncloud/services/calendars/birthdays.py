@@ -1,0 +1,62 @@
+"""The read-only calendar with the birthdays of a user's contacts. It exists while there are any."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from contextlib import suppress
+from datetime import date, timedelta
+from typing import Final
+
+from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.components import (
+    Component,
+    Property,
+    new_calendar,
+    text_property,
+)
+from penncloud.services.calendars.importing import mirror
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.view import COLOR, SOURCE
+from penncloud.services.identity.collections import BadCollection, NoSuchCollection, etag_of
+from penncloud.services.identity.quotas import QuotaExceeded
+
+KEY: Final = "contact-birthdays"
+_FROM_CONTACTS: Final = "contacts"
+# A series without a known year, or with an earlier one, begins in this leap year. Some apps refuse old dates.
+_FIRST_YEAR: Final = 1904
+
+
+async def show_birthdays(
+    calendars: Calendars, user: str, birthdays: Collection[tuple[str, int, int, int]]
+) -> None:
+    """Make the calendar agree with names, years (0 if unknown), months and days, as far as limits allow."""
+    with suppress(BadCollection, QuotaExceeded):
+        try:
+            view = await calendars.open(user, KEY)
+        except NoSuchCollection:
+            if not birthdays:
+                return
+            properties = {SOURCE: _FROM_CONTACTS, COLOR: "#a8327a"}
+            view = await calendars.create(user, "Birthdays", name=KEY, properties=properties)
+        if view.collection.properties.get(SOURCE) != _FROM_CONTACTS:
+            return  # An app has made a calendar with this name.
+        if birthdays:
+            await mirror(view, (_event(*each) for each in birthdays))
+        else:
+            await calendars.delete(view)
+
+
+def _event(name: str, year: int, month: int, day: int) -> CalendarObject:
+    start = date(min(max(year, _FIRST_YEAR), 9996), month, day)
+    # Outside leap years, 29 February becomes the 28th.
+    rule = "FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=-1" if (month, day) == (2, 29) else "FREQ=YEARLY"
+    properties = [
+        Property("UID", f"birthday-{etag_of(f'{name} {year}-{month}-{day}'.encode())}"),
+        Property("DTSTAMP", "20000101T000000Z"),
+        Property("DTSTART", f"{start:%Y%m%d}", ";VALUE=DATE"),
+        Property("DTEND", f"{start + timedelta(days=1):%Y%m%d}", ";VALUE=DATE"),
+        Property("RRULE", rule),
+        text_property("SUMMARY", f"Birthday of {name}" + (f" ({year})" if year else "")),
+        Property("TRANSP", "TRANSPARENT"),
+    ]
+    return CalendarObject.build(new_calendar([Component("VEVENT", properties)]))
