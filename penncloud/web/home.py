@@ -1,4 +1,4 @@
-"""Home page: notifications, unread mail, recent files and used storage."""
+"""Home page: notifications, today's events, unread mail, recent files and used storage."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import Final
 from penncloud.services.base.concurrency import both
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.mailbox_reader import Overview
+from penncloud.web.calendars import events_of_today
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
@@ -31,11 +32,14 @@ def mount(app: Application, context: WebContext) -> None:
             mailbox.overview(), list_values(context.cloud, name, is_home=True)
         )
         unread = _unread(overview)
-        shared = await context.cloud.mail.shared.of(name, overview)
+        shared, today = await both(
+            context.cloud.mail.shared.of(name, overview), events_of_today(context, request)
+        )
         mails = await mailbox.unread(min(unread, _SHOWN)) if unread else []
         return context.page(
             request,
             "home.html",
+            today=today,
             mails=mails,
             correspondents=await Correspondents.of(context.cloud, mails),
             unread=unread,

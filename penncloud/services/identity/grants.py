@@ -200,6 +200,13 @@ class Grants:
             found += await gather(self._find(feature, *each, grantee) for each in indexed)
         return [grant for grant in found if grant is not None]
 
+    async def rows_of_received(self, feature: str, user: str) -> set[bytes]:
+        """Return the rows to watch for changes of `received`. They include a grant that is being written."""
+        names = [user, *await self._groups.of(user)]
+        indexes = await gather(self._indexed(feature, name) for name in names)
+        rows = {self._cell(feature, owner, "")[0] for index in indexes for owner, _ in index}
+        return {GROUPS, *rows, *map(GRANT_ROWS.row, names)}
+
     async def give(
         self, feature: str, owner: str, item: str, grantee: str, *, can_edit: bool
     ) -> bool:

@@ -36,6 +36,10 @@ _WORD: Final = regex.compile(r"[\p{L}\p{M}]+|\p{N}+")
 _ZONE: Final = re.compile(r"[A-Za-z0-9_+-]{1,32}(/[A-Za-z0-9_+-]{1,32}){0,2}")
 # EST and MST have no daylight saving time, unlike most places whose people would type them.
 _NO_ZONES: Final = frozenset({"localtime", "Factory", "EST", "MST"})
+_REGIONS: Final = (
+    *("Africa/", "America/", "Antarctica/", "Arctic/", "Asia/", "Atlantic/"),
+    *("Australia/", "Europe/", "Indian/", "Pacific/", "UTC"),
+)
 _UNSPACED: Final = regex.compile(UNSPACED, regex.VERSION1)
 # Marks of direction and spaces without width, as in pasted text. Some scripts need the joiners.
 _INVISIBLE: Final = regex.compile(r"[\p{Cf}--[\u200c\u200d]]", regex.VERSION1)
@@ -126,6 +130,11 @@ def find_zone(name: str) -> tzinfo | None:
 def time_zones() -> Mapping[str, str]:
     """Return the names of all time zones, by their lower case."""
     return {each.lower(): each for each in sorted(available_timezones() - _NO_ZONES)}
+
+
+def city_zones() -> list[str]:
+    """Return the zones to choose from. The others are old names, and offsets without summer time."""
+    return [each for each in time_zones().values() if each.startswith(_REGIONS)]
 
 
 def check_time_zone(text: str) -> str:

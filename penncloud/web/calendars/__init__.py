@@ -1,17 +1,47 @@
-"""Calendars: the pages and the endpoints of the API."""
+"""Calendars: their pages, their topic and their part of the API."""
 
 from __future__ import annotations
 
+from penncloud.services.calendars.subscriptions import subscription_of
+from penncloud.web.calendars import _attendees, _results, _views
 from penncloud.web.calendars._api import api
+from penncloud.web.calendars._event import EventPages, with_links
+from penncloud.web.calendars._form import EventForm
+from penncloud.web.calendars._listing import calendar_path, color_of
+from penncloud.web.calendars._live import CalendarsTopic
 from penncloud.web.calendars._public import mount_public
+from penncloud.web.calendars._repetition import date_text
+from penncloud.web.calendars._settings import SettingsPages
 from penncloud.web.calendars._sharing import mount_sharing
 from penncloud.web.calendars._subscriptions import mount_subscriptions
+from penncloud.web.calendars._transfer import TransferPages
+from penncloud.web.calendars._typed import reminder_text
+from penncloud.web.calendars._views import events_of_today
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
+
+__all__ = ["events_of_today", "mount"]
 
 
 def mount(app: Application, context: WebContext) -> None:
     api.mount(app, context)
+    context.navigation.add("Calendar", "/calendar", icon="calendar")
+    context.events.add("calendars", CalendarsTopic(context.cloud))
+    context.templates.filters.update(
+        calendar_color=color_of,
+        calendar_path=calendar_path,
+        date_text=date_text,
+        reminder_text=reminder_text,
+        subscription=subscription_of,
+        with_links=with_links,
+    )
+    _views.mount(app, context)
+    _results.mount(app, context)
+    _attendees.mount(app, context)
+    EventPages(context).mount(app)
+    EventForm(context).mount(app)
+    SettingsPages(context).mount(app)
+    TransferPages(context).mount(app)
     mount_sharing(app, context)
     mount_subscriptions(app, context)
     mount_public(app, context)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from msgspec.structs import replace
 
 from penncloud.services.identity.accounts import get_account
@@ -14,19 +12,13 @@ from penncloud.services.identity.profiles import (
     ProfileChange,
     check_full_name,
     check_time_zone,
-    time_zones,
+    city_zones,
 )
 from penncloud.services.previews.portraits import MAX_PICTURE_BYTES, make_photo
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.request import WebRequest
-
-# The other zones are old names, and offsets without summer time.
-_REGIONS: Final = (
-    *("Africa/", "America/", "Antarctica/", "Arctic/", "Asia/", "Atlantic/"),
-    *("Australia/", "Europe/", "Indian/", "Pacific/", "UTC"),
-)
 
 
 class ProfilePages(Pages):
@@ -85,7 +77,7 @@ class ProfilePages(Pages):
             who=person,
             full_name=full_name,
             time_zone=time_zone,
-            zones=[each for each in time_zones().values() if each.startswith(_REGIONS)],
+            zones=city_zones(),
             done="Profile saved." if request.query.text("saved", "") else "",
             max_name_chars=MAX_FULL_NAME_CHARS,
             max_bytes=MAX_PICTURE_BYTES,

@@ -1,0 +1,71 @@
+"""Taking back a change of events, unless they were changed again.
+
+The client keeps the steps. They need no protection, because they do only what the user may do with `put`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.components import Property
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.scheduling.scheduler import Scheduling
+from penncloud.services.calendars.series import sequence_of
+from penncloud.services.calendars.view import CalendarView, Item, ObjectChanged
+
+
+class Step(msgspec.Struct, frozen=True):
+    """Gives the object that has `etag` the data `earlier`. "" and b"" stand for no object."""
+
+    calendar: str
+    name: str
+    etag: str
+    earlier: bytes
+
+
+async def steps_back(view: CalendarView, old: Item | None, new: Item | None) -> list[Step]:
+    """Return the steps that undo a change within a calendar. A series that was split has two objects."""
+    if old is not None and old.is_masked:
+        return []
+    earlier = {each.name: b"" for each in (old, new) if each} | (
+        {old.name: old.data} if old else {}
+    )
+    # They are read again, because the answer of a room has changed them since.
+    etags = {each.name: each.etag for each in await view.get_many(earlier)}
+    steps = [Step(view.key, name, etags.get(name, ""), data) for name, data in earlier.items()]
+    # A crash between two steps should lose nothing. But a room declines while the new series has its time.
+    return steps[::-1] if old is not None and old.content.main.get("ATTENDEE") else steps
+
+
+async def undo(
+    calendars: Calendars, scheduling: Scheduling, user: str, steps: Sequence[Step]
+) -> None:
+    """Raises ObjectChanged before the first step if it can, and what `CalendarView.put` raises."""
+    found = []
+    for step in steps:
+        view = await calendars.open(user, step.calendar)
+        present = next(iter(await view.get_many([step.name])), None)
+        if step.etag != (present.etag if present else ""):
+            raise ObjectChanged("the event has been changed meanwhile")
+        found.append((step, view, present))
+    for step, view, present in found:
+        if not step.earlier:
+            await view.delete(step.name, step.etag)
+            continue
+        content = CalendarObject(step.earlier)
+        if present is None and content.main.get("ORGANIZER"):
+            item = Item(step.name, content.uid, "", 0, step.earlier, {})
+            if not await scheduling.own_answer(view, item, content.main):
+                content = _after_cancellation(content)
+        await view.put(step.name, content, step.etag)
+
+
+def _after_cancellation(content: CalendarObject) -> CalendarObject:
+    """Attendees ignore a version that is not later than the cancellation (RFC 5546, 2.1.5)."""
+    calendar, last = content.calendar.copy(), max(map(sequence_of, content.components))
+    for event in calendar.named(content.kind):
+        event.set(Property("SEQUENCE", str(last + 2)))
+    return CalendarObject.build(calendar)

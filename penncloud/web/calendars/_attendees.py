@@ -1,0 +1,202 @@
+"""Attendees in the pages: reading their field, listing their answers, and their free times."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Final
+
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.services.base.addresses import NamedAddress, comparable
+from penncloud.services.base.concurrency import gather
+from penncloud.services.calendars.busy import Busy
+from penncloud.services.calendars.components import Component
+from penncloud.services.calendars.fields import Attendee, BadEvent, attendees_of
+from penncloud.services.calendars.rules import TooManyRepetitions
+from penncloud.services.calendars.scheduling.participants import address_of, participants
+from penncloud.services.calendars.times import instant
+from penncloud.services.identity.profiles import Person
+from penncloud.services.identity.user_names import user_name
+from penncloud.services.mail.sending import InvalidMessage
+from penncloud.services.mail.typed_addresses import as_typed
+from penncloud.web.calendars._listing import local
+from penncloud.web.calendars._typed import Typed, When
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
+from penncloud.web.mail import read_recipients
+
+MAX_FREE_TIMES: Final = 20
+_MAX_DAYS: Final = 31
+# The text and the class of `.state` for each answer.
+_ANSWERS: Final = {
+    "ACCEPTED": ("Yes", "good"),
+    "TENTATIVE": ("Maybe", "warn"),
+    "DECLINED": ("No", "bad"),
+    "DELEGATED": ("Sends somebody else", "off"),
+}
+
+
+@frozen
+class Guest:
+    person: Person
+    address: str
+    answer: str
+    tone: str
+    problem: str = ""
+
+
+async def guests_of(context: WebContext, event: Component) -> list[Guest]:
+    """Return the organizer and the attendees. Users have their present names."""
+    organizer, invited = event.get("ORGANIZER"), participants(event)
+    host = address_of(organizer)
+    lines = [(host, organizer.parameter("CN"), "Organizer", "good", "")] if organizer else []
+    lines += [
+        (x.address, x.name, *_ANSWERS.get(x.answer, ("No answer yet", "off")), x.problem)
+        for x in invited
+        if x.address != host
+    ]
+    names = [user_name(each[0], context.cluster.domains) for each in lines]
+    people = await context.cloud.people.get_many(names)
+    return [
+        Guest(replace(people[name], full_name=people[name].full_name or full_name), address, *rest)
+        for name, (address, full_name, *rest) in zip(names, lines, strict=True)
+    ]
+
+
+async def rooms_by_address(context: WebContext) -> dict[str, str]:
+    return {each.address: each.title for each in await context.cloud.scheduling.rooms.all()}
+
+
+def _is_in_form(event: Component, attendee: Attendee) -> bool:
+    is_host = comparable(attendee.address) == address_of(event.get("ORGANIZER"))
+    return "@" in attendee.address and not is_host
+
+
+def with_attendees(typed: Typed, event: Component, rooms: Mapping[str, str]) -> Typed:
+    listed = [each for each in attendees_of(event) if _is_in_form(event, each)]
+    return replace(
+        typed,
+        attendees=as_typed(
+            NamedAddress(x.name, x.address) for x in listed if comparable(x.address) not in rooms
+        ),
+        rooms=tuple(sorted({comparable(each.address) for each in listed} & rooms.keys())),
+    )
+
+
+async def read_addresses(context: WebContext, text: str) -> dict[str, NamedAddress]:
+    """Return the entries of the field by their comparable address. Raises BadEvent."""
+    if not text.strip(" ,;"):
+        return {}
+    try:
+        recipients = await read_recipients(context, [text], (), ())
+    except InvalidMessage as error:
+        raise BadEvent(str(error)) from None
+    return {comparable(each.address): each for each in recipients.to}
+
+
+async def typed_attendees(
+    context: WebContext, typed: Typed, event: Component, rooms: Mapping[str, str]
+) -> list[Attendee]:
+    """Return the attendees after an edit of `event`. Those who stay keep their roles. Raises BadEvent."""
+    wanted = await read_addresses(context, typed.attendees)
+    wanted |= {x: NamedAddress(rooms[x], x) for x in typed.rooms if x in rooms}
+    present = {comparable(each.address): each for each in attendees_of(event)}
+    kept = [each for each in present.values() if not _is_in_form(event, each)]
+    return kept + [present.get(key) or Attendee(x.address, x.name) for key, x in wanted.items()]
+
+
+@frozen
+class _Bar:
+    """The hours or days around an event."""
+
+    start: datetime
+    end: datetime
+
+    @classmethod
+    def around(cls, start: datetime, end: datetime) -> _Bar:
+        midnight = start.replace(hour=0, minute=0)
+        morning, evening = midnight + timedelta(hours=6), midnight + timedelta(hours=22)
+        if morning <= start and end <= evening:
+            return cls(morning, evening)
+        days = (end - timedelta(seconds=1) - midnight).days + 1
+        return cls(midnight, midnight + timedelta(min(max(days, 1), _MAX_DAYS)))
+
+    def part(self, start_s: float, end_s: float) -> tuple[float, float]:
+        """Return the left edge and the width of a time in percent."""
+        first_s, length_s = self.start.timestamp(), self.end.timestamp() - self.start.timestamp()
+        left, right = (min(max((x - first_s) / length_s, 0), 1) * 100 for x in (start_s, end_s))
+        return round(left, 2), round(max(right - left, 0.3), 2)
+
+    def marks(self) -> list[tuple[float, str]]:
+        days = (self.end - self.start).days
+        step = timedelta(days // 5 + 1) if days > 1 else timedelta(hours=3)
+        moments = [self.start + step * n for n in range(1, -((self.start - self.end) // step))]
+        return [
+            (self.part(x.timestamp(), 0)[0], f"{x:%a} {x.day}" if days > 1 else str(x.hour))
+            for x in moments
+        ]
+
+
+def _row(label: str, busy: Sequence[Busy] | None, bar: _Bar, span: Sequence[float]) -> object:
+    is_busy = any(x.start_s < span[1] and x.end_s > span[0] for x in busy or ())
+    times = ", ".join(
+        " to ".join(f"{datetime.fromtimestamp(x, bar.start.tzinfo):%a %H:%M}" for x in each[:2])
+        for each in (busy or ())[:10]
+    )
+    state = "Unknown" if busy is None else "Busy" if is_busy else "Free"
+    return {
+        "label": label,
+        "state": state,
+        "text": f"Busy: {times}" if times else state,
+        "busy": [bar.part(each.start_s, each.end_s) for each in (busy or ())[:200]],
+    }
+
+
+def mount(app: Application, context: WebContext) -> None:
+    @app.route("/calendar/free-times", methods=["POST"])
+    async def free_times(request: WebRequest) -> bytes:
+        """Respond with the day of the user and of each attendee, or nothing while the form is incomplete."""
+        form, login = request.form(), request.login
+        when = When.read(form)
+        try:
+            zone = when.time_zone(time_zone(request))
+            start, end = (local(each, zone) for each in when.times(zone))
+            invited = await read_addresses(context, form.text("attendees", ""))
+        except BadEvent:
+            return b""
+        rooms = await rooms_by_address(context) if form.all("rooms") else {}
+        labels = {f"{login.name}@{context.cluster.domain}": "You"}
+        labels |= {x: rooms[x] for x in form.all("rooms") if x in rooms}
+        labels |= {
+            key: x.name or user_name(x.address, context.cluster.domains)
+            for key, x in invited.items()
+            if key not in labels
+        }
+        bar, span = _Bar.around(start, end), (instant(start), instant(end))
+
+        async def row(address: str) -> object:
+            try:
+                busy = await context.cloud.scheduling.availability.busy(
+                    login.name,
+                    address,
+                    instant(bar.start),
+                    instant(bar.end),
+                    zone,
+                    without_uid=form.text("uid", ""),
+                )
+            except TooManyRepetitions:
+                busy = None
+            return _row(labels[address], busy, bar, span)
+
+        return context.page(
+            request,
+            "calendars/free_times.html",
+            rows=await gather(map(row, list(labels)[:MAX_FREE_TIMES])),
+            omitted=max(0, len(labels) - MAX_FREE_TIMES),
+            marks=bar.marks(),
+            chosen=bar.part(*span),
+        )

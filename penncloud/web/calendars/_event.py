@@ -1,0 +1,179 @@
+"""The page of an event, and what is done there or in the grid: moving, answering and deleting."""
+
+from __future__ import annotations
+
+import re
+from datetime import date, datetime, tzinfo
+from typing import Final, get_args
+from zoneinfo import ZoneInfo
+
+from attrs import frozen
+from markupsafe import Markup, escape
+
+from penncloud.services.calendars.editing import Scope
+from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.fields import BadEvent, EventFields, alarms_of
+from penncloud.services.calendars.scheduling.participants import Answer
+from penncloud.services.calendars.series import Occurrence
+from penncloud.services.calendars.times import Time
+from penncloud.services.calendars.undo import steps_back
+from penncloud.services.calendars.view import Access, CalendarView, Item, NoSuchObject, Shown
+from penncloud.web.calendars._attendees import guests_of
+from penncloud.web.calendars._listing import NO_TITLE, Listed, event_path, local
+from penncloud.web.calendars._repetition import repetition_text
+from penncloud.web.calendars._results import ERRORS, day_path, done, undo_text
+from penncloud.web.calendars._typed import When, in_zone_of
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
+
+EVENT_PATH: Final = "/calendar/<key>/events/<path:name>"
+_LINK: Final = re.compile(r"""(https?://[^\s<>"]{0,2000}[^\s<>".,;:!?)'])""")
+_MAX_LINKS: Final = 200
+
+
+def with_links(text: str) -> Markup:
+    """Return a text in which web addresses are links."""
+    link = Markup('<a href="{0}" target="_blank" rel="noopener noreferrer">{0}</a>')
+    parts = _LINK.split(text, _MAX_LINKS)
+    return Markup().join(link.format(x) if n % 2 else escape(x) for n, x in enumerate(parts))
+
+
+@frozen
+class Opened:
+    """What the address of an event names. Only a task can be without an occurrence."""
+
+    view: CalendarView
+    item: Item
+    occurrence: Occurrence | None
+    answer: str
+
+    @property
+    def key(self) -> str:
+        return self.occurrence.key if self.occurrence else ""
+
+    def path(self, action: str) -> str:
+        return event_path(self.view, self.item.name, self.key, action)
+
+    def day(self, zone: tzinfo) -> date | None:
+        return local(self.occurrence.start, zone).date() if self.occurrence else None
+
+
+async def open_event(context: WebContext, request: WebRequest, key: str, name: str) -> Opened:
+    """Raises NoSuchCollection, NoSuchObject and BadObject."""
+    view = await context.cloud.calendars.open(request.login.name, key)
+    item, at = await view.get(name), request.query.text("at", "")
+    occurrence = item.content.find(at if item.content.series.repeats else "")
+    if occurrence is None and at:
+        raise NoSuchObject("the series no longer has an event at this time")
+    if occurrence is not None and not occurrence.key and item.content.series.repeats:
+        occurrence = item.content.series.find(occurrence.start) or occurrence
+    event = occurrence.component if occurrence else item.content.main
+    return Opened(
+        view, item, occurrence, await context.cloud.scheduling.own_answer(view, item, event)
+    )
+
+
+def read_scope(request: WebRequest) -> Scope:
+    scopes: tuple[Scope, ...] = get_args(Scope)
+    for scope in scopes:
+        if request.form().text("scope", "all") == scope:
+            return scope
+    raise WebError(400, "Choose this event, the following ones or all.")
+
+
+def _elsewhere(start: Time, zone: tzinfo) -> datetime | None:
+    """Return the start if it is in a zone whose clocks differ from the reader's."""
+    if isinstance(start, datetime) and isinstance(start.tzinfo, ZoneInfo):
+        return start if start.utcoffset() != start.astimezone(zone).utcoffset() else None
+    return None
+
+
+class EventPages(Pages):
+    def mount(self, app: Application) -> None:
+        app.route(EVENT_PATH, errors=ERRORS)(self.show)
+        for action in (self.move, self.answer, self.delete):
+            path = f"/calendar/<key>/{action.__name__}/<path:name>"
+            app.route(path, methods=["POST"], errors=ERRORS)(action)
+
+    async def show(self, request: WebRequest, key: str, name: str) -> bytes:
+        opened, zone = await open_event(self._context, request, key, name), time_zone(request)
+        view, item, occurrence = opened.view, opened.item, opened.occurrence
+        event, listed = item.content.main, None
+        if occurrence is not None:
+            event, shown = occurrence.component, Shown(item, occurrence, *occurrence.span(zone))
+            start, end = local(occurrence.start, zone), local(occurrence.end, zone)
+            listed = Listed(view, shown, start, end, opened.answer)
+        can_edit = view.can_write and not item.is_masked and item.content.kind == "VEVENT"
+        return self._context.page(
+            request,
+            "calendars/event.html",
+            title=event.text("SUMMARY").strip() or NO_TITLE,
+            back=day_path(opened.day(zone)),
+            view=view,
+            item=item,
+            event=event,
+            listed=listed,
+            elsewhere=occurrence and _elsewhere(occurrence.start, zone),
+            repetition=repetition_text(item.content.series),
+            repeats=bool(opened.key),
+            reminders=alarms_of(event),
+            guests=await guests_of(self._context, event),
+            path_of=opened.path,
+            can_edit=can_edit and bool(occurrence),
+            can_answer=can_edit and bool(opened.answer) and event.word("STATUS") != "CANCELLED",
+            can_delete=view.can_write and (not item.is_masked or view.access == Access.MANAGE),
+        )
+
+    async def move(self, request: WebRequest, key: str, name: str) -> bytes:
+        """`start` and `end` are on the reader's clock. The end is not included, also for whole days."""
+        opened, form = await open_event(self._context, request, key, name), request.form()
+        view, old, zone = opened.view, opened.occurrence, time_zone(request)
+        if old is None:
+            raise BadEvent("tasks are edited in apps")
+        (first, start_time), (last, end_time) = (
+            form.text(x).partition("T")[::2] for x in ("start", "end")
+        )
+        start, end = When(first, start_time, last, end_time, False, "").times(zone)
+        if old.is_all_day:
+            start, end = date.fromordinal(start.toordinal()), date.fromordinal(end.toordinal())
+        item = await self._cloud.feature(CalendarsFeature).editor.update(
+            view,
+            name,
+            EventFields(start=in_zone_of(old.start, start), end=in_zone_of(old.end, end)),
+            key=opened.key,
+            scope=read_scope(request),
+            etag=form.text("etag"),
+        )
+        steps = await steps_back(view, opened.item, item)
+        return done(request, "Event moved", local(start, zone).date(), steps, item.etag)
+
+    async def answer(self, request: WebRequest, key: str, name: str) -> bytes:
+        opened = await open_event(self._context, request, key, name)
+        answers: tuple[Answer, ...] = get_args(Answer)
+        answer = next((x for x in answers if x == request.form().text("answer")), None)
+        if answer is None:
+            raise WebError(400, "Answer with Yes, Maybe or No.")
+        at = opened.key if read_scope(request) == "this" else ""
+        await self._cloud.scheduling.answer(opened.view, name, answer, at)
+        return done(request, "Answer sent", opened.day(time_zone(request)))
+
+    async def delete(self, request: WebRequest, key: str, name: str) -> bytes:
+        opened = await open_event(self._context, request, key, name)
+        await self._cloud.feature(CalendarsFeature).editor.delete(
+            opened.view,
+            name,
+            key=opened.key,
+            scope=read_scope(request),
+            etag=request.form().text("etag"),
+        )
+        steps, day = (
+            await steps_back(opened.view, opened.item, None),
+            opened.day(time_zone(request)),
+        )
+        if request.wants_page and steps:
+            values = {"message": "Event deleted", "undo": undo_text(steps), "back": day_path(day)}
+            return self._context.page(request, "calendars/done.html", **values)
+        return done(request, "Event deleted", day, steps)

@@ -1,0 +1,242 @@
+"""The form that creates or changes an event."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta, tzinfo
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from penncloud.services.calendars.components import Component
+from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.fields import BadEvent, EventFields
+from penncloud.services.calendars.series import Occurrence
+from penncloud.services.calendars.undo import steps_back
+from penncloud.services.calendars.view import NoSuchObject, NotAllowed, ObjectChanged
+from penncloud.services.identity.collections import DEFAULT, BadObject, NoSuchCollection
+from penncloud.services.identity.profiles import city_zones
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.web.calendars._attendees import (
+    read_addresses,
+    rooms_by_address,
+    typed_attendees,
+    with_attendees,
+)
+from penncloud.web.calendars._event import Opened, open_event, read_scope
+from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_text
+from penncloud.web.calendars._results import ERRORS, day_path, done
+from penncloud.web.calendars._typed import Typed, When, in_zone_of, read_day
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import Pages
+from penncloud.web.core.errors import sentence
+from penncloud.web.core.forms import Form
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
+
+_NEW: Final = "/calendar/new"
+_EDIT: Final = "/calendar/<key>/edit/<path:name>"
+# After these, the form is shown again with what the user has typed.
+_REFUSALS: Final = (
+    BadObject,
+    NotAllowed,
+    ObjectChanged,
+    NoSuchObject,
+    NoSuchCollection,
+    QuotaExceeded,
+)
+_NAMES: Final = {"when": "time", "is_private": "privacy", "is_free": "free time"}
+
+
+def _proposed(query: Form, now: datetime, zone: tzinfo) -> When:
+    """Return the times that the user has chosen in a grid, or else the next full hour."""
+    try:
+        start = datetime.fromisoformat(query.text("start", ""))
+        end = datetime.fromisoformat(
+            query.text("end", "") or (start + timedelta(hours=1)).isoformat()
+        )
+        if query.text("all_day", ""):
+            return When.of(start.date(), end.date(), zone)
+        return When.of(start, end, zone)
+    except (ValueError, OverflowError):
+        day = read_day(query.text("date", "")) or now.date()
+        start = datetime(day.year, day.month, day.day, now.hour) + timedelta(hours=1)
+        return When.of(start, start + timedelta(hours=1), zone)
+
+
+def _conflict_text(names: list[str], present: Typed) -> str:
+    described = []
+    for name in names:
+        value = getattr(present, name)
+        text = value.text if isinstance(value, When) else value
+        is_text = isinstance(text, str) and name != "calendar"
+        described.append(_NAMES.get(name, name) + (f" (now “{text[:500]}”)" if is_text else ""))
+    return (
+        f"While you were editing, somebody else changed the {' and the '.join(described)}."
+        " Nothing is saved yet. Save again to keep what you have typed."
+    )
+
+
+class EventForm(Pages):
+    def mount(self, app: Application) -> None:
+        app.route(_NEW, errors=ERRORS)(self.show_new)
+        app.route(_NEW, methods=["POST"], errors=ERRORS)(self.create)
+        app.route(_EDIT, errors=ERRORS)(self.show)
+        app.route(_EDIT, methods=["POST"], errors=ERRORS)(self.save)
+
+    async def show_new(self, request: WebRequest) -> bytes:
+        zone = time_zone(request)
+        now = datetime.fromtimestamp(self._context.environment.now(), zone)
+        typed = Typed(DEFAULT, _proposed(request.query, now, zone))
+        return await self._page(request, typed, typed)
+
+    async def create(self, request: WebRequest) -> bytes:
+        opened = Typed.opened(request.form())
+        typed = opened.edited(request.form())
+        try:
+            view = await self._cloud.calendars.open(request.login.name, typed.calendar)
+            fields = await self._fields(request, typed, None, None)
+            item = await self._cloud.feature(CalendarsFeature).editor.create(view, fields)
+        except _REFUSALS as error:
+            return await self._page(request, typed, opened, problem=sentence(error))
+        day = read_day(typed.when.start_date)
+        return done(request, "Event created", day, await steps_back(view, None, item))
+
+    async def show(self, request: WebRequest, key: str, name: str) -> bytes:
+        event = await open_event(self._context, request, key, name)
+        event.view.require_writing()
+        typed = await self._stored(request, event)
+        return await self._page(request, typed, typed, event)
+
+    async def save(self, request: WebRequest, key: str, name: str) -> bytes:
+        opened = Typed.opened(request.form())
+        typed = opened.edited(request.form())
+        try:
+            event = await open_event(self._context, request, key, name)
+        except (NoSuchObject, NoSuchCollection):
+            problem = "While you were editing, this event was deleted or moved. Save to add it as a new one."
+            if typed.repetition.repeat == KEPT or request.form().text("scope", "") == "this":
+                typed = replace(typed, repetition=Repetition())
+            return await self._page(request, typed, typed, problem=problem, status=409)
+        present = await self._stored(request, event)
+        try:
+            mine = await self._changes(typed, opened)
+            theirs = present.changes(opened)
+            typed, opened = replace(present, **mine), present
+            if both := [x for x in mine if x in theirs and mine[x] != theirs[x]]:
+                return await self._page(
+                    request, typed, opened, event, _conflict_text(both, present), status=409
+                )
+            return await self._update(request, event, typed, present)
+        except _REFUSALS as error:
+            return await self._page(request, typed, opened, event, sentence(error))
+
+    async def _update(
+        self, request: WebRequest, event: Opened, typed: Typed, present: Typed
+    ) -> bytes:
+        view, scope = event.view, read_scope(request)
+        is_same_calendar = typed.calendar == view.key
+        if scope == "this" and event.key and typed.repetition != present.repetition:
+            raise BadEvent(
+                "to change the repetition, choose “This and the following” or “All events”"
+            )
+        if scope == "this" and event.key and not is_same_calendar:
+            raise BadEvent(
+                "to change the calendar, choose “This and the following” or “All events”"
+            )
+        target = (
+            view
+            if is_same_calendar
+            else await self._cloud.calendars.open(view.user, typed.calendar)
+        )
+        item = await self._cloud.feature(CalendarsFeature).editor.update(
+            view,
+            event.item.name,
+            await self._fields(request, typed, present, event.occurrence),
+            key=event.key,
+            scope=scope,
+            etag=event.item.etag,
+            target=target,
+        )
+        steps = await steps_back(view, event.item, item) if is_same_calendar else []
+        return done(request, "Event saved", read_day(typed.when.start_date), steps)
+
+    async def _changes(self, typed: Typed, opened: Typed) -> dict[str, Any]:
+        """The field for people rewrites its text, so only other addresses count as a change."""
+        changes = typed.changes(opened)
+        if "attendees" in changes:
+            now = await read_addresses(self._context, typed.attendees)
+            try:
+                if now.keys() == (await read_addresses(self._context, opened.attendees)).keys():
+                    del changes["attendees"]
+            except BadEvent:
+                pass  # The user has corrected an address that an app had stored.
+        return changes
+
+    async def _stored(self, request: WebRequest, event: Opened) -> Typed:
+        if event.item.is_masked:
+            raise NotAllowed("this event is private")
+        if event.occurrence is None or event.item.content.kind != "VEVENT":
+            raise BadEvent("tasks and journal entries are edited in apps")
+        typed = Typed.of(event.view.key, event.item.content, event.occurrence, time_zone(request))
+        return with_attendees(
+            typed, event.occurrence.component, await rooms_by_address(self._context)
+        )
+
+    async def _fields(
+        self, request: WebRequest, typed: Typed, present: Typed | None, old: Occurrence | None
+    ) -> EventFields:
+        """Return the fields that differ from `present`, or all for a new event. Raises BadEvent."""
+        changed = typed.changes(present).keys() if present else set(typed.__struct_fields__)
+        plain = ("title", "place", "description", "is_private")
+        fields: dict[str, Any] = {name: getattr(typed, name) for name in plain if name in changed}
+        if "is_free" in changed:
+            fields["is_busy"] = not typed.is_free
+        if "reminders" in changed:
+            fields["alarms"] = typed.reminders
+        if changed & {"when", "repetition"}:
+            start, end = typed.when.times(time_zone(request))
+            if present and old and typed.when.zone == present.when.zone:
+                start, end = in_zone_of(old.start, start), in_zone_of(old.end, end)
+            if "when" in changed:
+                fields |= {"start": start, "end": end}
+            if "repetition" in changed and typed.repetition.repeat != KEPT:
+                fields["rule"] = typed.repetition.rule(start, read_day(typed.repetition.until))
+        if changed & {"attendees", "rooms"} and (present or typed.attendees or typed.rooms):
+            event, rooms = (
+                old.component if old else Component("VEVENT"),
+                await rooms_by_address(self._context),
+            )
+            fields["attendees"] = await typed_attendees(self._context, typed, event, rooms)
+        return EventFields(**fields)
+
+    async def _page(
+        self,
+        request: WebRequest,
+        typed: Typed,
+        opened: Typed,
+        event: Opened | None = None,
+        problem: str = "",
+        *,
+        status: int = 400,
+    ) -> bytes:
+        views = await self._cloud.calendars.of(request.login.name)
+        is_invitation = bool(event and event.answer)
+        scope = request.form().text("scope", "") if problem else ""
+        return self._context.page(
+            request,
+            "calendars/form.html",
+            problem,
+            status,
+            action=event.path("edit") if event else _NEW,
+            back=day_path(read_day(opened.when.start_date)),
+            typed=typed,
+            opened=opened,
+            uid=event.item.uid if event else "",
+            calendars=[each for each in views if each.can_write and "VEVENT" in each.kinds],
+            rooms=await rooms_by_address(self._context),
+            zones=city_zones(),
+            is_invitation=is_invitation,
+            repeats=bool(event and event.key),
+            repetition_text=repetition_text(event.item.content.series) if event else "",
+            scope=scope or ("all" if is_invitation else "this"),
+        )

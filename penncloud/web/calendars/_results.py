@@ -1,0 +1,65 @@
+"""The responses to changes of events, and taking a change back."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import date
+from typing import Final
+
+import msgspec
+
+from penncloud.services.calendars.undo import Step, undo
+from penncloud.services.calendars.view import NoSuchObject, NotAllowed, ObjectChanged
+from penncloud.services.identity.collections import (
+    MAX_OBJECT_BYTES,
+    BadCollection,
+    BadObject,
+    NoSuchCollection,
+)
+from penncloud.web.core.application import Application, ErrorStatuses, json_response, see_other
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+
+ERRORS: Final[ErrorStatuses] = {
+    NoSuchCollection: 404,
+    NoSuchObject: 404,
+    NotAllowed: 403,
+    ObjectChanged: 409,
+    BadObject: 400,
+    BadCollection: 400,
+}
+
+
+def day_path(day: date | None) -> str:
+    return f"/calendar?date={day}" if day else "/calendar"
+
+
+def undo_text(steps: Sequence[Step]) -> str:
+    return msgspec.json.encode(steps).decode() if steps else ""
+
+
+def done(
+    request: WebRequest, message: str, day: date | None, steps: Sequence[Step] = (), etag: str = ""
+) -> bytes:
+    """Tell a script what was done, or show the day of the event."""
+    if request.wants_page:
+        return see_other(request, day_path(day))
+    result = {"message": message, "url": day_path(day), "undo": undo_text(steps), "etag": etag}
+    return json_response(request, result)
+
+
+def mount(app: Application, context: WebContext) -> None:
+    @app.route(
+        "/calendar/undo", methods=["POST"], errors=ERRORS, max_body_bytes=2 * MAX_OBJECT_BYTES
+    )
+    async def take_back(request: WebRequest) -> bytes:
+        try:
+            steps = msgspec.json.decode(request.form().text("undo"), type=list[Step])
+        except msgspec.DecodeError:
+            steps = []
+        if not 0 < len(steps) <= 2:
+            raise WebError(400, "There is nothing to undo.")
+        cloud = context.cloud
+        await undo(cloud.calendars, cloud.scheduling, request.login.name, steps)
+        return done(request, "Undone", None)

@@ -1,0 +1,89 @@
+"""Creating, renaming, coloring, hiding and deleting calendars."""
+
+from __future__ import annotations
+
+from penncloud.services.calendars.calendars import MAX_TITLE_CHARACTERS
+from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.view import COLOR, HIDDEN, Access, CalendarView
+from penncloud.services.identity.collections import DEFAULT, BadCollection
+from penncloud.web.calendars._listing import COLORS, color_of
+from penncloud.web.calendars._results import ERRORS, done
+from penncloud.web.core.application import Application, see_other
+from penncloud.web.core.context import Pages
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.request import WebRequest
+
+
+class SettingsPages(Pages):
+    def mount(self, app: Application) -> None:
+        app.route("/calendar/add")(self.show_new)
+        app.route("/calendar/<key>/settings", errors=ERRORS)(self.show)
+        for path, action in (
+            ("add", self.create),
+            ("<key>/settings", self.save),
+            ("<key>/visibility", self.set_visibility),
+            ("<key>/delete", self.delete),
+        ):
+            app.route(f"/calendar/{path}", methods=["POST"], errors=ERRORS)(action)
+
+    async def show_new(self, request: WebRequest) -> bytes:
+        used = {color_of(each) for each in await self._cloud.calendars.of(request.login.name)}
+        return await self._page(request, None, "", min(COLORS, key=used.__contains__))
+
+    async def create(self, request: WebRequest) -> bytes:
+        title, color = request.form().text("title"), request.form().text("color", "")
+        try:
+            await self._cloud.calendars.create(request.login.name, title, properties={COLOR: color})
+        except BadCollection as error:
+            return await self._page(request, None, title, color, sentence(error))
+        return see_other(request, "/calendar")
+
+    async def show(self, request: WebRequest, key: str) -> bytes:
+        view = await self._cloud.calendars.open(request.login.name, key)
+        return await self._page(request, view, view.title, color_of(view))
+
+    async def save(self, request: WebRequest, key: str) -> bytes:
+        view = await self._cloud.calendars.open(request.login.name, key)
+        title, color = request.form().text("title"), request.form().text("color", color_of(view))
+        try:
+            changes = {} if color == color_of(view) else {COLOR: color}
+            await self._cloud.calendars.update(view, title=title, properties=changes)
+        except BadCollection as error:
+            return await self._page(request, view, title, color, sentence(error))
+        return see_other(request, "/calendar")
+
+    async def set_visibility(self, request: WebRequest, key: str) -> bytes:
+        view = await self._cloud.calendars.open(request.login.name, key)
+        hidden = None if request.form().text("is_shown", "") else "1"
+        await self._cloud.calendars.update(view, properties={HIDDEN: hidden})
+        return done(request, "Calendar hidden" if hidden else "Calendar shown", None)
+
+    async def delete(self, request: WebRequest, key: str) -> bytes:
+        view = await self._cloud.calendars.open(request.login.name, key)
+        if not request.form().text("confirmed", ""):
+            raise WebError(400, "Please confirm that the calendar is to be deleted.")
+        await self._cloud.calendars.delete(view)
+        return see_other(request, "/calendar")
+
+    async def _page(
+        self,
+        request: WebRequest,
+        view: CalendarView | None,
+        title: str,
+        color: str,
+        problem: str = "",
+    ) -> bytes:
+        present = color_of(view) if view else next(iter(COLORS))
+        return self._context.page(
+            request,
+            "calendars/settings.html",
+            problem,
+            view=view,
+            title=title,
+            color=color,
+            colors=COLORS if present in COLORS else COLORS | {present: "As set in an app"},
+            max_title=MAX_TITLE_CHARACTERS,
+            can_share=view and view.access == Access.MANAGE,
+            can_leave=view and await self._cloud.feature(CalendarsFeature).sharing.can_leave(view),
+            can_delete=view and view.access == Access.MANAGE and view.collection.name != DEFAULT,
+        )

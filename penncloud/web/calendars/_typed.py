@@ -1,0 +1,224 @@
+"""The form of an event as it is typed.
+
+A form also carries the values with which it was opened. So only what the user has changed is written, and a
+change that somebody else has made meanwhile is noticed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from typing import Any, Final
+from zoneinfo import ZoneInfo
+
+import msgspec
+from msgspec.structs import replace
+
+from penncloud.services.calendars.fields import Alarm, BadEvent, alarms_of
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.rules import WEEKDAYS
+from penncloud.services.calendars.series import Occurrence
+from penncloud.services.calendars.times import Time, zone_of
+from penncloud.services.identity.profiles import BadProfile, check_time_zone, find_zone
+from penncloud.web.calendars._repetition import KEPT, Repetition, repetition_of
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.forms import Form, parse_number
+
+_YEARS: Final = range(1000, 9990)
+
+
+def read_day(text: str) -> date | None:
+    """Return the day in a field of the type `date`, if it has one."""
+    try:
+        day = date.fromisoformat(text.strip())
+    except ValueError:
+        return None
+    return day if day.year in _YEARS else None
+
+
+class When(msgspec.Struct, frozen=True):
+    """`end_date` of whole days is the last of them."""
+
+    start_date: str
+    start_time: str
+    end_date: str
+    end_time: str
+    all_day: bool
+    zone: str
+
+    @classmethod
+    def of(cls, start: Time, end: Time, reader: tzinfo) -> When:
+        """Return the fields for times. They are in their own zone, if that is one that users know."""
+        if not isinstance(start, datetime) or not isinstance(end, datetime):
+            last = max(start, end - timedelta(1))
+            return cls(start.isoformat(), "09:00", last.isoformat(), "10:00", True, str(reader))
+        is_named = isinstance(start.tzinfo, ZoneInfo) and str(start.tzinfo) != "UTC"
+        zone = start.tzinfo if is_named else reader
+        start, end = (x.astimezone(zone) if x.tzinfo else x for x in (start, end))
+        first, last = start.date().isoformat(), end.date().isoformat()
+        return cls(first, f"{start:%H:%M}", last, f"{end:%H:%M}", False, str(zone))
+
+    @classmethod
+    def read(cls, form: Form) -> When:
+        texts = (form.text(x, "") for x in ("start_date", "start_time", "end_date", "end_time"))
+        start_date, start_time, end_date, end_time = texts
+        is_all_day, zone = bool(form.text("all_day", "")), form.text("zone", "")
+        return cls(start_date, start_time, end_date, end_time, is_all_day, zone.replace(" ", "_"))
+
+    @property
+    def weekday(self) -> str:
+        day = read_day(self.start_date)
+        return WEEKDAYS[day.weekday()] if day else ""
+
+    @property
+    def text(self) -> str:
+        if self.all_day:
+            return f"{self.start_date} to {self.end_date}"
+        return f"{self.start_date} {self.start_time} to {self.end_date} {self.end_time} {self.zone}"
+
+    def time_zone(self, reader: tzinfo) -> tzinfo:
+        """Raises BadEvent."""
+        try:
+            return find_zone(self.zone) or find_zone(check_time_zone(self.zone)) or reader
+        except BadProfile as error:
+            raise BadEvent(str(error)) from None
+
+    def times(self, reader: tzinfo) -> tuple[Time, Time]:
+        """Return the start and the end, which is not included. Raises BadEvent."""
+        first, last = read_day(self.start_date), read_day(self.end_date or self.start_date)
+        if first is None or last is None:
+            raise BadEvent("enter the days of the start and the end, such as 2027-01-31")
+        if last < first:
+            raise BadEvent("the event ends before it starts")
+        if self.all_day:
+            return first, last + timedelta(1)
+        zone = self.time_zone(reader)
+        return _moment(first, self.start_time, zone), _moment(last, self.end_time, zone)
+
+
+def _moment(day: date, clock: str, zone: tzinfo) -> datetime:
+    try:
+        hour, minute = map(int, clock.split(":")[:2])
+        moment = datetime.combine(day, time(hour, minute), zone)
+    except (ValueError, OverflowError):
+        raise BadEvent("enter the times of the start and the end, such as 14:30") from None
+    if moment.astimezone(UTC).astimezone(zone).time() != moment.time():
+        raise BadEvent(f"{clock} does not exist on {day} in {zone}, because the clocks go forward")
+    return moment
+
+
+def in_zone_of(old: Time, new: Time) -> Time:
+    """Return a new time in the zone of the old one, so that a series keeps its summer time."""
+    if not isinstance(new, datetime) or not isinstance(old, datetime):
+        return new
+    return new.astimezone(old.tzinfo) if zone_of(old) else new.replace(tzinfo=None)
+
+
+class Typed(msgspec.Struct, frozen=True):
+    """Each attribute is changed, or not, as a whole. `calendar` is a key."""
+
+    calendar: str
+    when: When
+    title: str = ""
+    repetition: Repetition = Repetition()
+    place: str = ""
+    description: str = ""
+    attendees: str = ""
+    rooms: tuple[str, ...] = ()
+    reminders: tuple[Alarm, ...] = ()
+    is_private: bool = False
+    is_free: bool = False
+
+    @classmethod
+    def of(cls, key: str, content: CalendarObject, occurrence: Occurrence, reader: tzinfo) -> Typed:
+        """Return the fields of an occurrence, without attendees and rooms."""
+        event, when = occurrence.component, When.of(occurrence.start, occurrence.end, reader)
+        return cls(
+            key,
+            when,
+            _one_line(event.text("SUMMARY")),
+            repetition_of(content.series, date.fromisoformat(when.start_date)),
+            _one_line(event.text("LOCATION")),
+            event.text("DESCRIPTION").strip(),
+            reminders=tuple(alarms_of(event)),
+            is_private=content.is_private,
+            is_free=event.word("TRANSP") == "TRANSPARENT",
+        )
+
+    @classmethod
+    def opened(cls, form: Form) -> Typed:
+        """Return the values with which a form was opened. Raises WebError."""
+        try:
+            return msgspec.json.decode(form.text("opened"), type=Typed)
+        except msgspec.DecodeError:
+            raise WebError(400, "The form is damaged. Please open it again.") from None
+
+    def edited(self, form: Form) -> Typed:
+        """Return the values of a form that was opened with these. That of an invitation has only some."""
+        reminders = zip(form.all("reminder"), form.all("reminder_action"), strict=False)
+        personal = replace(
+            self,
+            calendar=form.text("calendar", self.calendar),
+            reminders=tuple(Alarm(_minutes(x), action) for x, action in reminders if x),
+            is_free=bool(form.text("is_free", "")),
+        )
+        if "title" not in form.fields:
+            return personal
+        when = When.read(form)
+        return replace(
+            personal,
+            when=when,
+            title=form.text("title").strip(),
+            repetition=self._repetition(form, when),
+            place=form.text("place", "").strip(),
+            description=form.text("description", "").strip(),
+            attendees=form.text("attendees", "").strip(),
+            rooms=tuple(sorted(set(filter(None, form.all("rooms"))))),
+            is_private=bool(form.text("is_private", "")),
+        )
+
+    def changes(self, earlier: Typed) -> dict[str, Any]:
+        values = msgspec.structs.asdict(self)
+        return {name: value for name, value in values.items() if value != getattr(earlier, name)}
+
+    def _repetition(self, form: Form, when: When) -> Repetition:
+        """Fields that do not apply get their defaults, so that they count as no change."""
+        repeat, ends, plain = form.text("repeat", ""), form.text("ends", "never"), Repetition()
+        if repeat in ("", KEPT):
+            return Repetition(repeat)
+        days: Sequence[str] = [x for x in WEEKDAYS if x in form.all("days") and repeat == "weekly"]
+        # Without scripts, the checked day does not follow the start.
+        if days == [when.weekday] or (days == [self.when.weekday] and not self.repetition.days):
+            days = ()
+        return Repetition(
+            repeat,
+            form.text("interval", "") or plain.interval,
+            tuple(days),
+            form.text("monthly", plain.monthly) if repeat == "monthly" else plain.monthly,
+            ends,
+            form.text("until", "") if ends == "on" else plain.until,
+            form.text("count", "") if ends == "after" else plain.count,
+        )
+
+
+def _one_line(text: str) -> str:
+    """Browsers remove the line breaks from the value of an input, which would count as a change."""
+    return ", ".join(line.strip() for line in text.splitlines() if line.strip())
+
+
+def _minutes(text: str) -> int:
+    number = parse_number(text.removeprefix("-"))
+    if number is None:
+        raise WebError(400, "The time of a reminder is not a number.")
+    return -number if text.startswith("-") else number
+
+
+def reminder_text(minutes: int) -> str:
+    """Return a text such as "2 hours before"."""
+    if not minutes:
+        return "At the start"
+    units = (("week", 7 * 24 * 60), ("day", 24 * 60), ("hour", 60), ("minute", 1))
+    unit, count = next((name, abs(minutes) // x) for name, x in units if not minutes % x)
+    return (
+        f"{count} {unit}{'s' if count > 1 else ''} {'before' if minutes > 0 else 'after the start'}"
+    )

@@ -1,0 +1,76 @@
+"""The views of the calendar: month, week, day and agenda."""
+
+from __future__ import annotations
+
+from datetime import date, datetime, timedelta
+from typing import Any, Final
+
+from penncloud.platform.long_work import paced
+from penncloud.web.calendars._listing import Listing, list_events, version_of
+from penncloud.web.calendars._typed import read_day
+from penncloud.web.core.application import Application
+from penncloud.web.core.context import WebContext
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
+
+VIEWS: Final = ("day", "week", "month", "agenda")
+_VIEW_COOKIE: Final = "penncloud_calendar"
+_DAYS: Final = {"day": 1, "week": 7, "agenda": 30}
+
+
+def _days(view: str, day: date) -> tuple[date, date]:
+    """Return the first day to list and the one after the last. Only the browser knows when weeks begin."""
+    if view == "month":
+        return day.replace(day=1) - timedelta(6), day.replace(day=1) + timedelta(37)
+    return day - timedelta(6 if view == "week" else 0), day + timedelta(_DAYS[view])
+
+
+def _neighbours(view: str, day: date) -> tuple[date, date]:
+    if view == "month":
+        first = day.replace(day=1)
+        return (first - timedelta(1)).replace(day=1), (first + timedelta(31)).replace(day=1)
+    return day - timedelta(_DAYS[view]), day + timedelta(_DAYS[view])
+
+
+def _offset_text(now: datetime) -> str:
+    return f"{now:%z}"[:3] + ":" + f"{now:%z}"[3:5]
+
+
+async def events_of_today(context: WebContext, request: WebRequest) -> Listing:
+    zone = time_zone(request)
+    today = datetime.fromtimestamp(context.environment.now(), zone).date()
+    views = await context.cloud.calendars.of(request.login.name)
+    return await list_events(context, views, today, today + timedelta(1), zone)
+
+
+def mount(app: Application, context: WebContext) -> None:
+    @app.route("/calendar")
+    async def show(request: WebRequest) -> bytes:
+        zone = time_zone(request)
+        now = datetime.fromtimestamp(context.environment.now(), zone)
+        view = request.query.text("view", "") or request.cookie(_VIEW_COOKIE)
+        view = view if view in VIEWS else "week"
+        day = read_day(request.query.text("date", "")) or now.date()
+        calendars = await context.cloud.calendars.of(request.login.name)
+        listing = await list_events(context, calendars, *_days(view, day), zone)
+        in_grid = () if view == "agenda" else listing.events
+        state: dict[str, Any] = {
+            "view": view,
+            "date": day,
+            "zone": str(zone),
+            "offset": _offset_text(now),
+            "version": version_of(calendars),
+            "events": [each.for_grid() async for each in paced(context.environment, in_grid)],
+        }
+        previous, following = _neighbours(view, day)
+        return await context.long_page(
+            request,
+            "calendars/calendar.html",
+            state=state,
+            views=VIEWS,
+            today=now.date(),
+            previous=previous,
+            following=following,
+            calendars=calendars,
+            listing=listing,
+        )

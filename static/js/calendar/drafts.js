@@ -1,0 +1,60 @@
+// What is typed into the form of an event stays in the tab until it is saved or cancelled.
+
+const TIMES = ["start_date", "start_time", "end_date", "end_time", "all_day", "days", "opened"];
+const finished = new WeakSet(); // forms that are saved or cancelled
+
+/** All new events share one draft, so that it is found again at whatever time the user clicks. */
+function keyOf(url) {
+  const { pathname, search } = new URL(url, location.href);
+  return `calendar-draft:${pathname}${pathname === "/calendar/new" ? "" : search}`;
+}
+
+export function forgetDraft(form, url) {
+  if (form) {
+    finished.add(form);
+    sessionStorage.removeItem(keyOf(url));
+  }
+}
+
+/** A draft also has the values on which it is based, so the server notices what others have changed since. */
+function restore(form, draft, skipped) {
+  for (const field of form.elements) {
+    const values = draft.getAll(field.name);
+    if (!field.name || field.type === "submit" || skipped.includes(field.name)) {
+      continue;
+    }
+    if (field.type === "checkbox" || field.type === "radio") {
+      field.checked = values.includes(field.value);
+      continue;
+    }
+    const value = values[[...form.elements].filter((each) => each.name === field.name).indexOf(field)];
+    if (value !== undefined) {
+      field.closest("people-field")?.querySelector(".chips").replaceChildren();
+      field.value = value;
+      field.closest("people-field")?.check?.();
+    }
+  }
+}
+
+export function keepDraft(form, url) {
+  const key = keyOf(url);
+  const save = () => sessionStorage.setItem(key, new URLSearchParams(new FormData(form)));
+  const note = form.querySelector("[data-restored]");
+  if ("isRefused" in form.dataset) {
+    save();
+  } else if (sessionStorage.getItem(key)) {
+    const hasChosenTime = new URL(url, location.href).searchParams.has("start");
+    restore(form, new URLSearchParams(sessionStorage.getItem(key)), ["csrf", ...(hasChosenTime ? TIMES : [])]);
+    note.hidden = false;
+  }
+  // The field for people also reports input when it turns its first text into chips.
+  let isTouched = false;
+  for (const kind of ["click", "keydown", "input"]) {
+    form.addEventListener(kind, (event) => (isTouched ||= event.isTrusted), true);
+  }
+  // After the listeners that adjust other fields
+  form.addEventListener("input", () => setTimeout(() => isTouched && form.isConnected && !finished.has(form) && save()));
+  for (const link of form.querySelectorAll("[data-discard]")) {
+    link.addEventListener("click", () => forgetDraft(form, url));
+  }
+}

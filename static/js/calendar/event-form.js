@@ -1,0 +1,91 @@
+// Help in the form of an event: the end follows the start, repetitions name their days, and attendees' free times are shown.
+
+import { request } from "../http.js";
+import { clockText, later, minutesBetween, weekdayOf } from "./dates.js";
+
+const WEEKDAYS = ["SU", "MO", "TU", "WE", "TH", "FR", "SA"];
+const ORDINALS = ["first", "second", "third", "fourth", "last"];
+const PAUSE_MS = 300;
+
+function timeOf(form, name) {
+  return `${form.elements[`${name}_date`].value}T${form.elements[`${name}_time`].value || "00:00"}`;
+}
+
+function nameMonthlyDays(form, start) {
+  const day = Number(start.slice(8, 10));
+  const weekday = clockText(start, { weekday: "long" }, "en");
+  const texts = { day: `on day ${day}`, weekday: `on the ${ORDINALS[Math.floor((day - 1) / 7)]} ${weekday}`, last_weekday: `on the last ${weekday}` };
+  for (const option of form.elements.monthly.options) {
+    option.textContent = texts[option.value] ?? option.textContent;
+  }
+}
+
+function followStart(form) {
+  let start = timeOf(form, "start");
+  nameMonthlyDays(form, Number.isNaN(weekdayOf(start)) ? "2000-01-01T00:00" : start);
+  form.addEventListener("input", ({ target }) => {
+    const now = timeOf(form, "start");
+    // While a year is typed, it passes through 0002, 0020 and 0202.
+    if (!target.name?.startsWith("start_") || !target.value || !(now >= "1000") || Number.isNaN(weekdayOf(now))) {
+      return;
+    }
+    const minutes = minutesBetween(start, timeOf(form, "end"));
+    if (minutes >= 0) {
+      [form.elements.end_date.value, form.elements.end_time.value] = later(now, minutes).split("T");
+    }
+    const days = [...form.elements.days];
+    if (days.every((box) => box.checked === (box.value === WEEKDAYS[weekdayOf(start)]))) {
+      days.forEach((box) => (box.checked = box.value === WEEKDAYS[weekdayOf(now)]));
+    }
+    start = now;
+    nameMonthlyDays(form, start);
+  });
+}
+
+function showFreeTimes(form, place) {
+  let timer = 0;
+  let asked = "";
+  async function ask() {
+    const data = new FormData(form);
+    const names = ["start_date", "start_time", "end_date", "end_time", "all_day", "zone", "attendees", "rooms", "uid"];
+    const body = new URLSearchParams([...data].filter(([name]) => names.includes(name)));
+    const question = String(body);
+    if (question === asked) {
+      return;
+    }
+    asked = question;
+    let html = "";
+    if (data.get("attendees") || data.getAll("rooms").some(Boolean)) {
+      html = await request("/calendar/free-times", { method: "POST", body }).then((response) => response.text(), () => "");
+    }
+    if (question === asked) {
+      place.innerHTML = html;
+    }
+  }
+  form.addEventListener("input", () => {
+    clearTimeout(timer);
+    timer = setTimeout(ask, PAUSE_MS);
+  });
+  ask();
+}
+
+/** A single event has no repetition or calendar of its own. */
+function widenScope(form) {
+  form.addEventListener("input", ({ target }) => {
+    const { scope } = form.elements;
+    if (scope?.value === "this" && (target.closest(".if-repeats") || ["repeat", "calendar"].includes(target.name))) {
+      scope.value = target.name === "calendar" ? "all" : "following";
+    }
+  });
+}
+
+export function assist(form) {
+  widenScope(form);
+  if (form.elements.start_date) {
+    followStart(form);
+  }
+  const place = form.querySelector("[data-free-times]");
+  if (place) {
+    showFreeTimes(form, place);
+  }
+}

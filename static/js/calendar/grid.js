@@ -1,0 +1,214 @@
+// The grids of a month, a week and a day, which the library EventCalendar draws.
+
+import { DAY_MINUTES, clockOf, clockText, firstWeekday, later, minutesBetween, spanText } from "./dates.js";
+
+const VIEWS = { month: "dayGridMonth", week: "timeGridWeek", day: "timeGridDay" };
+const STEP_MINUTES = 15;
+const narrow = matchMedia("(max-width: 44rem)");
+
+function element(name, className, text) {
+  return Object.assign(document.createElement(name), { className, textContent: text });
+}
+
+function eventContent({ event, timeText }) {
+  const source = event.extendedProps;
+  const title = element("span", "title", event.title);
+  title.dir = "auto";
+  const time = element("span", "time", event.allDay ? "" : timeText);
+  time.ariaHidden = "true";
+  if (!source.id) {
+    return { domNodes: [time] };
+  }
+  title.dataset.event = source.id;
+  const place = element("span", "place", source.place);
+  place.dir = "auto";
+  const details = element("span", "visually-hidden", `, ${spanText(source)}, ${source.note}`);
+  return { domNodes: [title, time, place, details] };
+}
+
+function dayHeader(date) {
+  const clock = clockOf(date);
+  const link = element("a", "", `${clockText(clock, { weekday: narrow.matches ? "narrow" : "short" })} `);
+  link.href = `/calendar?view=day&date=${clock.slice(0, 10)}`;
+  link.dataset.go = "";
+  link.append(element("b", "", date.getDate()));
+  return { domNodes: [link] };
+}
+
+function forLibrary(event) {
+  const { id, title, start, end, allDay, canMove } = event;
+  const minutes = minutesBetween(start, end);
+  const shape = allDay ? "all-day" : minutes < 45 ? "short" : minutes < DAY_MINUTES ? "timed" : "long";
+  return {
+    id,
+    title,
+    start,
+    end,
+    allDay,
+    startEditable: canMove,
+    durationEditable: canMove,
+    classNames: [shape, event.state].filter(Boolean),
+    styles: [`--color:${event.color}`],
+    extendedProps: event,
+  };
+}
+
+/** The library's rows and cells are in no table, and its margins are landmarks. Events name their own days. */
+function correctRoles(root) {
+  for (const part of root.querySelectorAll('[role^="row"], [role="cell"], [role="columnheader"], aside:not([role])')) {
+    part.role = "none";
+    ["aria-colindex", "aria-colspan", "aria-current"].forEach((name) => part.removeAttribute(name));
+  }
+  root.querySelectorAll(":is(time, span)[aria-label]").forEach((part) => part.removeAttribute("aria-label"));
+  root.querySelectorAll('.ec:is([role="table"], [role="list"])').forEach((part) => part.removeAttribute("role"));
+  root.querySelector(".ec-time-grid .ec-main:not([tabindex])")?.setAttribute("tabindex", "0");
+}
+
+/** Return the times of an event after an arrow key, or null. With Alt, only its end moves. */
+function afterKey(event, { key, altKey }, view) {
+  const vertical = { ArrowUp: -1, ArrowDown: 1 }[key] ?? 0;
+  const horizontal = { ArrowLeft: -1, ArrowRight: 1 }[key] ?? 0;
+  const row = view === "month" ? 7 * DAY_MINUTES : event.allDay ? 0 : STEP_MINUTES;
+  const minutes = vertical * row + horizontal * DAY_MINUTES;
+  const times = { start: altKey ? event.start : later(event.start, minutes), end: later(event.end, minutes) };
+  return minutes && (!altKey || times.end > times.start) ? times : null;
+}
+
+export class Grid {
+  #root;
+  #actions;
+  #library = null;
+  #shown = {};
+  #events = new Map();
+  #isDragging = false;
+  #nudged = null; // the event that keys have moved, with its new times, until Shift is released
+  #focused = ""; // the id of the event that gets the focus when it is drawn again
+
+  /** `actions`: open(event), create(times), move(event, times), announce(text), titled(text) and rested(). */
+  constructor(root, actions) {
+    this.#root = root;
+    this.#actions = actions;
+    new MutationObserver(() => this.#drawn()).observe(root, { childList: true, subtree: true });
+    root.addEventListener("keydown", (event) => this.#pressed(event));
+    addEventListener("keyup", ({ key }) => key === "Shift" && this.#drop());
+    addEventListener("blur", () => this.#drop());
+    addEventListener("pointerdown", () => (this.#focused = ""));
+    addEventListener("pointercancel", () => this.#rest());
+    addEventListener("focusin", ({ target }) => {
+      if (!target.closest?.("dialog")) {
+        this.#focused = target.closest?.(".ec-event")?.querySelector("[data-event]")?.dataset.event ?? "";
+      }
+    });
+  }
+
+  /** Whether the user is moving an event, which new data would take away. */
+  get isBusy() {
+    return this.#isDragging || this.#nudged !== null;
+  }
+
+  /** `offset` is that of the reader's zone from UTC now, such as +01:00. Without a grid for `view`, nothing is shown. */
+  show({ view, date, offset, events }) {
+    this.#root.hidden = !(view in VIEWS);
+    // The library shifts its events and its date when the zone changes.
+    if (this.#library && (this.#root.hidden || offset !== this.#shown.offset)) {
+      globalThis.EventCalendar.destroy(this.#library);
+      this.#library = null;
+    }
+    if (this.#root.hidden) {
+      return;
+    }
+    this.#events = new Map(events.map((each) => [each.id, each]));
+    const options = { view: VIEWS[view], date, events: events.map(forLibrary) };
+    if (!this.#library) {
+      this.#library = globalThis.EventCalendar.create(this.#root, { ...this.#options(), ...options, timeZone: offset });
+    } else {
+      // Setting the same view or date again would scroll to the morning.
+      const names = view === this.#shown.view && date === this.#shown.date ? ["events"] : Object.keys(options);
+      names.forEach((name) => this.#library.setOption(name, options[name]));
+    }
+    this.#shown = { view, date, offset };
+  }
+
+  /** Give the focus back to the event that had it. */
+  restoreFocus() {
+    if (this.#focused && document.activeElement === document.body) {
+      this.#root.querySelector(`[data-event="${this.#focused}"]`)?.closest(".ec-event").focus();
+    }
+  }
+
+  #options() {
+    const moved = ({ event }) => this.#actions.move(event.extendedProps, { start: clockOf(event.start), end: clockOf(event.end) });
+    const begin = () => (this.#isDragging = true);
+    const end = () => setTimeout(() => this.#rest());
+    const columns = { dayHeaderFormat: dayHeader, slotLabelFormat: { hour: "numeric" } };
+    return {
+      headerToolbar: { start: "", center: "", end: "" },
+      height: "100%",
+      firstDay: firstWeekday(),
+      allDayContent: "all day",
+      dayMaxEvents: true,
+      nowIndicator: true,
+      scrollTime: "07:30",
+      slotEventOverlap: false,
+      snapDuration: { minutes: STEP_MINUTES },
+      longPressDelay: 400,
+      selectable: true,
+      views: {
+        dayGridMonth: { displayEventEnd: false, dayHeaderFormat: { weekday: "short" }, titleFormat: { year: "numeric", month: "long" } },
+        timeGridWeek: { ...columns, titleFormat: { year: "numeric", month: "short", day: "numeric" } },
+        timeGridDay: { ...columns, titleFormat: { year: "numeric", month: "long", day: "numeric" } },
+      },
+      moreLinkContent: ({ num }) => (narrow.matches ? `+${num}` : `${num} more`),
+      eventContent,
+      datesSet: ({ view }) => this.#actions.titled(view.title),
+      eventClick: ({ event }) => this.#actions.open(event.extendedProps),
+      dateClick: ({ date, allDay }) => this.#actions.create({ start: clockOf(date), allDay }),
+      select: ({ start, end, allDay }) => {
+        this.#library.unselect();
+        this.#actions.create({ start: clockOf(start), end: clockOf(end), allDay });
+      },
+      eventDragStart: begin,
+      eventResizeStart: begin,
+      eventDragStop: end,
+      eventResizeStop: end,
+      eventDrop: moved,
+      eventResize: moved,
+    };
+  }
+
+  #drawn() {
+    correctRoles(this.#root);
+    this.restoreFocus();
+  }
+
+  #rest() {
+    this.#isDragging = false;
+    this.#actions.rested();
+  }
+
+  #pressed(press) {
+    const event = this.#events.get(this.#focused);
+    if (press.key === "Escape" && this.#nudged) {
+      this.#library.updateEvent(forLibrary(this.#events.get(this.#nudged.id)));
+      this.#nudged = null;
+      this.#actions.announce("Not moved");
+      this.#actions.rested();
+    } else if (event?.canMove && press.shiftKey && press.key.startsWith("Arrow")) {
+      press.preventDefault();
+      const times = afterKey(this.#nudged ?? event, press, this.#shown.view);
+      if (times) {
+        this.#nudged = { ...event, ...times };
+        this.#library.updateEvent(forLibrary(this.#nudged));
+        this.#actions.announce(spanText(this.#nudged));
+      }
+    }
+  }
+
+  #drop() {
+    if (this.#nudged) {
+      const { id, start, end } = this.#nudged;
+      this.#nudged = null;
+      this.#actions.move(this.#events.get(id), { start, end });
+    }
+  }
+}

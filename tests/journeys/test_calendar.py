@@ -1,0 +1,48 @@
+"""The calendar in a browser."""
+
+from __future__ import annotations
+
+from playwright.sync_api import expect
+
+from tests.journeys.journey import Journey
+
+
+class CalendarJourney(Journey):
+    def test_invite_move_and_answer(self) -> None:
+        carla, cyril = self.new_user("carla.plans"), self.new_user("cyril.comes")
+        for visitor in (carla, cyril):
+            visitor.page.goto(self.origin(visitor) + "/calendar?view=week&date=2037-03-04")
+        page = carla.page
+        page.get_by_role("link", name="New event").click()
+        page.get_by_label("Title").fill("Journal club")
+        page.get_by_label("Time of the start").fill("10:00")
+        page.get_by_label("Attendees").fill("cyril.comes,")
+        expect(page.locator(".free-times .state")).to_have_text(["Free", "Free"])
+        page.reload()
+        page.get_by_role("link", name="New event").click()
+        expect(page.get_by_label("Title")).to_have_value("Journal club")
+        self.check_page(carla)
+        page.get_by_role("button", name="Save").click()
+
+        own, invited = (x.page.get_by_role("button", name="Journal club") for x in (carla, cyril))
+        expect(invited).to_contain_text("unanswered")
+        box = own.bounding_box()
+        assert box is not None
+        x, y = box["x"] + 20, box["y"] + 10
+        page.mouse.move(x, y)
+        page.mouse.down()
+        page.mouse.move(x, y + 2 * box["height"], steps=3)
+        page.mouse.up()
+        expect(invited).to_contain_text("12:00")
+        page.get_by_role("button", name="Undo").click()
+        expect(own).to_contain_text("10:00")
+        own.press("Shift+ArrowRight")
+        expect(invited).to_contain_text("Thu")
+        expect(own).to_be_focused()
+        self.check_page(carla)
+
+        invited.click()
+        cyril.page.get_by_role("button", name="Maybe").click()
+        expect(invited).not_to_contain_text("unanswered")
+        own.press("Enter")
+        expect(page.get_by_role("list", name="Attendees")).to_contain_text("Maybe")
