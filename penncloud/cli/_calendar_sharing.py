@@ -67,7 +67,7 @@ def add_sharing_actions(actions: Any) -> None:
         add_cluster_options(parser)
 
 
-def _with_calendar(
+def with_calendar(
     arguments: argparse.Namespace,
     action: str,
     run: Callable[[CalendarsFeature, CalendarView], Awaitable[None]],
@@ -100,12 +100,12 @@ def _shares(arguments: argparse.Namespace) -> int:
             rows += [(link.path, "link", link.right)] if link else []
             print(format_table(("RECIPIENT", "KIND", "RIGHT"), rows))
 
-    return _with_calendar(arguments, "list shares of calendar", show)
+    return with_calendar(arguments, "list shares of calendar", show)
 
 
 def _share(arguments: argparse.Namespace) -> int:
     names = get_user_names(arguments, arguments.recipients)
-    return _with_calendar(
+    return with_calendar(
         arguments,
         f"share calendar with {', '.join(names)}",
         lambda feature, view: feature.sharing.share(view, names, arguments.right),
@@ -120,7 +120,7 @@ def _unshare(arguments: argparse.Namespace) -> int:
             raise NoSuchCollection(f"“{view.title}” is not shared with {name}")
         await feature.sharing.unshare(view, name)
 
-    return _with_calendar(arguments, f"end share of calendar with {name}", unshare)
+    return with_calendar(arguments, f"end share of calendar with {name}", unshare)
 
 
 def _link(arguments: argparse.Namespace) -> int:
@@ -128,7 +128,7 @@ def _link(arguments: argparse.Namespace) -> int:
         if link := await feature.sharing.set_link(view, arguments.right):
             print(link.path)
 
-    return _with_calendar(
+    return with_calendar(
         arguments, f"{'revoke' if arguments.revoke else 'set'} link of calendar", change
     )
 

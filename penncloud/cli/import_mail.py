@@ -12,6 +12,7 @@ from typing import Any
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, FAILED, add_command, add_group
+from penncloud.cli._import_calendar import add_calendar_command
 from penncloud.cli._import_contacts import add_contacts_command
 from penncloud.cli._import_progress import ImportProgress, printable
 from penncloud.cli._import_slack import add_slack_command
@@ -26,7 +27,7 @@ from penncloud.services.mail.imports.source import Source, SourceFolder
 
 
 def add_to(commands: Any) -> None:
-    sources = add_group(commands, "import", "move existing mail, contacts or Slack here")
+    sources = add_group(commands, "import", "move existing mail, calendars, contacts or Slack here")
     repeat = (
         "Run the command again after an interruption, or to import new messages:"
         " no message is added twice."
@@ -70,6 +71,7 @@ def add_to(commands: Any) -> None:
     for parser in (mbox, maildir, imap):
         add_cluster_options(parser)
     add_slack_command(sources)
+    add_calendar_command(sources)
     add_contacts_command(sources)
 
 

@@ -44,6 +44,7 @@ EXECUTED_BY = {
     r"penncloud (channel .*|group set NAME --channel)": "tests.cli.test_channel.ChannelTests",
     r"penncloud group (set|show) NAME": "tests.cli.test_accounts.GroupSettingsTests",
     r"penncloud token (create|revoke)": "tests.cli.test_accounts.ListTests.test_tokens",
+    r"penncloud (import calendar|calendar export) .*": "tests.cli.test_calendar_files.CalendarFileTests",
     r"penncloud import contacts .*": "tests.cli.test_contacts.ImportTests",
     r"penncloud import slack( export\.zip .*)?": "tests.cli.test_slack.CommandTests",
     r"penncloud push list USER": "tests.cli.test_push.PushTests.test_list_and_remove",

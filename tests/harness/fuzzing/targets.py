@@ -66,7 +66,7 @@ from penncloud.web.dav.core.addresses import Root
 from penncloud.web.dav.files import times
 from penncloud.web.files import _downloads
 from penncloud.web.nextcloud import _conditions, _parts
-from tests.harness.fuzzing import samples
+from tests.harness.fuzzing import calendars, samples
 
 
 @frozen
@@ -416,6 +416,8 @@ TARGETS = {
         Target(signed_data, samples.SIGNED, 256 * _KIB),
         Target(html_text, samples.HTML, 64 * _KIB),
         Target(calendar, samples.CALENDARS, 256 * _KIB),
+        Target(calendars.calendar_object, calendars.SAMPLES, 64 * _KIB),
+        Target(calendars.calendar_file, calendars.SAMPLES, 64 * _KIB),
         Target(header_field, samples.FIELDS, 256 * _KIB),
         Target(return_address, samples.RETURN_ADDRESSES, 4 * _KIB),
         Target(typed_recipients, samples.TYPED, typed_addresses.MAX_TYPED_BYTES),

@@ -1,0 +1,68 @@
+"""The target for calendar objects and files."""
+
+from contextlib import suppress
+from itertools import islice
+
+from twisted.internet.defer import Deferred
+from twisted.internet.task import Clock
+from twisted.python.failure import Failure
+
+from penncloud.services.calendars.calendar_files import CalendarFile
+from penncloud.services.calendars.fields import read_fields
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.time_index import index_entries
+from penncloud.services.calendars.word_index import word_entries
+from penncloud.services.identity.collections import BadObject
+from tests.harness.environment import environment
+
+_ZONE = (
+    b"BEGIN:VTIMEZONE\r\nTZID:Mine\r\nBEGIN:STANDARD\r\nDTSTART:16011025T030000\r\nTZOFFSETFROM:+0200\r\n"
+    b"TZOFFSETTO:+0100\r\nRRULE:FREQ=YEARLY;BYMONTH=10;BYDAY=-1SU\r\nEND:STANDARD\r\nEND:VTIMEZONE\r\n"
+)
+SAMPLES = [
+    b"BEGIN:VCALENDAR\r\n%s\r\nEND:VCALENDAR\r\n" % each
+    for each in (
+        _ZONE + b"BEGIN:VEVENT\r\nUID:a\r\nDTSTART;TZID=Mine:20260504T100000\r\nDURATION:PT1H\r\n"
+        b"RRULE:FREQ=MONTHLY;BYDAY=MO,TU;BYSETPOS=1,-1;COUNT=9\r\nEXDATE:20260601T090000Z\r\n"
+        b"RDATE;VALUE=PERIOD:20260510T100000Z/PT2H\r\nEND:VEVENT\r\nBEGIN:VEVENT\r\nUID:a\r\n"
+        b"RECURRENCE-ID;RANGE=THISANDFUTURE:20260526T090000Z\r\nDTSTART:20260527\r\nEND:VEVENT",
+        b"X-WR-TIMEZONE:Asia/Tokyo\r\nBEGIN:VTODO\r\nUID:b\r\nDUE:20260504T100000Z\r\nSUMMARY:\\,\r\n c\r\n"
+        b'RRULE:FREQ=HOURLY;INTERVAL=5;UNTIL=20270101\r\nATTENDEE;CN="A":mailto:a@a.test\r\n'
+        b"BEGIN:VALARM\r\nACTION:DISPLAY\r\nTRIGGER:-PT5M\r\nEND:VALARM\r\nEND:VTODO",
+    )
+]
+_MAY_2026 = 1_777_593_600, 1_780_272_000
+
+
+def calendar_object(given):
+    """Whatever is accepted can be indexed and shown."""
+    try:
+        content = CalendarObject(given)
+        content.check()
+    except BadObject:
+        return
+    _use(content)
+
+
+def calendar_file(given):
+    async def read():
+        with suppress(BadObject):
+            file = await CalendarFile.read(environment(Clock()), given)
+            return [each async for each in file.objects() if isinstance(each, CalendarObject)]
+        return []
+
+    results = []
+    Deferred.fromCoroutine(read()).addBoth(results.append)
+    if isinstance(results[0], Failure):
+        results[0].raiseException()
+    for content in results[0]:
+        _use(CalendarObject(content.data))
+
+
+def _use(content):
+    index_entries(content)
+    word_entries(content)
+    content.times_only().check()
+    for each in islice(content.occurrences(*_MAY_2026), 100):
+        read_fields(content, each)
+        assert content.bounds[0] <= each.span()[0] <= each.span()[1] <= content.bounds[1]
