@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 
 from penncloud.services.calendars.alarms import REMIND
 from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.fields import EventFields
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.reminders import MAX_REMINDERS_AT_ONCE
 from penncloud.services.identity.profiles import ProfileChange
@@ -235,3 +236,14 @@ class DeliveryTests(ReminderCase):
         self.put(self.event(HOUR, "CLASS:PRIVATE", *alarm("PT0S")))
         self.until(DAY)
         self.assertEqual((self.reminders(), self.reminders("anna")), ([(HOUR, "Event a")], []))
+
+    def test_alarms_stay_when_somebody_else_divides_or_moves_a_series(self):
+        feature = self.cloud.feature(CalendarsFeature)
+        for view in (self.open(), self.do(self.cloud.calendars.create("berta", "B", name="b"))):
+            self.do(feature.sharing.share(view, ["anna"], "write"))
+        self.put(self.event(HOUR, "RRULE:FREQ=DAILY;COUNT=2", *alarm("PT0S")))
+        shared, target = self.open("anna", "berta~default"), self.open("anna", "berta~b")
+        place = {"key": self.stamp(HOUR + DAY), "scope": "following", "target": target}
+        self.do(feature.editor.update(shared, "a.ics", EventFields(title="New"), **place))
+        self.until(3 * DAY)
+        self.assertEqual(self.reminders(), [(HOUR, "Event a"), (HOUR + DAY, "New")])

@@ -46,6 +46,7 @@ from penncloud.services.calendars.view import (
     name_for,
 )
 from penncloud.services.common import Common
+from penncloud.services.identity.collections import etag_of
 from penncloud.store.table import Unavailable
 
 Scope: TypeAlias = Literal["this", "following", "all"]
@@ -316,7 +317,8 @@ async def _split(
     for event in events:
         event.remove("ATTENDEE", "ORGANIZER")
     has_attendees = events != new.components
-    stored = await view.put(name, rebuilt(new, events) if has_attendees else new, "")
+    await view.put(name, rebuilt(new, events) if has_attendees else new, "")
+    stored = await _inherit_alarms(view, name, await _stored_data(view, item.name))
     try:
         await view.put(item.name, earlier, item.etag)
     except Unavailable:
@@ -325,6 +327,22 @@ async def _split(
         await view.delete(name, stored.etag)
         raise
     return await view.put(name, new, stored.etag) if has_attendees else stored
+
+
+async def _stored_data(view: CalendarView, name: str) -> bytes:
+    """Return an object with the alarms of all users, which must not be shown."""
+    return b"".join(each.data for each in await view.collections.objects(view.collection, [name]))
+
+
+@retry_on_conflict
+async def _inherit_alarms(view: CalendarView, name: str, source: bytes) -> Item:
+    """Give a new object the alarms that other users have in the stored data `source`."""
+    item = await view.get(name)
+    put = view.as_put(name, item.content, item.notes, source)
+    if etag_of(put.data) == item.etag:
+        return item
+    await view.write([put], ignores_quota=True)
+    return await view.get(name)
 
 
 def _check_move(view: CalendarView, target: CalendarView, content: CalendarObject) -> None:
@@ -337,6 +355,8 @@ def _check_move(view: CalendarView, target: CalendarView, content: CalendarObjec
 async def _move(view: CalendarView, item: Item, target: CalendarView) -> Item:
     """Copy an object and then delete it. Its attendees notice nothing."""
     copy = await _copy(item, target, ignores_quota=target.owner == view.owner)
+    if target.owner == view.owner:
+        copy = await _inherit_alarms(target, copy.name, await _stored_data(view, item.name))
     try:
         with suppress(NoSuchObject):
             await view.delete(item.name, item.etag, schedules=False)

@@ -1,0 +1,29 @@
+"""Sharing a calendar with a person and by a public link."""
+
+from __future__ import annotations
+
+from playwright.sync_api import expect
+
+from tests.journeys.journey import Journey
+
+
+class CalendarSharingJourney(Journey):
+    def test_a_share_notifies_and_a_link_works_until_it_is_revoked(self) -> None:
+        shira, sheng = self.new_user("shira"), self.new_user("sheng")
+        page = shira.page
+        page.goto(self.origin(shira) + "/calendar/default/sharing")
+        page.get_by_label("Add people or groups").fill("sheng")
+        page.get_by_label("Access", exact=True).select_option("See events")
+        page.get_by_role("button", name="Share", exact=True).click()
+        expect(page.get_by_label("Access of sheng", exact=True)).to_have_value("read")
+        page.get_by_role("button", name="Create a link").click()
+        link = page.get_by_label("Page", exact=True).input_value()
+        self.check_page(shira)
+
+        sheng.page.goto(self.origin(sheng) + "/notifications")
+        expect(sheng.page.get_by_text("shira has shared the calendar")).to_be_visible()
+        sheng.page.goto(link)
+        expect(sheng.page.get_by_role("heading", name="Calendar (shira)")).to_be_visible()
+        page.get_by_role("button", name="Revoke the link").click()
+        expect(page.get_by_text("The link no longer works.")).to_be_visible()
+        self.assertEqual(sheng.context.request.get(link).status, 404)
