@@ -10,6 +10,7 @@ from zipfile import ZipFile
 
 from penncloud.cli._demo_chat import add_chat
 from penncloud.cli._demo_contacts import add_contacts
+from penncloud.cli._demo_shared_calendars import add_shared_calendars
 from penncloud.cli._demo_team import add_teams, set_back
 from penncloud.deploy.local_cluster import LocalCluster
 from penncloud.platform.addresses import is_loopback
@@ -147,6 +148,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
         await _add_mails(cloud)
         await _add_mail_rules(cloud)
         await add_teams(cloud, PEOPLE)
+        await add_shared_calendars(cloud, PEOPLE)
         await add_chat(cloud, PEOPLE, _picture(2))
         await add_contacts(cloud, PEOPLE[0])
     return f"Log in as {PEOPLE[0]} with the password {PASSWORD}"

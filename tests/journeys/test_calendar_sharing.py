@@ -13,7 +13,7 @@ class CalendarSharingJourney(Journey):
         page = shira.page
         page.goto(self.origin(shira) + "/calendar/default/sharing")
         page.get_by_label("Add people or groups").fill("sheng")
-        page.get_by_label("Access", exact=True).select_option("See events")
+        page.locator("form", has_text="Add people").locator("select").select_option("See events")
         page.get_by_role("button", name="Share", exact=True).click()
         expect(page.get_by_label("Access of sheng", exact=True)).to_have_value("read")
         page.get_by_role("button", name="Create a link").click()

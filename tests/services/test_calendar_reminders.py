@@ -192,6 +192,15 @@ class DeliveryTests(ReminderCase):
         self.assertEqual([each.subject for each in self.inbox()], ["Reminder: Event a"])
         self.assertEqual((self.inbox("carl"), self.reminders()), ([], []))
 
+    def test_alarm_in_an_invitation_reminds_only_the_organizer(self):
+        domain = self.cloud.cluster.domain
+        people = f"ORGANIZER:mailto:anna@{domain}", f"ATTENDEE:mailto:berta@{domain}"
+        self.do(self.open("anna").put("a.ics", calendar(self.event(HOUR, *people, *alarm("PT0S")))))
+        self.wait(10 * MINUTE)
+        self.assertIsNotNone(self.do(self.open().find("a")))
+        self.until(DAY)
+        self.assertEqual((self.reminders("anna"), self.reminders()), ([(HOUR, "Event a")], []))
+
     def test_once_wherever_the_server_dies(self):
         self.put(self.event(HOUR, *alarm(), *alarm("-PT10M", "EMAIL")))
         self.world.clock.advance(50 * MINUTE)

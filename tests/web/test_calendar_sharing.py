@@ -10,6 +10,13 @@ START = "20231120T090000Z"
 RANGE = 'start="20231101T000000Z" end="20231201T000000Z"'
 ALARM = "BEGIN:VALARM", "ACTION:DISPLAY", "DESCRIPTION:Alarmword", "TRIGGER:-PT5M", "END:VALARM"
 WORDS = "Openword", "Privateword", "Taskword", "Alarmword"
+PAGES = ("/calendar/{key}/export",)
+ENDPOINTS = (
+    "/calendars/{key}/events?start=2023-11-01&end=2023-12-01",
+    "/calendars/{key}/events/open",
+    "/calendars/{key}/events/private",
+    "/calendars/{key}/export",
+)
 NOTHING, BUSY, READ = (), ("Busy",), ("Busy", "Openword", "Taskword")
 
 
@@ -70,10 +77,11 @@ class SharingCase(ApiCase):
         browser, api = await self.logged_in(user), self.client(basic(user))
         for name in ("open", "private"):
             texts.append((await self.dav(user, "GET", f"{key}/{name}")).text)
-            for page in PAGES:
-                texts.append((await browser.get(page.format(key=key, name=name))).text)
-            for path in ENDPOINTS:
-                texts.append((await api.send("GET", path.format(key=key, name=name))).text)
+        answers = [await browser.get(page.format(key=key)) for page in PAGES]
+        answers += [await api.send("GET", path.format(key=key)) for path in ENDPOINTS]
+        if key == "default":
+            self.assertEqual([each.status for each in answers], [200] * len(answers))
+        texts += [each.text for each in answers]
         for word in WORDS[:2]:
             match = (
                 f'<c:prop-filter name="SUMMARY"><c:text-match>{word}</c:text-match></c:prop-filter>'
@@ -105,10 +113,6 @@ class SharingCase(ApiCase):
             ("PUT", "shares/admin", {"right": "read"}),
         ):
             self.assertEqual(await api.refusal(method, f"/calendars/{key}/{path}", body), refusal)
-
-
-PAGES = ()
-ENDPOINTS = ()
 
 
 class RightTests(SharingCase):
@@ -225,7 +229,7 @@ class LinkTests(SharingCase):
         self.assertEqual([(await self.visit(x)).status for x in (first, second)], [404, 200])
         await self.share("grace", "write")
         seen = [
-            (await self.grace.send("GET", "/calendars")).text,
+            await self.grace.call("GET", "/calendars"),
             (await self.dav("grace", "PROPFIND", "")).text,
         ]
         self.assertNotIn(second.rpartition("/")[2], json.dumps(seen))

@@ -159,7 +159,10 @@ class SubscriptionTests(SubscriptionCase):
     async def test_recipient_of_a_share_does_not_get_the_address(self):
         key = await self.subscribe(self.publisher().url)
         await self.ada.call("PUT", f"/calendars/{key}/shares/grace", {"right": "write"})
-        for answer in (await self.dav("grace", "PROPFIND", ""),):
+        for answer in (
+            await self.dav("grace", "PROPFIND", ""),
+            await self.grace.send("GET", "/calendars"),
+        ):
             self.assertEqual(("Holidays" in answer.text, "feed.ics" in answer.text), (True, False))
         self.assertEqual((await self.dav("grace", "PUT", f"ada~{key}/a", event("a"))).status, 403)
         refusal = await self.grace.refusal("POST", f"{PATH}/ada~{key}/refresh")
