@@ -42,6 +42,9 @@ EXECUTED_BY = {
         "tests.cli.test_joining.JoiningCommandTests"
     ),
     r"penncloud (channel .*|group set NAME --channel)": "tests.cli.test_channel.ChannelTests",
+    r"penncloud (calendar (shares?|link|subscriptions) .*|group set NAME --calendar)": (
+        "tests.cli.test_calendar_sharing.CalendarSharingTests"
+    ),
     r"penncloud group (set|show) NAME": "tests.cli.test_accounts.GroupSettingsTests",
     r"penncloud token (create|revoke)": "tests.cli.test_accounts.ListTests.test_tokens",
     r"penncloud (import calendar|calendar export) .*": "tests.cli.test_calendar_files.CalendarFileTests",

@@ -11,7 +11,8 @@ class CalendarSharingJourney(Journey):
     def test_a_share_notifies_and_a_link_works_until_it_is_revoked(self) -> None:
         shira, sheng = self.new_user("shira"), self.new_user("sheng")
         page = shira.page
-        page.goto(self.origin(shira) + "/calendar/default/sharing")
+        page.goto(self.origin(shira) + "/calendar/default/settings")
+        page.get_by_role("link", name="Share", exact=True).click()
         page.get_by_label("Add people or groups").fill("sheng")
         page.locator("form", has_text="Add people").locator("select").select_option("See events")
         page.get_by_role("button", name="Share", exact=True).click()

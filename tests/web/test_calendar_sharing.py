@@ -10,7 +10,13 @@ START = "20231120T090000Z"
 RANGE = 'start="20231101T000000Z" end="20231201T000000Z"'
 ALARM = "BEGIN:VALARM", "ACTION:DISPLAY", "DESCRIPTION:Alarmword", "TRIGGER:-PT5M", "END:VALARM"
 WORDS = "Openword", "Privateword", "Taskword", "Alarmword"
-PAGES = ("/calendar/{key}/export",)
+PAGES = (
+    "/calendar?view=agenda&date=2023-11-20",
+    "/calendar/{key}/events/open",
+    "/calendar/{key}/events/private",
+    "/calendar/{key}/edit/private",
+    "/calendar/{key}/export",
+)
 ENDPOINTS = (
     "/calendars/{key}/events?start=2023-11-01&end=2023-12-01",
     "/calendars/{key}/events/open",

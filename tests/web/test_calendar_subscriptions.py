@@ -162,6 +162,7 @@ class SubscriptionTests(SubscriptionCase):
         for answer in (
             await self.dav("grace", "PROPFIND", ""),
             await self.grace.send("GET", "/calendars"),
+            await (await self.logged_in("grace")).get(f"/calendar/ada~{key}/settings"),
         ):
             self.assertEqual(("Holidays" in answer.text, "feed.ics" in answer.text), (True, False))
         self.assertEqual((await self.dav("grace", "PUT", f"ada~{key}/a", event("a"))).status, 403)
