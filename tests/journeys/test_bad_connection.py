@@ -99,10 +99,11 @@ class BadConnectionJourney(MailCase):
             smtp.send_message(message)
         page.goto(self.origin(visitor) + "/mail")
         self.line(page, "Question").click()
-        with visitor.ignoring("ERR_FAILED"):
-            page.route("**/save", lambda route: route.abort())
-            page.get_by_role("button", name="Save a.txt to Files").click()
-            expect(page.get_by_role("alert")).to_have_text("The server cannot be reached.")
+        # The console can report a failed request later than the page.
+        self.enterContext(visitor.ignoring("ERR_FAILED"))
+        page.route("**/save", lambda route: route.abort())
+        page.get_by_role("button", name="Save a.txt to Files").click()
+        expect(page.get_by_role("alert")).to_have_text("The server cannot be reached.")
         page.get_by_role("link", name="Reply").click()
         page.wait_for_url(
             "**/reply"
@@ -112,10 +113,9 @@ class BadConnectionJourney(MailCase):
         page.get_by_role("link", name="Edit recipients").click()
         expect(page.get_by_label("To", exact=True)).to_be_editable()
         expect(text).to_contain_text("Yes")
-        with visitor.ignoring("ERR_FAILED"):
-            page.route("**/mail/convert", lambda route: route.abort())
-            page.get_by_role("button", name="Plain text").click()
-            expect(page.get_by_role("alert").first).to_have_text("The server cannot be reached.")
+        page.route("**/mail/convert", lambda route: route.abort())
+        page.get_by_role("button", name="Plain text").click()
+        expect(page.get_by_role("alert").first).to_have_text("The server cannot be reached.")
         page.unroute("**/mail/convert")
         page.get_by_role("button", name="Plain text").click()
         expect(page.locator("textarea#text")).to_have_value(re.compile("^Yes"))

@@ -1,6 +1,6 @@
 """Runs `penncloud` commands in forks of one process, because the imports take most of a command's time.
 
-That process imports only what every command imports. A command still has its own process, arguments,
+That process imports what most commands import. A command still has its own process, arguments,
 environment, working directory and standard streams.
 """
 
@@ -70,6 +70,7 @@ def _serve() -> None:
     from penncloud.platform.process import loading_code
 
     with loading_code():
+        import penncloud.services.cloud  # noqa: F401
         from penncloud.cli import main
 
     # The commands must find sys.stdin and sys.stdout unused.
