@@ -36,7 +36,8 @@ async def steps_back(view: CalendarView, old: Item | None, new: Item | None) -> 
     # They are read again, because the answer of a room has changed them since.
     etags = {each.name: each.etag for each in await view.get_many(earlier)}
     steps = [Step(view.key, name, etags.get(name, ""), data) for name, data in earlier.items()]
-    # A crash between two steps should lose nothing. But a room declines while the new series has its time.
+    # The old series is restored first, so that a crash in between loses nothing. With attendees it comes
+    # last, because a room would decline it while the new series is booked.
     return steps[::-1] if old is not None and old.content.main.get("ATTENDEE") else steps
 
 

@@ -43,7 +43,7 @@ def with_links(text: str) -> Markup:
 
 @frozen
 class Opened:
-    """What the address of an event names. Only a task can be without an occurrence."""
+    """The event at an address. `occurrence` is None for a task without dates."""
 
     view: CalendarView
     item: Item
@@ -174,6 +174,7 @@ class EventPages(Pages):
             opened.day(time_zone(request)),
         )
         if request.wants_page and steps:
-            values = {"message": "Event deleted", "undo": undo_text(steps), "back": day_path(day)}
-            return self._context.page(request, "calendars/done.html", **values)
+            return self._context.page(
+                request, "calendars/done.html", undo=undo_text(steps), back=day_path(day)
+            )
         return done(request, "Event deleted", day, steps)

@@ -25,7 +25,7 @@ _OTHER_RULE: Final = "Repeats as set in another app"
 
 
 class Repetition(msgspec.Struct, frozen=True):
-    """As typed. Without `days`, it repeats on the weekday of the start."""
+    """The fields as typed. Without `days`, an event repeats on the weekday of the start."""
 
     repeat: str = ""
     interval: str = "1"

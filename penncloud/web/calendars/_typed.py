@@ -48,10 +48,10 @@ class When(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, start: Time, end: Time, reader: tzinfo) -> When:
-        """Return the fields for times. They are in their own zone, if that is one that users know."""
+        """Return the fields for times. Times in a named zone keep it, and others get the reader's."""
         if not isinstance(start, datetime) or not isinstance(end, datetime):
-            last = max(start, end - timedelta(1))
-            return cls(start.isoformat(), "09:00", last.isoformat(), "10:00", True, str(reader))
+            last = max(start, end - timedelta(1)).isoformat()
+            return cls(start.isoformat(), "09:00", last, "10:00", True, str(reader))
         is_named = isinstance(start.tzinfo, ZoneInfo) and str(start.tzinfo) != "UTC"
         zone = start.tzinfo if is_named else reader
         start, end = (x.astimezone(zone) if x.tzinfo else x for x in (start, end))
