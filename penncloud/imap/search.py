@@ -42,13 +42,13 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.concurrency import gather
 from penncloud.services.base.folding import fold
+from penncloud.services.base.search_dates import sent_day
 from penncloud.services.mail import mime
 from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.headers import MAX_HEADER_BYTES, Headers
 from penncloud.services.mail.mailbox_cells import MAX_MS, Entry, added_fields, message_size
 from penncloud.services.mail.mailbox_reader import MessageFlags
 from penncloud.services.mail.search.conditions import all_true, any_true
-from penncloud.services.mail.search.dates import sent_day
 from penncloud.services.mail.search.index import MailIndex, in_batches
 from penncloud.services.mail.search.substrings import IndexedMessages, Text
 from penncloud.services.mail.search.texts import (

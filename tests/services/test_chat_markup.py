@@ -133,6 +133,10 @@ class NameTests(SynchronousTestCase):
         ]:
             self.assertEqual(mentioned_names(text), [], text)
 
+    def test_names_of_channels_with_combining_marks(self):
+        text = "#हिन्दी, #ห้องแล็บ #İzmir #Bu\u0308ro."
+        self.assertEqual(channel_names(text), ["हिन्दी", "ห้องแล็บ", "İzmir".lower(), "büro"])
+
     def test_only_known_names_are_marked(self):
         text = "@Ada @nobody #Lab. #1 a#b"
         self.assertEqual(channel_names(text), ["lab", "1"])

@@ -1,6 +1,7 @@
 """Tests of the search in all features, and of its results in chat and among people."""
 
 from collections import Counter
+from datetime import UTC, datetime
 
 from twisted.internet.defer import Deferred
 
@@ -171,7 +172,27 @@ class MessageTests(SearchCase):
         old = Message("", "old freezer", 5.0, id=f"{NO_ID}.{5:014x}", shown_as="Zoë Day")
         self.do(self.table.mutate(GENERAL.row, [put_message(old), AppendCell(CHANGE, ANY_CHANGES)]))
         self.check({"freezer": ["new freezer", "old freezer"], 'from:"zoe day"': ["old freezer"]})
+        self.check({"from:Zoë": ["old freezer"], "freezer -from:@day": ["new freezer"]})
         self.assertEqual(self.find("freezer").note, "")
+
+    def test_dates(self):
+        for day in (1, 2, 3):
+            time_s = datetime(1999, 3, day, 23, 30, tzinfo=UTC).timestamp()
+            value = encode_message(Message("berta", f"ice {day}", time_s))
+            self.do(self.table.mutate(GENERAL.row, [AppendCell(MESSAGE, value)]))
+        self.check(
+            {
+                "ice before:2.3.1999": ["ice 1"],
+                "ice until:1999-03-02": ["ice 2", "ice 1"],
+                "after:1999-03-02 in:#general": ["ice 3", "ice 2"],
+                "ice after:1999 before:1999-03-03 from:@berta": ["ice 2", "ice 1"],
+                "on:1999-03-02": ["ice 2"],
+                "on:1998": [],
+            }
+        )
+        first = self.find("on:1999", limit=2)
+        self.assertEqual(self.find("on:1999", after=first.next).results[0].snippet, "ice 1")
+        self.assertIn("is not a date", self.find("ice before:soon").note)
 
     def test_index_that_a_backup_has_saved_later_than_its_channel(self):
         lost = self.post("lost")

@@ -226,6 +226,14 @@ class MessageTests(SlackCase):
 
 
 class ChannelTests(SlackCase):
+    def test_a_topic_keeps_its_addresses_and_names(self):
+        topic = "*Call* <https://z.org/1|here> or <http://a.org|a.org>, ask <@UANNA> :tada:"
+        self.run_import({}, channels=[room("lab", "UANNA", topic={"value": topic})])
+        self.assertEqual(
+            self.open("anna", "lab").channel.topic,
+            "Call here (https://z.org/1) or http://a.org, ask @anna 🎉",
+        )
+
     def test_channels_keep_their_settings_and_members(self):
         settings = {"creator": "UBERTA", "is_archived": True, "purpose": {"value": "R &amp; D"}}
         groups = [room("Büro", "UANNA", "UBERTA", "UCARL", **settings)]

@@ -44,6 +44,10 @@ class ChannelPageTests(ApiCase):
         await self.go(self.grace, f"{url}/leave")
         self.assertEqual(await self.sidebar(self.grace), {"general": 0})
 
+    async def test_addresses_in_a_topic_are_links(self):
+        url = await self.go(self.ada, "/chat/new", name="call", topic="1. <b> https://z.org/1.")
+        self.assertIn('<bdi>1. &lt;b&gt; <a href="https://z.org/1"', (await self.ada.get(url)).text)
+
     async def test_a_refused_form_keeps_what_was_entered_and_creates_nothing(self):
         for fields, problem in (
             ({"name": "general"}, "There is already a channel #general."),

@@ -45,6 +45,7 @@ _SPECIAL: Final = re.compile(
     """,
     re.VERBOSE,
 )
+_REST_OF_NAME: Final = re.compile(r"(?:\.?[\w-])++")
 _SHORTCODE: Final = re.compile(r":[^:]+:(?::skin-tone-[2-6]:)?")
 _SAFE_URL: Final = re.compile(r"(?i)https?://[^/]|mailto:.|/(?![/\\])")
 _ESCAPABLE: Final = frozenset("*_~`[]@#:>|")
@@ -59,6 +60,10 @@ _MAX_LEVELS: Final = 10
 
 def parse(text: str) -> list[Token]:
     return _PARSER.parse(_separate_fences(text) if "```" in text else text)
+
+
+def parse_line(text: str) -> list[Token]:
+    return _PARSER.parseInline(text)
 
 
 # Blocks
@@ -163,7 +168,9 @@ def _text(state: StateInline, is_silent: bool) -> bool:
         return False
     if kind == "url":
         text = _without_punctuation(text)
-    elif kind in ("mention", "channel") and _is_in_underscores(state):
+    elif kind == "channel":
+        text = _with_marks(state, text)
+    if kind in ("mention", "channel") and _is_in_underscores(state):
         text = text.rstrip("_")
     state.pos += len(text)
     if is_silent:
@@ -176,8 +183,17 @@ def _text(state: StateInline, is_silent: bool) -> bool:
         _push_link(state, text, is_mail=kind == "mail")
     else:
         token = state.push(kind, "", 0)
-        token.content, token.info = text, text[1:].lower()
+        token.content, token.info = text, unicodedata.normalize("NFKC", text[1:]).lower()
     return True
+
+
+def _with_marks(state: StateInline, name: str) -> str:
+    """Return the whole name of a channel. Patterns have no class for marks, such as the vowels of Thai."""
+    end = state.pos + len(name)
+    while end < state.posMax and unicodedata.category(state.src[end]) in ("Mn", "Mc"):
+        rest = _REST_OF_NAME.match(state.src, end + 1, state.posMax)
+        end = rest.end() if rest else end + 1
+    return state.src[state.pos : end]
 
 
 def _is_in_underscores(state: StateInline) -> bool:

@@ -53,6 +53,8 @@ INDEX_ROWS: Final = RowKind(
 INDEXING: Final = JobKind(
     "chat-index", "Adds new messages to the search index.", delay_s=30.0, is_standing=True
 )
+# No username begins like this.
+OUTSIDER: Final = "~"
 _PER_SEGMENT: Final = 5000
 # A search reads a block of each segment of each channel.
 _BLOCK_BYTES: Final = 12 * 1024
@@ -99,6 +101,12 @@ def parts_of(document_id: str) -> tuple[str, str]:
 
 def searched_text(message: Message) -> str:
     return "\n".join((message.text, *(each.name for each in message.attachments)))
+
+
+def author_names(message: Message) -> set[str]:
+    """Return the username, and for a bot or an imported person the shown name and each of its words."""
+    shown = fold(message.shown_as)
+    return {message.author, *(OUTSIDER + each for each in (shown, *shown.split()) if each)} - {""}
 
 
 def author_term(name: str) -> str:
@@ -188,7 +196,7 @@ class Indexer:
 def _documents(channel_id: str, messages: Sequence[Message]) -> dict[Document, set[str]]:
     return {
         document_of(channel_id, each): terms_in(searched_text(each))
-        | {author_term(name) for name in (each.author, each.shown_as) if name}
+        | {author_term(name) for name in author_names(each)}
         for each in messages
         if not each.is_deleted
     }

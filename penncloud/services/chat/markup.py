@@ -61,11 +61,16 @@ def to_html(
     return _render(text, tuple((mentions or {}).items()), tuple((channels or {}).items()))
 
 
-def _parse(text: str) -> list[Token]:
-    # The parser takes time and memory, and only frontends need it.
-    from penncloud.services.chat._dialect import parse
+def line_to_html(text: str) -> str:
+    """Return a text such as a topic as HTML: with links, emphasis and emoji, but without blocks."""
+    return _render(text, (), (), is_line=True) if _MAYBE_MARKUP.search(text) else escape(text)
 
-    return parse(text)
+
+def _parse(text: str, *, is_line: bool = False) -> list[Token]:
+    # The parser takes time and memory, and only frontends need it.
+    from penncloud.services.chat._dialect import parse, parse_line
+
+    return parse_line(text) if is_line else parse(text)
 
 
 def _flatten(tokens: Sequence[Token]) -> Iterator[Token]:
@@ -78,10 +83,10 @@ def _names(text: str, kind: str) -> list[str]:
 
 
 @lru_cache(_CACHED_TEXTS)
-def _render(text: str, mentions: _Pairs, channels: _Pairs) -> str:
+def _render(text: str, mentions: _Pairs, channels: _Pairs, *, is_line: bool = False) -> str:
     highlighter, labels, urls = Highlighter(), dict(mentions), dict(channels)
     parts = []
-    for token in _flatten(_parse(text)):
+    for token in _flatten(_parse(text, is_line=is_line)):
         content = escape(token.content)
         if token.nesting:
             parts.append(_tag(token))

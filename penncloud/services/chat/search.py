@@ -1,4 +1,4 @@
-"""Finds channels by their names, and messages by their words, `in:#channel` and `from:@name`.
+"""Finds channels by their names, and messages by their words, `in:#channel`, `from:@name` and dates.
 
 Each channel that the user may read now yields candidates, newest first: those of its index, and the changes
 that the index does not have yet. The newest of all are read and checked until a page is full.
@@ -6,6 +6,7 @@ that the index does not have yet. The newest of all are read and checked until a
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from typing import Final
@@ -15,6 +16,7 @@ from attrs import define, field, frozen
 from penncloud.platform.long_work import paced
 from penncloud.services.base.concurrency import both, gather_limited, retry_on_conflict
 from penncloud.services.base.folding import fold
+from penncloud.services.base.search_dates import BadDate, parse_period
 from penncloud.services.base.search_results import Found, Result, ResultKind
 from penncloud.services.base.text_index.highlights import snippet
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery, parse_position
@@ -25,7 +27,9 @@ from penncloud.services.chat.channels import NAME, Channels
 from penncloud.services.chat.history import History
 from penncloud.services.chat.indexing import (
     INDEXING,
+    OUTSIDER,
     Progress,
+    author_names,
     author_term,
     channel_index,
     document_of,
@@ -60,6 +64,7 @@ _MAX_CATCH_UP: Final = 10
 _NEWEST: Final = 200
 _NAMESAKES: Final = 40
 _AT_ONCE: Final = 16
+_DATES: Final = ("before", "after", "since", "until", "on")
 
 _INCOMPLETE: Final = "Chat is still being prepared for searches, so older messages may be missing."
 _INTERRUPTED: Final = "This search has to read many messages, and has not reached the oldest ones."
@@ -70,7 +75,7 @@ _TOO_MANY: Final = (
 
 @frozen
 class _Wanted:
-    """The conditions for a message. `authors` are usernames, or the names under which others write."""
+    """The conditions for a message. `authors` are among those of `author_names`."""
 
     query: SearchQuery
     authors: Collection[str]
@@ -82,7 +87,7 @@ class _Wanted:
         return [*self.query.ranges, *(authors if len(authors) == 1 else ())]
 
     def matches(self, message: Message) -> bool:
-        names = {message.author, fold(message.shown_as)}
+        names = author_names(message)
         return (
             not message.is_deleted
             and (not self.authors or not names.isdisjoint(self.authors))
@@ -93,14 +98,17 @@ class _Wanted:
 
 @define
 class _Candidates:
-    """The documents of several channels, newest first, and each once."""
+    """The documents of several channels, newest first, and each once. They end at `oldest_ms`."""
 
+    oldest_ms: float
     is_complete: bool = True
     _heads: list[tuple[Document, AsyncIterator[Document]]] = field(factory=list)
     _known: set[Document] = field(factory=set)
 
     async def add(self, stream: AsyncIterator[Document]) -> None:
         async for document in stream:
+            if document[0] < self.oldest_ms:
+                return
             if document not in self._known:
                 self._known.add(document)
                 self._heads.append((document, stream))
@@ -146,12 +154,15 @@ class ChatSearch:
     @retry_on_conflict
     async def messages(self, user: str, query: SearchQuery, limit: int, after: str) -> Found:
         """Return the newest matching messages and replies."""
-        if not {"in", "from", "-in", "-from"}.issuperset(query.filters):
+        if not {"in", "from", "-in", "-from", *_DATES}.issuperset(query.filters):
             return Found()
         authors, others = (query.filters.get(each, ()) for each in ("from", "-from"))
         wanted = _Wanted(query, await self._names(user, authors), await self._names(user, others))
         channels, note = await self._searched(user, query.filters)
-        candidates, before = _Candidates(), parse_position(after)
+        start_s, end_s = await self._period(user, query.filters)
+        candidates, before = _Candidates(start_s * 1000), parse_position(after)
+        if before is None and end_s < math.inf:
+            before = int(end_s * 1000), ""
         await gather_limited(
             _AT_ONCE, (self._add(candidates, each, wanted, before) for each in channels)
         )
@@ -170,8 +181,26 @@ class ChatSearch:
             note=note if candidates.is_complete else _INCOMPLETE,
         )
 
+    async def _period(self, user: str, filters: Mapping[str, Sequence[str]]) -> tuple[float, float]:
+        """Return the start and the end of the time that all dates allow. They mean the same as in mail."""
+        start_s, end_s = -math.inf, math.inf
+        dates = [(name, text) for name in _DATES for text in filters.get(name, ())]
+        if not dates:
+            return start_s, end_s
+        zone = (await self._common.people.get(user)).zone
+        for name, text in dates:
+            try:
+                first_s, last_s = parse_period(fold(text), zone, self._common.environment.now())
+            except BadDate as error:
+                raise BadQuery(str(error)) from error
+            if name in ("after", "since", "on"):
+                start_s = max(start_s, first_s)
+            if name in ("before", "until", "on"):
+                end_s = min(end_s, first_s if name == "before" else last_s)
+        return start_s, end_s
+
     async def _names(self, user: str, typed: Sequence[str]) -> set[str]:
-        """Return the usernames for `me`, `@grace`, addresses and full names; other names are folded."""
+        """Return the usernames for `me`, `@grace`, addresses and full names; other names are of outsiders."""
         names: set[str] = set()
         for text in typed:
             name = fold(user_name(text, self._common.cluster.domains)) or text
@@ -184,6 +213,8 @@ class ChatSearch:
                     await self._common.people.search(name, _NAMESAKES) if "@" not in name else None
                 )
                 people = [x.name for x in found.people if not x.is_group] if found else []
+                if not people and not await self._common.accounts.exists(name):
+                    name = OUTSIDER + name
                 names.update([name] if name in people else people or [name])
         return names
 

@@ -11,7 +11,7 @@ from markupsafe import Markup
 from penncloud.services.chat.access import Access, readers_among
 from penncloud.services.chat.attachments import MAX_ATTACHMENT_BYTES, MAX_ATTACHMENTS
 from penncloud.services.chat.emoji_groups import emoji_groups
-from penncloud.services.chat.markup import to_html
+from penncloud.services.chat.markup import line_to_html, to_html
 from penncloud.services.chat.mentions import mentioned_outsiders, suggest_channels
 from penncloud.services.chat.messages import MAX_CHARACTERS
 from penncloud.services.chat.model import Message, NoSuchChannel
@@ -100,6 +100,7 @@ class _Composing(Pages):
 
 def mount(app: Application, context: WebContext) -> None:
     context.templates.filters["message_html"] = _message_html
+    context.templates.filters["line_html"] = lambda text: Markup(line_to_html(text))
     context.templates.globals["chat_limits"] = {
         "characters": MAX_CHARACTERS,
         "files": MAX_ATTACHMENTS,

@@ -80,10 +80,9 @@ class Importer:
             self._observer.problem(skipped)
         # Slack does not show the names of private channels to others.
         channels = {each.id: each.name for each in export.conversations if each.kind == "public"}
-        reader = PostReader(
-            users, Names(accounts, {x.id: x.name for x in users.values()}, channels)
-        )
-        targets = Targets(common, self._chat.channels, self._chat.lists, accounts, reader.person)
+        names = Names(accounts, {x.id: x.name for x in users.values()}, channels)
+        reader = PostReader(users, names)
+        targets = Targets(common, self._chat.channels, self._chat.lists, names, reader.person)
         counts = Counts()
         # Public channels are first, so that they get their names. All exist before messages link to them.
         ordered = sorted(export.conversations, key=lambda each: each.kind != "public")

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import count
+from typing import Final
 
 import msgspec
 from attrs import frozen
@@ -25,6 +26,7 @@ from penncloud.services.chat.channels import (
     Channels,
     direct_column,
 )
+from penncloud.services.chat.emojis import emoji_for
 from penncloud.services.chat.lists import Lists
 from penncloud.services.chat.model import (
     DIRECTORY,
@@ -35,10 +37,12 @@ from penncloud.services.chat.model import (
     NotAllowed,
 )
 from penncloud.services.chat.slack.export import Conversation
-from penncloud.services.chat.slack.mrkdwn import unescape
+from penncloud.services.chat.slack.mrkdwn import Names, read_spans
 from penncloud.services.chat.slack.records import Record, Records, conversation_key
 from penncloud.services.common import Common
 from penncloud.store.table import Conflict
+
+_EMOJI_NAME: Final = re.compile(r":([\w+-]+(?:::skin-tone-\d)?):")
 
 
 @frozen
@@ -63,7 +67,7 @@ class Targets:
         common: Common,
         channels: Channels,
         lists: Lists,
-        accounts: Mapping[str, str],
+        names: Names,
         person: Callable[[str], str],
     ) -> None:
         self._table = common.table
@@ -71,7 +75,8 @@ class Targets:
         self._records = Records(common.table)
         self._channels = channels
         self._lists = lists
-        self._accounts = accounts
+        self._names = names
+        self._accounts = names.accounts
         self._person = person
 
     async def find(self, conversation: Conversation) -> Target:
@@ -133,7 +138,7 @@ class Targets:
         if channel.is_direct and target.is_own and is_intact:
             channel = await self._complete_people(conversation, channel)
         added, problems = await self._add_members(target, channel, old)
-        topic = " ".join(_unlinked(conversation.topic).split())[:MAX_TOPIC_CHARACTERS].strip()
+        topic = _topic(conversation.topic, self._names)[:MAX_TOPIC_CHARACTERS].strip()
         new = Record(channel.id, old.members | added, topic, conversation.is_archived)
         if not channel.is_direct:
             await self._apply_settings(target, old, new)
@@ -222,6 +227,11 @@ def _names(slack_name: str) -> Iterator[str]:
     yield from (f"{stem}-{number}" for number in count(2))
 
 
-def _unlinked(topic: str) -> str:
-    """Return a topic, which is plain text here."""
-    return unescape(re.sub(r"<([^<>|]+)(?:\|([^<>]*))?>", lambda x: x[2] or x[1], topic))
+def _topic(text: str, names: Names) -> str:
+    """Return a topic as plain text, which lists of channels show."""
+    parts = []
+    for span in read_spans(" ".join(text.split()), names):
+        words = _EMOJI_NAME.sub(lambda found: emoji_for(found[1]) or found[0], span.text)
+        url = span.url.removeprefix("mailto:")
+        parts.append(words if not url else url if url.endswith(words) else f"{words} ({url})")
+    return "".join(parts)

@@ -16,6 +16,7 @@ import msgspec
 from attrs import define, field, frozen
 
 from penncloud.services.base.folding import fold
+from penncloud.services.base.search_dates import BadDate, parse_period, time_ago
 from penncloud.services.base.text_index.query import MAX_CHARS, MAX_WORDS, QUOTES, BadQuery
 from penncloud.services.base.text_index.words import is_punctuation, parse_phrase
 from penncloud.services.mail.search.conditions import (
@@ -31,7 +32,6 @@ from penncloud.services.mail.search.conditions import (
     Not,
     negate,
 )
-from penncloud.services.mail.search.dates import BadDate, parse_period, time_ago
 from penncloud.services.mail.search.texts import BODY, FILENAME
 
 MAX_ADDRESSES: Final = 20
