@@ -60,6 +60,12 @@ def choose(place, text, action):
     place.locator("#message-menu").get_by_role("button", name=action).click()
 
 
+def press_on_last(place, key):
+    field(place).press("Shift+Tab")
+    place.keyboard.press("ArrowUp")
+    stored(place).last.press(key)
+
+
 class ChatJourney(Journey):
     def meet(self, *names):
         """Return users on different frontends, who have opened a new channel."""
@@ -89,7 +95,7 @@ class ChatJourney(Journey):
         expect(message(dora, "is warm")).to_contain_text("(edited)")
         expect(field(carl)).to_be_focused()
 
-        message(dora, "is warm").press("t")
+        press_on_last(dora, "t")
         post(dora.locator(".side-panel"), "Which one?")
         carl.get_by_role("link", name="1 reply").click()
         expect(texts(carl.locator(".side-panel"))).to_have_text(
@@ -128,11 +134,65 @@ class ChatJourney(Journey):
             expect(texts(page)).to_have_text(["joined", "The freezer is warm", "first"])
 
     @long_test
+    def test_typing_goes_to_the_field(self):
+        """After a click on a message, the letters of a sentence must not pin, edit and delete it."""
+        idris = self.meet("idris")[0].page
+        expect(field(idris)).to_be_focused()
+        idris.keyboard.type("one\n")
+        message(idris, "one").locator(".message-content").click()
+        idris.keyboard.press("Backspace")
+        idris.keyboard.type("please wait\n")
+        expect(texts(idris)).to_have_text(["one", "please wait"])
+        idris.goto(idris.locator(".message-time").first.evaluate("(link) => link.href"))
+        expect(message(idris, "one")).to_be_focused()
+        idris.keyboard.type("really")
+        expect(field(idris)).to_have_value("really")
+
+    @long_test
+    def test_another_tab_sends_what_a_closed_one_has_left(self):
+        (visitor,) = self.meet("jens")
+        other = visitor.context.new_page()
+        other.route("**/messages", lambda route: route.abort())
+        with visitor.ignoring(*_OFFLINE):
+            other.goto(visitor.page.url)
+            post(other, "left behind")
+            expect(other.locator(".is-waiting")).to_contain_text("Not sent yet")
+            other.close()
+        expect(texts(visitor.page)).to_have_text(["left behind"])
+
+    @long_test
+    def test_enter_chooses_what_was_meant(self):
+        (visitor,) = self.meet("kasimir")
+        kasimir = visitor.page
+        for name in ("lorenz", "moritz"):
+            self.new_user(name)
+        api, headers = (
+            f"{self.origin(visitor)}/api/v1/chat",
+            {"authorization": basic("kasimir", PASSWORD)},
+        )
+        send = kasimir.request.post
+        self.assertTrue(send(f"{api}/channels", data={"name": "27-kasimir"}, headers=headers).ok)
+        three = send(f"{api}/conversations", data={"people": ["lorenz", "moritz"]}, headers=headers)
+        send(f"{api}/channels/{three.json()['id']}/messages", data={"text": "hi"}, headers=headers)
+        kasimir.reload()
+
+        field(kasimir).press_sequentially("issue #27")
+        expect(kasimir.get_by_role("option", name="27-kasimir")).to_be_visible()
+        kasimir.keyboard.press("Enter")
+        expect(texts(kasimir)).to_have_text(["issue #27"])
+
+        kasimir.keyboard.press("Control+k")
+        kasimir.keyboard.type("lorenz\n")
+        expect(kasimir.get_by_role("heading", level=1)).to_contain_text("lorenz")
+        expect(kasimir.get_by_role("heading", level=1)).not_to_contain_text("moritz")
+
+    @long_test
     def test_reactions_pins_links_and_refusals(self):
         visitor, other = self.meet("emil", "fritz")
         emil, fritz = visitor.page, other.page
         post(emil, "Lunch?")
-        message(fritz, "Lunch?").press("r")
+        expect(message(fritz, "Lunch?")).to_be_visible()
+        press_on_last(fritz, "r")
         fritz.keyboard.type("pizza")
         fritz.get_by_text("🍕").first.click()
         emil.get_by_role("button", name="🍕 1", pressed=False).click()

@@ -10,6 +10,9 @@ const BEGINNING = /(?<=^|[\s("'*_~])(?:[@#][\p{L}\p{M}\p{N}._-]{0,80}|:(?:[a-z+-
 // These are written faces.
 const FACE = /^:-[a-z]$/i;
 
+// "#2" is rather a number than the beginning of a name, so Enter does not complete it unasked.
+const NUMBER = /^#\d+\.?$/;
+
 const beforeCaret = (field) => field.value.slice(0, field.selectionStart);
 
 /** Return whether the caret is in a block of code that has begun at the start of a line. */
@@ -72,7 +75,7 @@ export class Completion {
       this.#list.replaceChildren(...options);
       this.#list.hidden = !options.length;
       this.#shownFor = beginning;
-      this.#select(options[0]);
+      this.#select(NUMBER.test(beginning) ? null : options[0]);
     }
   }
 
@@ -107,14 +110,14 @@ export class Completion {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
     if (step) {
       event.preventDefault();
-      this.#select(options.at((index + step) % options.length));
+      this.#select(options.at((index < 0 ? Math.min(step, 0) : index + step) % options.length));
     } else if (event.key === "Escape") {
       event.preventDefault();
       this.#close();
     } else if (isPlain && (event.key === "Tab" || event.key === "Enter")) {
       const beginning = this.#beginning;
-      if (event.key === "Enter" && options[index].dataset.value === beginning.toLowerCase().replace(/\.+$/, "")) {
-        this.#close(); // The name is complete, so Enter has its usual meaning.
+      if (event.key === "Enter" && (index < 0 || options[index].dataset.value === beginning.toLowerCase().replace(/\.+$/, ""))) {
+        this.#close(); // There is nothing to complete, so Enter has its usual meaning.
         return;
       }
       event.preventDefault();
@@ -122,7 +125,7 @@ export class Completion {
         await this.#load(beginning); // Typing was faster than the server.
       }
       if (this.#beginning === this.#shownFor) {
-        this.#choose(this.#list.querySelector('[aria-selected="true"]'));
+        this.#choose(this.#list.querySelector('[aria-selected="true"]') ?? this.#list.firstElementChild);
       }
     } else if (/^(Arrow|Home|End|Page)/.test(event.key)) {
       this.#close();

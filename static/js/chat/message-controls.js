@@ -9,6 +9,8 @@ export class MessageControls {
   #toolbar = document.importNode(document.querySelector("#message-tools").content.firstElementChild, true);
   #menu = document.querySelector("#message-menu");
   #menuMessage = null;
+  // After a click on a message or a link to it, letters are the beginning of a sentence and not actions.
+  #isChosenByKeys = false;
 
   /** `perform(action, message, button)` is called with the `data-action` of a button. */
   constructor(timeline, perform) {
@@ -19,6 +21,10 @@ export class MessageControls {
     timeline.addEventListener("focusin", (event) => event.target.matches(":focus-visible") && this.#moveTo(event.target));
     timeline.addEventListener("click", (event) => this.#click(event));
     timeline.addEventListener("keydown", (event) => this.#press(event));
+    timeline.addEventListener("keyup", ({ key, target }) => {
+      this.#isChosenByKeys ||= key === "Tab" && Boolean(target.closest(".message-scroller"));
+    });
+    document.addEventListener("pointerdown", () => { this.#isChosenByKeys = false; });
     this.#menu.addEventListener("beforetoggle", (event) => event.newState === "open" && this.#prepareMenu());
   }
 
@@ -95,7 +101,8 @@ export class MessageControls {
     }
     const message = target.closest(".message[data-id]");
     const messages = [...scroller.querySelectorAll(".message[data-id]:not([hidden])")];
-    if (message && KEYS[key] && this.#allows(KEYS[key], message)) {
+    this.#isChosenByKeys ||= key === "ArrowUp" || key === "ArrowDown";
+    if (message && this.#isChosenByKeys && KEYS[key] && this.#allows(KEYS[key], message)) {
       event.preventDefault();
       this.#perform(KEYS[key], message, message.querySelector(".message-tools") ?? message);
     } else if (key === "Escape" && !scroller.closest(".side-panel")) {

@@ -10,6 +10,8 @@ const PREFIX = `chat-outbox/${userName}/`;
 const MAX_WAITING = 20;
 // The server remembers the id of a message for longer than this.
 const MAX_AGE_MS = 3 * 24 * 3600 * 1000;
+// The tab in which a message was written has this long to send it alone.
+const TAKE_OVER_MS = 5000;
 
 /**
  * An entry is `{id, channel, thread, text, attachments, createdMs}`. The events have one as `detail.entry`: "stored", with the
@@ -27,6 +29,23 @@ export class Outbox extends EventTarget {
     this.#channel = channel;
     for (const entry of load()) {
       this.#entries.set(entry.id, entry);
+    }
+    addEventListener("storage", ({ key, newValue }) => {
+      if (key?.startsWith(PREFIX) && newValue) {
+        setTimeout(() => this.#takeOver(key), TAKE_OVER_MS);
+      } else if (key?.startsWith(PREFIX)) {
+        this.remove(key.slice(PREFIX.length));
+      }
+    });
+  }
+
+  /** Send an entry of another tab if it still waits. That tab may have been closed. */
+  #takeOver(key) {
+    const entry = JSON.parse(localStorage.getItem(key));
+    if (entry) {
+      this.#entries.set(entry.id, entry);
+      this.#tell("change");
+      this.send();
     }
   }
 

@@ -6,6 +6,7 @@ const DELAY_MS = 100;
 const MAX_OWN = 12;
 
 const fold = (text) => text.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase();
+const isOfSeveralPeople = ({ dataset }) => dataset.id.startsWith("D") && !dataset.key.startsWith("@");
 
 export class Switcher {
   #dialog;
@@ -53,9 +54,12 @@ export class Switcher {
     this.#latest += 1;
     this.#options.replaceChildren();
     this.#status.textContent = "";
-    this.#add(this.#own(fold(text)));
+    const own = this.#own(fold(text));
+    // Enter after a name has to lead to that person, and not to a conversation that others read, too.
+    const last = text ? own.filter(isOfSeveralPeople) : [];
+    this.#add(own.filter((link) => !last.includes(link)));
     this.#select(0);
-    this.#searching = text ? this.#addOthers(text, this.#latest) : Promise.resolve();
+    this.#searching = text ? this.#addOthers(text, this.#latest, last) : Promise.resolve();
   }
 
   /** Return copies of the matching links in the list: first the best matches, and among those the unread ones. */
@@ -72,7 +76,7 @@ export class Switcher {
     return found.sort((a, b) => a.rank - b.rank).slice(0, MAX_OWN).map(({ link }) => link.cloneNode(true));
   }
 
-  async #addOthers(text, number) {
+  async #addOthers(text, number, last) {
     await new Promise((resolve) => { setTimeout(resolve, DELAY_MS); });
     if (number !== this.#latest) {
       return;
@@ -85,7 +89,7 @@ export class Switcher {
       problem = error.message;
     }
     if (number === this.#latest) {
-      this.#add([...template.content.children]);
+      this.#add([...template.content.children, ...last]);
       this.#select(this.#selected);
       this.#status.textContent = problem || (this.#options.firstElementChild ? "" : "No channel or person has this name.");
     }

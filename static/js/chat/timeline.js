@@ -5,6 +5,7 @@ import { activate, restore } from "./composer.js";
 import { Deletion } from "./deletion.js";
 import { pickEmoji } from "./emoji-picker.js";
 import { Feed } from "./feed.js";
+import { keepFieldReady } from "./field-focus.js";
 import { MessageControls } from "./message-controls.js";
 import { MessageEditor } from "./message-editor.js";
 import { MessageList } from "./message-list.js";
@@ -49,6 +50,7 @@ class Timeline {
     this.#sendMessages();
     this.#followLinks();
     root.addEventListener("keydown", (event) => this.#editLast(event));
+    keepFieldReady(root);
     if (linked) {
       attempt(() => this.#reveal(linked));
     } else if (this.#main.firstUnread) {
