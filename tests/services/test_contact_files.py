@@ -206,6 +206,10 @@ class TableTests(TestCase):
         self.assertEqual(found[0].birthday, "1980-03-04")
         self.assertEqual(problems, ["Dates such as 3/4/1980 were read as 4 March."])
 
+    def test_months_with_names(self):
+        found, _ = read('Name,Birthday\nA,22 Mar 1980\nB,"March 22, 1980"\nC,22-Mar\n')
+        self.assertEqual([each.birthday for each in found], ["1980-03-22", "1980-03-22", "--03-22"])
+
     def test_other_files_are_refused(self):
         for data in (b"", b"Ada,a@x.org\n", b"PK\x03\x04", b"\x89PNG\0\0\0\1"):
             self.assertRaises(BadImport, read, data)

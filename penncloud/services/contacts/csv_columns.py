@@ -1,4 +1,4 @@
-"""What the headings in the CSV files of Google, Outlook and Thunderbird mean. No I/O.
+"""The meanings of the headings in the CSV files of Google, Outlook and Thunderbird. No I/O.
 
 Outlook and Thunderbird translate their headings. Those in English, German, French and Spanish are known.
 """

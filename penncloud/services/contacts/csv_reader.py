@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import calendar
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator
@@ -24,6 +25,10 @@ _DATE: Final = re.compile(
     r"([0-9]{1,2})([./-]) ?([0-9]{1,2})[./-] ?([0-9]{4}|[0-9]{2})?(?: [0-9:]+)?"
 )
 _YEAR_FIRST: Final = re.compile(r"([0-9]{4})[./-]([0-9]{1,2})[./-]([0-9]{1,2})")
+_NAMED_MONTH: Final = re.compile(
+    r"(?:([0-9]{1,2})[. -]+([A-Za-z]{3,9})\.?|([A-Za-z]{3,9})[. ]+([0-9]{1,2}))(?:[, -]+([0-9]{4}))?"
+)
+_MONTHS: Final = [each.lower() for each in calendar.month_name[1:]]
 _NO_DATE: Final = re.compile(r"0{1,4}[./-]0{1,2}[./-]0{1,4}")  # as Outlook writes it
 _MAIL: Final = re.compile(r"[^\s@<>,;:\"']++@[^\s@<>,;\"']++")
 
@@ -142,6 +147,10 @@ def _items(field: str, slot: dict[str, str]) -> Iterator[Labelled | PostalAddres
 def _date(text: str, present_year: int, *, is_day_first: bool) -> str:
     if found := _YEAR_FIRST.fullmatch(text):
         return make_date(int(found[1]), int(found[2]), int(found[3]))
+    if found := _NAMED_MONTH.fullmatch(text):
+        name = (found[2] or found[3]).lower()
+        month = next((i for i, each in enumerate(_MONTHS, 1) if each.startswith(name)), 0)
+        return make_date(int(found[5] or 0), month, int(found[1] or found[4]))
     if not (found := _DATE.fullmatch(text)):
         return iso_date(text)
     day, month, year = int(found[1]), int(found[3]), int(found[4] or 0)

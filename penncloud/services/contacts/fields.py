@@ -62,7 +62,7 @@ class PostalAddress(msgspec.Struct, frozen=True):
 
 
 class Fields(msgspec.Struct, frozen=True):
-    """What a card says about somebody. `birthday` is `1980-03-22`, or `--03-22` without a year."""
+    """The details of a contact. `birthday` is `1980-03-22`, or `--03-22` without a year."""
 
     full_name: str = ""
     last_name: str = ""

@@ -1,4 +1,4 @@
-"""What an address book's index has about a card, so that lists and searches read no cards. No I/O.
+"""The index entries of a card. With them, lists and searches read no cards. No I/O.
 
     summary             `Summary` as JSON
     name/ORDER          empty; all contacts by their names
