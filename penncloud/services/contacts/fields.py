@@ -115,7 +115,11 @@ def fields_of(card: Card) -> Fields:
     groups = (" ".join(x.split()) for line in card.all("CATEGORIES") for x in line.parts(","))
     return Fields(
         card.text("FN"),
-        *names[:5],  # type: ignore[arg-type]
+        last_name=names[0],
+        first_name=names[1],
+        middle_name=names[2],
+        prefix=names[3],
+        suffix=names[4],
         nickname=card.text("NICKNAME"),
         organization=units[0],
         department=", ".join(filter(None, units[1:])),
@@ -253,15 +257,17 @@ def _with_items(card: Card, name: str, old: Sequence[_Item], new: Sequence[_Item
     taken = {each.group.lower() for each in card.lines}
     free_groups = (group for number in count(1) if (group := f"item{number}") not in taken)
 
-    def take(is_wanted: Callable[[_Item], bool]) -> Line | None:
-        index = next((i for i, (item, _) in enumerate(unused) if is_wanted(item)), None)
-        return None if index is None else unused.pop(index)[1]
+    def take(wanted: _Item, *, by_label: bool = False) -> Line | None:
+        for index, (present, _) in enumerate(unused):
+            if present == wanted or (by_label and present.label == wanted.label):
+                return unused.pop(index)[1]
+        return None
 
     lines: list[Line] = []
-    for item, same in zip(new, [take(each.__eq__) for each in new], strict=True):
+    for item, same in zip(new, [take(each) for each in new], strict=True):
         if same is not None:
             lines.append(same)
-        elif similar := take(lambda each, label=item.label: each.label == label):  # type: ignore[misc]
+        elif similar := take(item, by_label=True):
             # These two describe the old value.
             params = {key: x for key, x in similar.params.items() if key not in ("VALUE", "LABEL")}
             lines.append(evolve(similar, value=_value(name, item), params=params))

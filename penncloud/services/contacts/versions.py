@@ -78,7 +78,8 @@ def _to_4(line: Line) -> Line:
     types = [each for each in params.pop("TYPE", ()) if each.lower() != "pref"]
     if "pref" in line.types:
         params["PREF"] = ["1"]
-    if name in _MEDIA and params.pop("ENCODING", None):
+    if name in _MEDIA and "ENCODING" in params:
+        del params["ENCODING"]
         kind = types.pop(0).lower() if types else "png" if value.startswith("iVBOR") else "jpeg"
         params.pop("VALUE", None)
         value = f"data:{kind if '/' in kind else f'{_MEDIA[name]}/{kind}'};base64,{value}"
