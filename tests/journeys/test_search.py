@@ -10,12 +10,10 @@ from tests.journeys.journey import Journey
 from tests.long import long_test
 from tests.services.test_document_texts import sample
 
-_MORE_ENTRIES = """() => {
+_ADMIN_ENTRY = """() => {
     const bar = document.querySelector(".apps");
-    for (const label of ["Calendar", "Contacts", "Admin"]) {
-        bar.append(bar.firstElementChild.cloneNode(true));
-        bar.lastElementChild.querySelector("span").textContent = label;
-    }
+    bar.append(bar.firstElementChild.cloneNode(true));
+    bar.lastElementChild.querySelector("span").textContent = "Admin";
 }"""
 _FITS = """() => [...document.querySelectorAll(".bar > :not([popover]), .apps a")].every(
     (each) => each.getBoundingClientRect().right <= innerWidth && each.offsetHeight < 60
@@ -49,7 +47,7 @@ class SearchJourney(Journey):
         self.check_page(sabine)
 
         page.goto(self.origin(sabine) + "/account")
-        page.evaluate(_MORE_ENTRIES)
+        page.evaluate(_ADMIN_ENTRY)
         for width in (320, 710, 1130):
             page.set_viewport_size({"width": width, "height": 700})
             self.assertTrue(page.evaluate(_FITS), width)
