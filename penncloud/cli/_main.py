@@ -43,6 +43,7 @@ _MODULES: Final = (
     "note",
     "channel",
     "calendar",
+    "room",
     "search",
     "notification",
     "mail",

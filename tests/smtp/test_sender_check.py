@@ -18,6 +18,7 @@ from penncloud.services.mail.mailbox_reader import MailboxMessage
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
 from penncloud.smtp.sender_check import TIMEOUT_S
 from tests.services.dns_zone import Zone
+from tests.services.invitations import mail_with
 from tests.services.mail_world import MailWorld
 
 KEY = SigningKey("x.org", "s1", Ed25519PrivateKey.generate())
@@ -65,6 +66,20 @@ class SenderCheckTests(TestCase):
         for start in range(0, len(message), piece):
             await incoming.write(message[start : start + piece])
         await incoming.deliver()
+
+    async def test_calendars_get_the_proven_author_also_behind_a_long_text(self) -> None:
+        authors = []
+
+        async def receive_calendar(owner, entry):
+            authors.append(entry.author)
+
+        self.world.local_delivery.receive_calendar = receive_calendar
+        invitation = mail_with("BEGIN:VCALENDAR", "ann@x.org", "a long text\r\n" * 6000)
+        await self.receive(MESSAGE)
+        await self.receive(invitation, piece=invitation.index(b"/calendar"))
+        await self.receive(invitation, client=STRANGER)  # junk
+        await self.receive(invitation.replace(b"ann@x.org", b"ann@z.org"), sender="ann@y.org")
+        self.assertEqual(authors, ["ann@x.org", ""])
 
     async def only(self, folder: str) -> tuple[MailboxMessage, list[str]]:
         """Return the only message of a folder, and its lines."""

@@ -311,6 +311,9 @@ class CalendarView:
         self.require_writing()
         self.check(content)
         change = await self._change(name, content, etag, schedules)
+        # A room has answered by now.
+        for item in await self.get_many([name]) if change.operations else ():
+            return item
         assert change.stored is not None
         stored, now = change.stored.data, self.collections.environment.now()
         data = seen_by(stored, self.whose)

@@ -20,6 +20,7 @@ from penncloud.web.admin._import import MAX_BODY_BYTES, ImportPages
 from penncloud.web.admin._jobs import JobPages
 from penncloud.web.admin._links import LinkPages
 from penncloud.web.admin._mail_queue import MailQueuePages
+from penncloud.web.admin._rooms import RoomPages
 from penncloud.web.admin._settings import SettingsPages
 from penncloud.web.admin._users import UserPages
 from penncloud.web.core.application import Application
@@ -66,6 +67,10 @@ def mount(app: Application, context: WebContext) -> None:
     get("/admin/users/<name>")(users.user)
     post("/admin/users/<name>/reset")(users.create_reset_link)
     post("/admin/users/<name>/<action>")(users.change)
+
+    rooms = RoomPages(context)
+    get("/admin/rooms")(rooms.show)
+    post("/admin/rooms/<action>")(rooms.change)
 
     links = LinkPages(context)
     get("/admin/links")(links.show)

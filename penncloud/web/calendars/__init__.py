@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from penncloud.services.calendars.subscriptions import subscription_of
-from penncloud.web.calendars import _attendees, _results, _views
+from penncloud.web.calendars import _attendees, _results, _rooms_api, _views
 from penncloud.web.calendars._api import api
 from penncloud.web.calendars._event import EventPages, with_links
 from penncloud.web.calendars._form import EventForm
@@ -11,6 +11,7 @@ from penncloud.web.calendars._listing import calendar_path, color_of
 from penncloud.web.calendars._live import CalendarsTopic
 from penncloud.web.calendars._public import mount_public
 from penncloud.web.calendars._repetition import date_text
+from penncloud.web.calendars._rooms import mount_rooms
 from penncloud.web.calendars._settings import SettingsPages
 from penncloud.web.calendars._sharing import mount_sharing
 from penncloud.web.calendars._subscriptions import mount_subscriptions
@@ -42,6 +43,9 @@ def mount(app: Application, context: WebContext) -> None:
     EventForm(context).mount(app)
     SettingsPages(context).mount(app)
     TransferPages(context).mount(app)
+    _rooms_api.api.mount(app, context)
+    _rooms_api.admin_api.mount(app, context)
+    mount_rooms(app, context)
     mount_sharing(app, context)
     mount_subscriptions(app, context)
     mount_public(app, context)

@@ -10,7 +10,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from penncloud.services.base.times import utc_time
-from penncloud.services.calendars.busy import busy_times
+from penncloud.services.calendars.busy import Busy, busy_times
 from penncloud.services.calendars.calendar_files import MAX_FILE_BYTES
 from penncloud.services.calendars.editing import Editor, Scope
 from penncloud.services.calendars.feature import CalendarsFeature
@@ -26,6 +26,7 @@ from penncloud.services.calendars.fields import (
 )
 from penncloud.services.calendars.importing import BadImport, ImportReport, import_file
 from penncloud.services.calendars.rules import TooManyRepetitions
+from penncloud.services.calendars.scheduling.participants import Answer
 from penncloud.services.calendars.series import Occurrence
 from penncloud.services.calendars.times import Time, instant, zone_of
 from penncloud.services.calendars.view import (
@@ -39,6 +40,7 @@ from penncloud.services.calendars.view import (
     Shown,
 )
 from penncloud.services.calendars.zones import find_named_zone
+from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.collections import BadCollection, BadObject, NoSuchCollection
 from penncloud.web.calendars._transfer import send_calendar
 from penncloud.web.core.api import Call, Endpoints
@@ -167,6 +169,10 @@ class EventChange(Body, frozen=True):
     busy: bool | UnsetType = UNSET
 
 
+class EventAnswer(Body, frozen=True):
+    answer: Answer
+
+
 class BusyTime(msgspec.Struct):
     start: datetime
     end: datetime
@@ -228,7 +234,29 @@ async def list_busy_times(
     view, zone = await call.cloud.calendars.open(call.user, calendar), await _zone(call, time_zone)
     addresses = [f"{view.owner}@{domain}" for domain in call.cloud.cluster.domains]
     start_s, end_s = instant(_time(start), zone), instant(_time(end), zone)
-    found = await busy_times([view], start_s, end_s, zone, addresses)
+    return _busy_page(paging, await busy_times([view], start_s, end_s, zone, addresses))
+
+
+@api.route(
+    "GET",
+    "/busy-times/{address}",
+    Refusal(404, "no_such_attendee", NoSuchAccount),
+    *_REFUSALS,
+    items="busy_times",
+)
+async def list_attendee_busy_times(
+    call: Call, address: _Line, start: _Time, end: _Time, paging: Paging, *, time_zone: _Zone = ""
+) -> Page[BusyTime]:
+    """List the times at which the user or room with a mail address is busy."""
+    zone = await _zone(call, time_zone)
+    start_s, end_s = instant(_time(start), zone), instant(_time(end), zone)
+    found = await call.cloud.scheduling.availability.busy(call.user, address, start_s, end_s, zone)
+    if found is None:
+        raise NoSuchAccount("no user or room of this cloud has this address")
+    return _busy_page(paging, found)
+
+
+def _busy_page(paging: Paging, found: list[Busy]) -> Page[BusyTime]:
     times = (BusyTime(utc_time(x.start_s), utc_time(x.end_s), x.kind != "BUSY") for x in found)
     return paging.cut(times, lambda each: f"{each.start.isoformat()} {each.tentative}")
 
@@ -279,6 +307,16 @@ async def change_calendar_event(
         view, name, _fields(body, zone), key=occurrence, scope=scope, etag=etag, target=target
     )
     return _event(item, _occurrence(item, occurrence if scope == "this" and old.key else ""))
+
+
+@api.route("PUT", _EVENT + "/answer", *_REFUSALS)
+async def answer_calendar_event(
+    call: Call, calendar: str, name: str, body: EventAnswer, occurrence: _Key = ""
+) -> CalendarEvent:
+    """Answer an invitation, for one occurrence or for all. The organizer is told."""
+    view = await call.cloud.calendars.open(call.user, calendar)
+    item = await call.cloud.scheduling.answer(view, name, body.answer, occurrence)
+    return _event(item, _occurrence(item, occurrence))
 
 
 @api.route("DELETE", _EVENT, *_REFUSALS)

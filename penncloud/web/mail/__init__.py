@@ -15,7 +15,7 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import RowHint
-from penncloud.web.mail import _apps, _conversations_api, _mailbox_api, _rules_api
+from penncloud.web.mail import _apps, _conversations_api, _invitations, _mailbox_api, _rules_api
 from penncloud.web.mail._api import api
 from penncloud.web.mail._apps import mail_servers as mail_servers
 from penncloud.web.mail._attachments import AttachmentPages
@@ -43,10 +43,8 @@ def mount(app: Application, context: WebContext) -> None:
     add_filters(context)
     _apps.mount(app, context)
     api.mount(app, context)
-    _mailbox_api.api.mount(app, context)
-    _rules_api.api.mount(app, context)
-    _rules_api.changes_api.mount(app, context)
-    _conversations_api.api.mount(app, context)
+    for each in (_mailbox_api.api, _rules_api.api, _rules_api.changes_api, _conversations_api.api):
+        each.mount(app, context)
     places = Places(app, context)
     get, post = places.route, partial(places.route, methods=["POST"])
     messages = Messages(context.cloud)
@@ -76,6 +74,7 @@ def mount(app: Application, context: WebContext) -> None:
     post("/trash/delete")(changes.delete)
 
     _mount_settings(places, context)
+    _invitations.InvitationPages(context, messages).mount(places)
 
     compose = ComposePages(context, messages)
     get_form = partial(get, is_for_readers=False)

@@ -24,7 +24,7 @@ from penncloud.services.mail.bodies import NoSuchMessage
 from penncloud.services.mail.contents import Budget, Contents, Item
 from penncloud.services.mail.folders import DRAFTS
 from penncloud.services.mail.headers import Headers, parse_date
-from penncloud.services.mail.invitation import MAX_CHARS, Invitation, parse_invitation
+from penncloud.services.mail.invitation import Invitation, calendar_text, parse_invitation
 from penncloud.services.mail.mailbox_cells import MAX_UID
 from penncloud.services.mail.mailbox_reader import MailboxMessage, NoSuchEntry
 from penncloud.web.core.context import WebContext
@@ -250,7 +250,7 @@ class _Viewer:
                 for item in shown.attachments
                 if item.part.number not in embedded
             ],
-            invitation=_invitation(shown),
+            invitation=parse_invitation(calendar_text(shown)),
             enclosed=enclosed,
             is_signed=shown.is_signed,
             is_encrypted=shown.is_encrypted,
@@ -271,13 +271,6 @@ class _Viewer:
             addresses=_addresses(headers),
             view=self.view(inner),
         )
-
-
-def _invitation(shown: Contents) -> Invitation | None:
-    for item in shown.items:
-        if item.part.content_type in ("text/calendar", "application/ics"):
-            return parse_invitation(item.text(MAX_CHARS)[0])
-    return None
 
 
 def _split_quote(text: str) -> tuple[str, str]:

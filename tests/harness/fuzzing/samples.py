@@ -50,6 +50,16 @@ CALENDARS = [
     b'DTSTART;TZID="Europe/Berlin":20260504T100000\r\nDTEND;VALUE=DATE:20260505\r\nRRULE:FREQ=DAILY\r\n'
     b"ORGANIZER;CN=Ada:mailto:ada@a.test\r\nLOCATION:x\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n"
 ]
+SCHEDULING = [
+    b"BEGIN:VCALENDAR\r\nMETHOD:%s\r\nBEGIN:VEVENT\r\nUID:a\r\nDTSTAMP:20260501T000000Z\r\n%s\r\n"
+    b"DTSTART;TZID=Europe/Berlin:20260504T100000\r\nDURATION:PT1H\r\nORGANIZER:mailto:ada@a.test\r\n"
+    b"ATTENDEE;PARTSTAT=ACCEPTED:mailto:bob@b.test\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n" % each
+    for each in (
+        (b"REQUEST", b"RRULE:FREQ=DAILY"),
+        (b"REPLY", b"RECURRENCE-ID:20260505T080000Z\r\nCOMMENT:a"),
+        (b"CANCEL", b"RECURRENCE-ID;RANGE=THISANDFUTURE:20260505T080000Z\r\nSEQUENCE:1"),
+    )
+]
 RTF = [
     rb"{\rtf1\ansi\ansicpg1252{\fonttbl{\f0\fcharset128 A;}}\uc1\u-10179?\u-8704?\f0\'82\'a0\par\bin1 x}",
     rb"{\rtf1\fromhtml1{\*\htmltag1 <p>}\htmlrtf a\htmlrtf0 b\{\tab}",

@@ -1,0 +1,65 @@
+"""`penncloud room`: manage the rooms and instruments that users book."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any, get_args
+
+from penncloud.cli._cloud import change_cloud, with_cloud
+from penncloud.cli._cluster import add_cluster_options
+from penncloud.cli._command import (
+    DONE,
+    add_command,
+    add_group,
+    add_json_option,
+    format_json,
+    format_table,
+)
+from penncloud.services.calendars.scheduling.rooms import RoomKind
+from penncloud.services.cloud import Cloud
+
+
+def add_to(commands: Any) -> None:
+    actions = add_group(commands, "room", "manage the rooms and instruments that users book")
+    put = add_command(
+        actions,
+        "set",
+        "create or change a room or instrument",
+        _put,
+        details="Users book it by inviting it to an event. It accepts if it is free.",
+        example='penncloud room set seminar --title "Seminar room"',
+    )
+    put.add_argument("name", metavar="NAME", help="short name for its address, room+NAME@DOMAIN")
+    put.add_argument("--title", metavar="TEXT", help="what users see; at first, NAME")
+    put.add_argument("--description", metavar="TEXT", help="such as its place and its seats")
+    put.add_argument("--kind", choices=get_args(RoomKind), help="at first, room")
+    remove = add_command(
+        actions, "remove", "remove a room or instrument with its bookings", _remove
+    )
+    remove.add_argument("name", metavar="NAME")
+    list_ = add_command(actions, "list", "list all rooms and instruments", _list)
+    add_json_option(list_)
+    for parser in (put, remove, list_):
+        add_cluster_options(parser)
+
+
+def _put(arguments: argparse.Namespace) -> int:
+    fields = arguments.name, arguments.title, arguments.description, arguments.kind
+    return change_cloud(arguments, lambda cloud, by: cloud.scheduling.rooms.put(by, *fields))
+
+
+def _remove(arguments: argparse.Namespace) -> int:
+    return change_cloud(
+        arguments, lambda cloud, by: cloud.scheduling.rooms.delete(by, arguments.name)
+    )
+
+
+def _list(arguments: argparse.Namespace) -> int:
+    async def run(cloud: Cloud) -> int:
+        rooms = await cloud.scheduling.rooms.all()
+        rows = [(each.name, each.kind, each.title, each.description) for each in rooms]
+        header = ("NAME", "KIND", "TITLE", "DESCRIPTION")
+        print(format_json(rooms=rooms) if arguments.json else format_table(header, rows))
+        return DONE
+
+    return with_cloud(arguments, run)

@@ -1,0 +1,162 @@
+"""What the page of a mail shows about its calendar part, and what the reader can do there."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import tzinfo
+from math import inf
+from typing import Final, Literal
+
+from attrs import evolve, frozen
+
+from penncloud.platform.environment import Environment
+from penncloud.services.base.addresses import comparable
+from penncloud.services.calendars.busy import busy_kind
+from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.scheduling.dispatch import event_url
+from penncloud.services.calendars.scheduling.incoming import method_of, read_message
+from penncloud.services.calendars.scheduling.participants import Answer
+from penncloud.services.calendars.scheduling.reception import Copy
+from penncloud.services.calendars.scheduling.scheduler import Scheduling
+from penncloud.services.calendars.scheduling.texts import headline, title_of
+from penncloud.services.calendars.scheduling.versions import (
+    counterpart,
+    is_cancelled,
+    is_moved,
+    organizer_of,
+    written,
+)
+from penncloud.services.calendars.series import Occurrence
+from penncloud.services.calendars.view import NotAllowed, name_for
+from penncloud.services.identity.collections import BadObject
+
+MAX_OTHER_EVENTS: Final = 5
+# `open`: it can be answered. `unconfirmed`: the reader decides whether it applies. `foreign`: the calendar
+# has an event of somebody else with its UID. `offered`: it is no invitation, but can be added.
+State = Literal[
+    "none",
+    "open",
+    "unconfirmed",
+    "applied",
+    "moved",
+    "cancelled",
+    "foreign",
+    "offered",
+    "unreadable",
+]
+
+
+@frozen
+class OtherEvent:
+    title: str
+    start_s: float
+    is_all_day: bool
+    url: str
+
+
+@frozen
+class Review:
+    """`url` leads to the event, if it is in a calendar. `text` is the reply, or why it is unreadable."""
+
+    state: State
+    url: str = ""
+    text: str = ""
+    answer: str = ""
+    others: Sequence[OtherEvent] = ()
+
+
+@frozen
+class MailedEvents:
+    """`text` is the calendar part, and `sender` the address in From. Every method raises Unavailable."""
+
+    _environment: Environment
+    _calendars: Calendars
+    _scheduling: Scheduling
+
+    async def review(self, user: str, text: str, sender: str, zone: tzinfo) -> Review:
+        try:
+            return await self._review(user, read_message(text), comparable(sender), zone)
+        except BadObject as error:
+            return Review("unreadable", text=str(error))
+
+    async def confirm(
+        self, user: str, text: str, sender: str, answer: Answer | None = None
+    ) -> None:
+        """Apply a message although its sender is not proven, and answer it. Raises as `CalendarView.put`."""
+        message, reception = read_message(text), self._scheduling.reception
+        if _is_plain_event(message):
+            if await reception.find(user, message.uid) is None:
+                message.calendar.remove("METHOD")
+                view, event = (
+                    await self._calendars.open(user),
+                    CalendarObject.build(message.calendar),
+                )
+                await view.put(name_for(event.uid), event, "", schedules=False)
+            return
+        effect = await reception.receive(user, message, "confirmed", comparable(sender))
+        if effect.is_foreign:
+            raise NotAllowed("your calendar has this event with another organizer")
+        if answer and effect.stored and method_of(message) == "REQUEST":
+            view, item = effect.stored.view, effect.stored.item
+            found = counterpart(item.content, written(message)[0].recurrence_id)
+            await self._scheduling.answer(view, item.name, answer, found.key if found else "")
+
+    async def _review(
+        self, user: str, message: CalendarObject, sender: str, zone: tzinfo
+    ) -> Review:
+        reception, method = self._scheduling.reception, method_of(message)
+        if _is_plain_event(message):
+            message.check()
+            copy = await reception.find(user, message.uid)
+            return Review("applied", _url(copy)) if copy else Review("offered")
+        effect = await reception.effect(user, message, "confirmed", sender)
+        copy = effect.stored
+        if effect.is_foreign:
+            is_own = organizer_of(message) == self._scheduling.addresses.main(user)
+            return Review("none" if is_own else "foreign", _url(copy))
+        if method == "REQUEST" and (copy or effect.result):
+            review = await self._of_request(user, message, copy, zone)
+            return evolve(review, state="unconfirmed") if copy and effect.result else review
+        if copy is None:
+            return Review("none")
+        text = headline("answered", message.components[0])[1] if method == "REPLY" else ""
+        return Review("unconfirmed" if effect.result else "applied", _url(copy), text)
+
+    async def _of_request(
+        self, user: str, message: CalendarObject, copy: Copy | None, zone: tzinfo
+    ) -> Review:
+        asked = written(message)[0]
+        coming = next(message.occurrences(self._environment.now(), inf, zone), asked)
+        others = await self._others(user, message.uid, coming, zone)
+        if copy is None:
+            return Review("open", others=others)
+        found = counterpart(copy.item.content, asked.recurrence_id)
+        if found is None or is_cancelled(found.component):
+            return Review("cancelled", _url(copy), others=others)
+        answer = await self._scheduling.own_answer(copy.view, copy.item, found.component)
+        return Review("moved" if is_moved(found, asked) else "open", _url(copy), "", answer, others)
+
+    async def _others(
+        self, user: str, uid: str, asked: Occurrence, zone: tzinfo
+    ) -> list[OtherEvent]:
+        own = [self._scheduling.addresses.main(user)]
+        found = [
+            OtherEvent(
+                title_of(event), x.start_s, x.occurrence.is_all_day, event_url(view, x.item.name)
+            )
+            for view in await self._scheduling.availability.calendars_of(user)
+            for x in await view.occurrences(*asked.span(zone), zone)
+            if x.item.uid != uid and busy_kind(event := x.occurrence.component, own)
+        ]
+        return sorted(found, key=lambda each: each.start_s)[:MAX_OTHER_EVENTS]
+
+
+def _is_plain_event(message: CalendarObject) -> bool:
+    """Tickets and bookings come without a method, or without an organizer."""
+    method = method_of(message)
+    return method in ("", "PUBLISH") or (method == "REQUEST" and not organizer_of(message))
+
+
+def _url(copy: Copy | None) -> str:
+    return event_url(copy.view, copy.item.name) if copy else ""

@@ -1,0 +1,61 @@
+"""Answering and confirming the calendar part of a message."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from penncloud.services.calendars.scheduling.mailed import MailedEvents, Review
+from penncloud.services.calendars.scheduling.participants import Answer
+from penncloud.services.calendars.view import NoSuchObject, NotAllowed, ObjectChanged
+from penncloud.services.cloud import Cloud
+from penncloud.services.identity.collections import BadObject
+from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.mail.folders import DRAFTS, JUNK, SENT
+from penncloud.services.mail.invitation import calendar_text
+from penncloud.web.core.application import see_other
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+from penncloud.web.core.time_zones import time_zone
+from penncloud.web.mail._messages import MessagePages, ParsedMessage
+from penncloud.web.mail._places import Places, place_of
+
+_ERRORS: Final = dict.fromkeys(
+    (BadObject, NoSuchObject, NotAllowed, ObjectChanged, QuotaExceeded), 409
+)
+_ANSWERS: Final[dict[str, Answer]] = {"yes": "ACCEPTED", "maybe": "TENTATIVE", "no": "DECLINED"}
+
+
+async def review_event(cloud: Cloud, request: WebRequest, parsed: ParsedMessage) -> Review | None:
+    """Return how the calendar part of a message relates to the reader's calendars."""
+    if not (text := _calendar_part(parsed)):
+        return None
+    return await _events(cloud).review(
+        request.login.name, text, _sender(parsed), time_zone(request)
+    )
+
+
+class InvitationPages(MessagePages):
+    def mount(self, places: Places) -> None:
+        path = "/<folder_id>/<int:uid>/event"
+        places.route(path, methods=["POST"], errors=_ERRORS, is_for_readers=True)(self.confirm)
+
+    async def confirm(self, request: WebRequest, folder_id: str, uid: int) -> bytes:
+        """Apply the calendar part to the reader's own calendar, with the field `answer` if there is one."""
+        place, answer = place_of(request), _ANSWERS.get(request.form().text("answer", ""))
+        parsed = await self._messages.open(place.owner, folder_id, uid)
+        if not (text := _calendar_part(parsed)):
+            raise WebError(400, "This message has no event for your calendar.")
+        await _events(self._cloud).confirm(request.login.name, text, _sender(parsed), answer)
+        return see_other(request, f"{place.url}/{folder_id}/{uid}")
+
+
+def _events(cloud: Cloud) -> MailedEvents:
+    return MailedEvents(cloud.environment, cloud.calendars, cloud.scheduling)
+
+
+def _calendar_part(parsed: ParsedMessage) -> str:
+    return "" if parsed.message.folder in (DRAFTS, JUNK, SENT) else calendar_text(parsed.contents)
+
+
+def _sender(parsed: ParsedMessage) -> str:
+    return next((each.address for each in parsed.addresses["from"]), "")

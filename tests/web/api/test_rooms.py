@@ -1,0 +1,37 @@
+"""Tests of the endpoints for rooms, answers and the busy times of attendees."""
+
+from tests.web.api.case import ApiCase
+
+DAY = "?start=2099-03-02&end=2099-03-03"
+
+
+class RoomTests(ApiCase):
+    async def test_an_administrator_creates_a_room_which_users_book(self):
+        self.assertEqual((await self.ada.refusal("PUT", "/rooms/lab", {}))[0], 403)
+        self.assertEqual(await self.admin.refusal("PUT", "/rooms/default", {}), (409, "bad_room"))
+        room = await self.admin.call("PUT", "/rooms/lab", {"kind": "instrument"})
+        self.assertEqual((await self.ada.call("GET", "/rooms"))["rooms"], [room])
+        body = {"start": "2099-03-02T09:00", "attendees": [{"address": room["address"]}]}
+        for status in ("ACCEPTED", "DECLINED"):
+            event = await self.ada.call("POST", "/calendars/default/events", body)
+            self.assertEqual(event["attendees"][-1]["status"], status)
+        busy = await self.ada.call("GET", f"/busy-times/{room['address']}{DAY}")
+        self.assertEqual([x["start"] for x in busy["busy_times"]], ["2099-03-02T09:00:00Z"])
+        await self.ada.call("PUT", "/rooms/lab/shown", {"shown": True})
+        self.assertEqual(
+            (await self.ada.call("GET", "/calendars"))["calendars"][0]["key"], "_rooms~lab"
+        )
+        await self.admin.call("DELETE", "/rooms/lab")
+        self.assertEqual(len((await self.ada.call("GET", "/calendars"))["calendars"]), 1)
+
+    async def test_an_attendee_answers(self):
+        ada = f"ada@{self.cloud.cluster.domain}"
+        body = {"start": "2099-03-02T09:00", "attendees": [{"address": ada}]}
+        await self.admin.call("POST", "/calendars/default/events", body)
+        [event] = (await self.ada.call("GET", f"/calendars/default/events{DAY}"))["events"]
+        path = f"/calendars/default/events/{event['name']}/answer"
+        await self.ada.call("PUT", path, {"answer": "DECLINED"})
+        [event] = (await self.admin.call("GET", f"/calendars/default/events{DAY}"))["events"]
+        self.assertEqual(event["attendees"][-1]["status"], "DECLINED")
+        refusal = await self.ada.refusal("GET", f"/busy-times/eve@far.example{DAY}")
+        self.assertEqual(refusal, (404, "no_such_attendee"))
