@@ -21,6 +21,8 @@ from penncloud.services.base.sources import Unreadable
 from penncloud.services.base.text_index.highlights import highlight, snippet
 from penncloud.services.base.text_index.index import terms_in
 from penncloud.services.base.text_index.query import MAX_CHARS, BadQuery, parse_search
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.scheduling import incoming
 from penncloud.services.chat import markup, messages
 from penncloud.services.chat.messages import MAX_CHARACTERS
 from penncloud.services.chat.model import encode_message
@@ -213,6 +215,19 @@ def html_text(given):
 
 def calendar(given):
     invitation.parse_invitation(_text(given))
+
+
+def scheduling_message(given):
+    """A mailed message is refused or applied, and its result can be stored."""
+    stored = CalendarObject(samples.SCHEDULING[0].replace(b"METHOD:REQUEST\r\n", b""))
+    with suppress(BadObject):
+        message, own = incoming.read_message(_text(given)), ["bob@b.test"]
+        if message.kind == "VEVENT":
+            incoming.apply_cancel(stored, message)
+            incoming.apply_reply(stored, message, *own, adds_attendee=True)
+            message.check()
+            if result := incoming.apply_request(stored, message, own, is_complete=False):
+                CalendarObject(result.data).check()
 
 
 def header_field(given):
@@ -418,6 +433,7 @@ TARGETS = {
         Target(calendar, samples.CALENDARS, 256 * _KIB),
         Target(calendars.calendar_object, calendars.SAMPLES, 64 * _KIB),
         Target(calendars.calendar_file, calendars.SAMPLES, 64 * _KIB),
+        Target(scheduling_message, samples.SCHEDULING, 256 * _KIB),
         Target(header_field, samples.FIELDS, 256 * _KIB),
         Target(return_address, samples.RETURN_ADDRESSES, 4 * _KIB),
         Target(typed_recipients, samples.TYPED, typed_addresses.MAX_TYPED_BYTES),
