@@ -32,7 +32,7 @@ from penncloud.services.calendars.scheduling.versions import (
     stamp_of,
 )
 from penncloud.services.calendars.times import DAY_S
-from penncloud.services.calendars.view import CalendarView, name_for
+from penncloud.services.calendars.view import CalendarView, Shown, name_for
 from penncloud.services.common import Common
 from penncloud.services.identity.accounts import is_valid_name
 from penncloud.services.identity.collections import (
@@ -204,7 +204,8 @@ class Rooms:
             if each.item.uid != message.uid and not is_cancelled(each.occurrence.component)
         ]
         starts = [each.start_s for each in others]
-        longest = list(accumulate(others, lambda a, b: b if b.end_s > a.end_s else a))
+        # Of the bookings up to each one, that which ends last.
+        longest: list[Shown] = list(accumulate(others, lambda a, b: b if b.end_s > a.end_s else a))
         refusals: dict[str, str] = {}
         for each in wanted:
             first_s, last_s = each.span(zone)

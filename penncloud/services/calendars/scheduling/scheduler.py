@@ -114,7 +114,7 @@ class Scheduling:
         view, notes = change.view, change.notes
         for key in (TAG, UNTOUCHED, UNPROVEN):
             notes.pop(key, None)
-        old, new = (_scheduled(x) for x in (change.old and change.old.content, change.new))
+        old, new = _scheduled(change.old.content if change.old else None), _scheduled(change.new)
         if (content := new or old) is None:
             return
         # Apps move an event to another calendar by storing it there and deleting it here.
