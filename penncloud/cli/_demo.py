@@ -10,6 +10,7 @@ from zipfile import ZipFile
 
 from penncloud.cli._demo_chat import add_chat
 from penncloud.cli._demo_contacts import add_contacts
+from penncloud.cli._demo_invitations import add_invitations
 from penncloud.cli._demo_shared_calendars import add_shared_calendars
 from penncloud.cli._demo_team import add_teams, set_back
 from penncloud.deploy.local_cluster import LocalCluster
@@ -150,6 +151,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
         await add_teams(cloud, PEOPLE)
         await add_shared_calendars(cloud, PEOPLE)
         await add_chat(cloud, PEOPLE, _picture(2))
+        await add_invitations(cloud, PEOPLE)
         await add_contacts(cloud, PEOPLE[0])
     return f"Log in as {PEOPLE[0]} with the password {PASSWORD}"
 

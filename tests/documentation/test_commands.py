@@ -67,6 +67,7 @@ EXECUTED_BY = {
     r"penncloud (mail (forward|filters) ada.*|alias set info sales \S+|group set sales --outside .*)": (
         "tests.cli.test_mail_rules.RuleCommandTests"
     ),
+    r"penncloud room (set|list|remove).*": "tests.cli.test_rooms.RoomCommandTests",
     r"penncloud mail delete ID\.\.\.": "tests.cli.test_mail.QueueTests.test_delete",
     r"penncloud node (add|(drain|remove) storage-2)": (
         "tests.processes.test_growth.GrowthTests.test_add_and_remove_storage_server"
