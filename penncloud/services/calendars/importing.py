@@ -51,12 +51,12 @@ class BadImport(PennCloudError):
 
 
 class ImportReport(msgspec.Struct):
-    """`present` were in their calendar already. `problems` names the first of those that have `failed`."""
+    """Counts of events. `present` ones were there already. `problems` describes the first failures."""
 
     added: int = 0
     present: int = 0
     failed: int = 0
-    calendars: list[str] = []  # the names of those that were imported into
+    calendars: list[str] = []  # the names of the target calendars
     problems: list[str] = []
 
     def fail(self, what: str, reason: object) -> None:

@@ -81,7 +81,7 @@ async def _inherited(calendars: Calendars, view: CalendarView, heir: str) -> Cal
     """Return the heir's copy of a calendar. A repetition finds the same one."""
     old = view.collection
     name = "from-" + hashlib.sha256(f"{old.owner}/{old.id}/{old.epoch}".encode()).hexdigest()[:16]
-    properties = {x: old.properties[x] for x in (COLOR, COMPONENTS) if x in old.properties}
+    properties = {key: x for key, x in old.properties.items() if key in (COLOR, COMPONENTS)}
     title = f"{view.title[: MAX_TITLE_CHARACTERS - 40]} (from {old.owner})"
     with suppress(BadCollection):  # It exists, or the heir has too many.
         await calendars.create(

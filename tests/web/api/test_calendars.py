@@ -1,5 +1,7 @@
 """Tests of the endpoints for calendars."""
 
+import re
+
 from tests.services.calendar_case import component, ics
 from tests.web.api.case import ApiCase
 
@@ -54,3 +56,17 @@ class CalendarTests(ApiCase):
         await self.cloud.grants.give("calendars", "grace", "default", "ada", can_edit=False)
         refusal = await self.ada.refusal("POST", other, {"start": "2026-03-01"})
         self.assertEqual(refusal, (403, "not_allowed"))
+
+    async def test_page_imports_and_names_what_it_cannot_read(self):
+        browser = self.frontend.browser()
+        await browser.log_in("ada")
+        token = re.search(
+            r'name="csrf" value="([^"]+)"', (await browser.get("/calendar/import")).text
+        )[1]
+        data = ics(component("DTSTART;VALUE=DATE:20260302"), component("SUMMARY:<b>", uid="two"))
+        part = b'--x\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n'
+        body = part % (b"csrf", token.encode()) + part % (b"file", data) + b"--x--\r\n"
+        headers = {"content-type": "multipart/form-data; boundary=x"}
+        page = await browser.send("POST", "/calendar/import", body, headers)
+        self.assertIn("“&lt;b&gt;”: the event has no start", page.text)
+        self.assertIn("20260302", (await browser.get("/calendar/default/export")).text)
