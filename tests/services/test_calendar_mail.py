@@ -1,6 +1,6 @@
 """Invitations, changes and replies that arrive by mail."""
 
-from penncloud.services.calendars.scheduling import reception
+from penncloud.services.calendars.scheduling import inbox, reception
 from penncloud.services.mail.folders import JUNK
 from tests.services.invitations import ALARM, WEEKLY, InvitationCase, vevent
 
@@ -66,6 +66,13 @@ class InvitationsTest(InvitationCase):
         await self.receive("ada", "CANCEL", self.event("SEQUENCE:2"))
         await self.receive("ada", "REQUEST", moved)
         self.assertEqual(await self.times("ada"), [])
+
+    async def test_the_scheduling_inbox_keeps_the_newest(self):
+        for number in range(inbox.MAX_MESSAGES + 1):
+            await self.receive("ada", "REQUEST", self.event(f"SEQUENCE:{number}"))
+        messages = await self.scheduling.reception.inbox.all("ada")
+        found = sorted(int(each.content.main.text("SEQUENCE")) for each in messages)
+        self.assertEqual(found, list(range(1, inbox.MAX_MESSAGES + 1)))
 
     async def test_an_own_event_is_never_replaced(self):
         await self.put("ada", vevent())

@@ -14,7 +14,7 @@ from penncloud.services.calendars.calendars import CALENDAR_ROWS
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.view import Item
 from penncloud.services.identity.collections import etag_of
-from penncloud.store.table import DeleteCell, PutCell, Table, prefix_stop, scan_all
+from penncloud.store.table import DeleteCell, Page, PutCell, Table, prefix_stop, scan_all
 
 MAX_MESSAGES: Final = 50
 MAX_MESSAGE_BYTES: Final = 50_000
@@ -29,14 +29,20 @@ class Inbox:
     async def add(self, user: str, message: CalendarObject) -> None:
         if len(message.data) <= MAX_MESSAGE_BYTES:
             row, column = CALENDAR_ROWS.row(user), _PREFIX + f"{etag_of(message.data)}.ics".encode()
-            page = await self._table.scan(
-                row, _PREFIX, prefix_stop(_PREFIX), limit=2 * MAX_MESSAGES, max_value=0
-            )
+            page = await self._listing(user)
             others = sorted((x for x in page.cells if x.col != column), key=lambda x: -x.version)
             surplus = [DeleteCell(each.col) for each in others[MAX_MESSAGES - 1 :]]
             await self._table.mutate(
                 row, [PutCell(column, b"%d\n%s" % (self._now(), message.data)), *surplus]
             )
+
+    async def token(self, user: str) -> str:
+        """Return a text that changes with the messages, without reading them."""
+        return etag_of(b"".join(cell.col for cell in (await self._listing(user)).cells))
+
+    async def _listing(self, user: str) -> Page:
+        row, stop = CALENDAR_ROWS.row(user), prefix_stop(_PREFIX)
+        return await self._table.scan(row, _PREFIX, stop, limit=2 * MAX_MESSAGES, max_value=0)
 
     async def all(self, user: str) -> list[Item]:
         items = []

@@ -1,4 +1,4 @@
-"""What the page of a mail shows about its calendar part, and what the reader can do there."""
+"""Compares the calendar part of a mail with the reader's calendars, and applies it on request."""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@ from typing import Final
 
 from penncloud.services.calendars.scheduling.inbox import Inbox
 from penncloud.services.calendars.view import Item, NotAllowed
-from penncloud.services.identity.collections import BadObject, Changes, Entry, UnknownToken, etag_of
+from penncloud.services.identity.collections import BadObject, Changes, Entry, UnknownToken
 from penncloud.web.dav.core.xml import PropertyChange
 from penncloud.web.dav.homes.names import INBOX, OUTBOX
 from penncloud.web.dav.homes.tree import Folder
@@ -25,11 +25,10 @@ class Box(Folder):
 
     may_configure = False
 
-    def __init__(self, inbox: Inbox, user: str, key: str, messages: Sequence[Item] = ()) -> None:
+    def __init__(self, inbox: Inbox, user: str, key: str, token: str) -> None:
         self._inbox = inbox
-        self.messages = messages
         self.key, self.owner, self.title = key, user, key.capitalize()
-        self.token = etag_of("".join(each.name for each in messages).encode())
+        self.token = token
         self.properties = {}
         self.may_write = key == INBOX
         self.privileges = _PRIVILEGES[key]
@@ -37,16 +36,19 @@ class Box(Folder):
 
     @classmethod
     async def open(cls, inbox: Inbox, user: str, key: str) -> Box:
-        return cls(inbox, user, key, await inbox.all(user) if key == INBOX else ())
+        return cls(inbox, user, key, await inbox.token(user) if key == INBOX else "0")
+
+    async def _messages(self) -> list[Item]:
+        return await self._inbox.all(self.owner) if self.key == INBOX else []
 
     async def objects(self, names: Sequence[str]) -> list[Item]:
-        return [each for each in self.messages if each.name in names]
+        return [each for each in await self._messages() if each.name in names]
 
     async def select(
         self, kind: str, time_range: tuple[float, float] | None, zone: tzinfo
     ) -> AsyncIterator[Item]:
         """See `CalendarFolder.select`."""
-        for each in self.messages:
+        for each in await self._messages():
             with suppress(BadObject):  # A reply can lack its dates.
                 if kind in ("", each.content.kind) and (
                     time_range is None or each.content.overlaps(*time_range, zone)
@@ -57,7 +59,7 @@ class Box(Folder):
         """The inbox is small, so after any change the client reads it again."""
         if token not in ("", self.token):
             raise UnknownToken("the sync token is too old")
-        listed = () if token else self.messages
+        listed = () if token else await self._messages()
         entries = [Entry(each.name, each.etag, len(each.data), each.modified) for each in listed]
         return Changes(entries, self.token, more=False)
 
