@@ -1,13 +1,19 @@
 """Tests of channels, messages, read positions and the change log."""
 
+import json
+from io import BytesIO
+from zipfile import ZipFile
+
 from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.config import Cluster
+from penncloud.services.chat import lists
 from penncloud.services.chat.expiry import KEPT_DAYS
 from penncloud.services.chat.flood import BURST, TooManyMessages
 from penncloud.services.chat.history import START
 from penncloud.services.chat.messages import MAX_CHARACTERS
 from penncloud.services.chat.model import (
+    DIRECTORY,
     GENERAL,
     BadChannel,
     BadMessage,
@@ -17,8 +23,8 @@ from penncloud.services.chat.model import (
     NotAllowed,
 )
 from penncloud.services.cloud import Cloud
-from penncloud.store.table import scan_all
-from tests.harness.chat import latest, say
+from penncloud.store.table import Unavailable, scan_all
+from tests.harness.chat import attach, latest, say
 from tests.harness.costs import CountingTable
 from tests.harness.jobs import run_due_jobs
 from tests.services.leaving_world import PASSWORD, LeavingWorld
@@ -248,6 +254,90 @@ class ChannelTests(ChatCase):
         (message,) = self.do(latest(self.cloud, self.open("berta", direct.id).channel.id))
         self.assertEqual(message.author, "anna (former member)")
         self.assertTrue(self.do(self.channels.may_manage(self.open("berta", "lab"))))
+
+
+class GroupTests(ChatCase):
+    def add_team(self):
+        self.do(self.cloud.groups.create("team", members=["anna", "berta"]))
+        self.do(self.cloud.groups.update("team", has_channel=True))
+        self.do(self.chat.group_changed("team"))
+
+    def test_the_export_of_a_group_has_its_channel(self):
+        self.add_team()
+        file = self.do(attach(self.cloud, "anna", "plan.txt", b"the plan", channel="team"))
+        anna = self.open("anna", "team")
+        root = self.do(self.messages.post(anna, "Plan", "12345678", attachments=[file]))
+        self.say("Fine", "berta", channel="team", thread=root.id)
+        self.say("Elsewhere")
+        exported = ZipFile(BytesIO(self.do(self.world.export("team"))))
+        messages = json.loads(exported.read("chat/messages.json"))
+        self.assertEqual(
+            [(x["author"], x["text"]) for x in messages], [("anna", "Plan"), ("berta", "Fine")]
+        )
+        self.assertEqual(exported.read("chat/" + messages[0]["attachments"][0]), b"the plan")
+
+    def test_a_deleted_member_with_a_full_list_is_no_longer_an_author(self):
+        self.patch(lists, "MAX_CHANNELS_PER_USER", 1)
+        self.add_team()
+        self.say("hello", channel="team")
+        self.do(self.chat.delete("anna"))
+        (message,) = self.do(latest(self.cloud, self.open("berta", "team").channel.id))
+        self.assertEqual(message.author, "anna (former member)")
+
+
+class FullListTests(ChatCase):
+    def setUp(self):
+        super().setUp()
+        self.patch(lists, "MAX_CHANNELS_PER_USER", 2)
+
+    def test_a_hidden_conversation_makes_room_and_returns_with_its_next_message(self):
+        direct = self.do(self.channels.direct("anna", ["berta"])).channel
+        self.say("old", channel=direct.id)
+        self.refuses(BadChannel, self.channels.create("berta", "lab"))
+        self.do(self.lists.set_closed(self.open("berta", direct.id), True))
+        self.do(self.channels.remove(self.create("lab", "berta"), "berta"))
+        self.say("new", channel=direct.id)
+        self.assertEqual(self.unread("berta"), {"general": 0, ("anna", "berta"): 1})
+
+    def test_a_refused_channel_takes_no_room_from_its_other_members(self):
+        self.create("lab", "berta")
+        self.refuses(BadChannel, self.channels.create("anna", "team", members=["berta"]))
+        self.create("notes")
+        self.assertEqual(self.unread("anna"), {"general": 0, "notes": 0})
+
+
+class InterruptionTests(ChatCase):
+    def interrupt(self, coroutine, is_lost):
+        """Run something until a mutation for which `is_lost(row, operations)` is true."""
+        mutate = self.table.mutate
+
+        async def failing(row, operations, **options):
+            if is_lost(row, operations):
+                raise Unavailable("interrupted")
+            return await mutate(row, operations, **options)
+
+        patch = self.patch(self.table, "mutate", failing)
+        self.refuses(Unavailable, coroutine)
+        patch.restore()
+
+    def test_a_repeated_removal_ends_webhooks_and_notifications(self):
+        anna = self.create()
+        for lost in ("in/", "follower/", "webhook/"):
+            berta = self.do(self.channels.join(self.open("berta", "lab")))
+            self.do(self.lists.set_level(berta, "all"))
+            self.do(self.chat.webhooks.create(berta, "Freezer", actor="berta"))
+            self.interrupt(self.channels.remove(anna, "berta"), lambda _, x, y=lost: y in repr(x))
+            self.do(self.channels.remove(anna, "berta"))
+            self.say("hello", channel="lab")
+            self.assertEqual(self.do(self.chat.webhooks.all(anna)), [])
+            self.assertEqual(self.do(self.cloud.notifications.news("berta")).total, 0)
+
+    def test_deleting_a_channel_frees_the_name_that_a_renaming_has_left(self):
+        renaming = self.channels.update(self.create(), name="team")
+        self.interrupt(renaming, lambda row, x: row == DIRECTORY and "name/lab" in repr(x))
+        deleted = self.do(self.chat.admin.delete("admin", "team"))
+        self.do(self.chat.deletion.delete_data(deleted.id))
+        self.assertEqual(self.create().channel.name, "lab")
 
 
 class ReadingTests(ChatCase):

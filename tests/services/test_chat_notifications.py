@@ -63,6 +63,12 @@ class ChatNotificationTests(NotificationCase):
             (self.kinds(), len(self.stored())), (("", "mention mention mention", ""), 3)
         )
 
+    def test_here_mentions_only_those_who_are_online(self):
+        self.cloud.presence.enter("berta")
+        self.addCleanup(self.cloud.presence.stop)
+        self.say("@here Lunch?")
+        self.assertEqual(self.kinds(), ("", "mention", ""))
+
     def test_direct_messages_notify_unless_muted(self):
         direct = self.do(self.cloud.chat.channels.direct("anna", ["berta", "carl"])).channel.id
         self.set_level("carl", "muted", direct)

@@ -3,6 +3,7 @@
 import json
 import re
 
+from penncloud.services.chat import lists
 from penncloud.services.chat.flood import FloodLimit, TooManyMessages
 from penncloud.services.chat.history import PAGE_SIZE
 from penncloud.services.chat.model import GENERAL, GENERAL_ID
@@ -35,6 +36,16 @@ class MessagesCase(ApiCase):
     async def fill(self, count, thread=""):
         self.patch(FloodLimit, "take", lambda *_: None)
         return [(await say(self.cloud, "grace", f"n{x}", thread=thread)).id for x in range(count)]
+
+
+class FullListTests(MessagesCase):
+    async def test_writing_in_a_channel_that_cannot_be_joined_is_refused_with_the_reason(self):
+        await self.cloud.chat.channels.create("grace", "lab")
+        self.patch(lists, "MAX_CHANNELS_PER_USER", 1)
+        new = {"id": "12345678", "text": "hello"}
+        status, answer = await self.ask(await self.log_in("ada"), "/chat/c/lab/messages", new)
+        self.assertEqual(status, 409)
+        self.assertIn("which is the limit", str(answer))
 
 
 class ReadingTests(MessagesCase):

@@ -26,12 +26,14 @@ class Access:
     """A user may read this channel, as checked during this request.
 
     `user` is "" for a command, which may do everything. `count` is the channel's counter of messages.
+    `may_administer` is False if the request cannot use the rights of an administrator's account.
     """
 
     channel: Channel
     user: str
     is_member: bool
     count: int = 0
+    may_administer: bool = True
 
 
 async def find_access(table: Table, user: str, channel_id: str) -> Access | None:

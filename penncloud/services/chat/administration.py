@@ -45,16 +45,8 @@ class ChannelAdministration:
 
     async def update(self, actor: str, name: str, /, **changes: Unpack[ChannelChanges]) -> Channel:
         access = await self.open(name)
-        old, new = access.channel, await self._channels.update(access, **changes)
-        changed = [field for field in changes if getattr(old, field) != getattr(new, field)]
-        if "is_archived" in changed:
-            changed.remove("is_archived")
-            action = "archive channel" if new.is_archived else "unarchive channel"
-            await self._audit.record(actor, action, old.name)
-        if changed:
-            fields = ", ".join(field.removeprefix("is_") for field in changed)
-            target = old.name if new.name == old.name else f"{old.name} (now {new.name})"
-            await self._audit.record(actor, f"change {fields} of channel", target)
+        new = await self._channels.update(access, **changes)
+        await self._channels.record_changes(actor, access.channel, new, changes)
         return new
 
     async def add(self, actor: str, name: str, users: Sequence[str]) -> None:

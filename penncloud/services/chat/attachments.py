@@ -242,9 +242,15 @@ class Attachments:
 
     async def export(self, user: str) -> AsyncIterator[ExportedFile]:
         async for _, cell in self._uploads(user):
-            file = _decode(cell)
-            path = exported_path(file.attachment)
-            yield ExportedFile(path, self.read(file), file.uploaded, file.blob.size)
+            yield self._exported(_decode(cell))
+
+    async def export_channel(self, channel_id: str) -> AsyncIterator[ExportedFile]:
+        async for cell in scan_all(self._table, channel_row(channel_id), _FILE):
+            yield self._exported(_decode(cell))
+
+    def _exported(self, file: StoredFile) -> ExportedFile:
+        path = exported_path(file.attachment)
+        return ExportedFile(path, self.read(file), file.uploaded, file.blob.size)
 
     async def _uploads(self, user: str) -> AsyncIterator[tuple[str, Cell]]:
         """Yield the channel's id and the cell of each file of a user."""

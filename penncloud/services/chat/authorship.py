@@ -36,6 +36,29 @@ def former_member(name: str) -> str:
     return f"{name} (former member)"
 
 
+async def as_json(messages: AsyncIterator[tuple[Channel, Message]]) -> AsyncIterator[bytes]:
+    """Yield the file `messages.json` of an export."""
+    yield b"["
+    separator = b"\n"
+    async for channel, message in messages:
+        fields = {
+            "author": message.author,
+            "sent": utc_time(message.sent),
+            "text": message.text,
+            "channel": channel.name or ", ".join(channel.people),
+            "id": message.id,
+        }
+        if message.shown_as:
+            fields["shown_as"] = message.shown_as
+        if message.thread:
+            fields["thread"] = message.thread
+        if message.attachments:
+            fields["attachments"] = list(map(exported_path, message.attachments))
+        yield separator + msgspec.json.encode(fields)
+        separator = b",\n"
+    yield b"\n]\n"
+
+
 class Authorship:
     def __init__(
         self,
@@ -57,24 +80,10 @@ class Authorship:
                 if message.author == author:
                     yield channel, message
 
-    async def as_json(self, author: str) -> AsyncIterator[bytes]:
-        yield b"["
-        separator = b"\n"
-        async for channel, message in self.messages_of(author):
-            fields = {
-                "author": author,
-                "sent": utc_time(message.sent),
-                "text": message.text,
-                "channel": channel.name or ", ".join(channel.people),
-                "id": message.id,
-            }
-            if message.thread:
-                fields["thread"] = message.thread
-            if message.attachments:
-                fields["attachments"] = list(map(exported_path, message.attachments))
-            yield separator + msgspec.json.encode(fields)
-            separator = b",\n"
-        yield b"\n]\n"
+    async def messages_in(self, channel: Channel) -> AsyncIterator[tuple[Channel, Message]]:
+        async for message in self._history.everything(channel.id):
+            if not message.is_deleted:
+                yield channel, message
 
     async def forget(self, user: str) -> None:
         """End the memberships of a user who is deleted, and replace the name in the messages."""

@@ -14,6 +14,7 @@ from contextlib import suppress
 from typing import Final, TypedDict, Unpack
 
 import msgspec
+from attrs import evolve
 
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.chat.access import Access, find_access, group_members, open_channel
@@ -35,7 +36,12 @@ from penncloud.services.chat.model import (
     is_channel_id,
 )
 from penncloud.services.common import Common
-from penncloud.services.identity.accounts import NoSuchAccount, check_not_foreign, get_account
+from penncloud.services.identity.accounts import (
+    NoSuchAccount,
+    check_not_foreign,
+    get_account,
+    is_valid_name,
+)
 from penncloud.services.identity.groups import find_group
 from penncloud.store.table import (
     AddToCell,
@@ -89,6 +95,7 @@ class Channels:
         self._table = common.table
         self._environment = common.environment
         self._accounts = common.accounts
+        self._audit = common.audit
         self._lists = lists
 
     async def open(self, user: str, name_or_id: str) -> Access:
@@ -187,6 +194,20 @@ class Channels:
 
     async def may_manage(self, access: Access) -> bool:
         """Return whether a user may rename and archive a channel, and remove others and their messages."""
+        return await self._is_manager(access) or await self._is_administrator(access)
+
+    async def require_manager(self, access: Access, refusal: str) -> bool:
+        """Raise NotAllowed unless `may_manage`. Return whether the change belongs in the audit log.
+
+        It does if the user is no manager, and acts as an administrator.
+        """
+        if await self._is_manager(access):
+            return False
+        if not await self._is_administrator(access):
+            raise NotAllowed(refusal)
+        return True
+
+    async def _is_manager(self, access: Access) -> bool:
         channel, user = access.channel, access.user
         if not user:
             return True
@@ -195,9 +216,12 @@ class Channels:
         if channel.has_own_members and access.is_member and user in (channel.managers or (user,)):
             return True
         group = await find_group(self._table, channel.group) if channel.group else None
-        if group is not None and user in group.managers:
-            return True
-        account = await self._accounts.get(user)
+        return group is not None and user in group.managers
+
+    async def _is_administrator(self, access: Access) -> bool:
+        if access.channel.is_direct or not access.may_administer:
+            return False
+        account = await self._accounts.get(access.user)
         return account is not None and account.is_admin
 
     async def update(self, access: Access, **changes: Unpack[ChannelChanges]) -> Channel:
@@ -210,8 +234,9 @@ class Channels:
         changed = {field for field, value in changes.items() if getattr(old, field) != value}
         if not changed:
             return old
-        if (changed != {"topic"} or not access.is_member) and not await self.may_manage(access):
-            raise NotAllowed("Only the managers of this channel can change that.")
+        is_audited = (changed != {"topic"} or not access.is_member) and await self.require_manager(
+            access, "Only the managers of this channel can change that."
+        )
         if old.is_general and changed != {"topic"}:
             raise BadChannel("Only the topic of #general can be changed.")
         if old.group and changed & {"is_private", "managers"}:
@@ -225,16 +250,32 @@ class Channels:
         if "name" in changed:
             await self._claim_name(changes["name"], old.id)
         new = await self._change(old, {x: y for x, y in changes.items() if x in changed})
+        if is_audited:
+            await self.record_changes(access.user, old, new, changes)
         if "name" in changed:
             await self.release(NAME + old.name.encode(), old.id)
         return new
+
+    async def record_changes(
+        self, actor: str, old: Channel, new: Channel, fields: Collection[str]
+    ) -> None:
+        """Write to the audit log which of some fields an administrator has changed."""
+        changed = [field for field in fields if getattr(old, field) != getattr(new, field)]
+        if "is_archived" in changed:
+            changed.remove("is_archived")
+            action = "archive channel" if new.is_archived else "unarchive channel"
+            await self._audit.record(actor, action, old.name)
+        if changed:
+            names = ", ".join(field.removeprefix("is_") for field in changed)
+            target = old.name if new.name == old.name else f"{old.name} (now {new.name})"
+            await self._audit.record(actor, f"change {names} of channel", target)
 
     async def join(self, access: Access) -> Access:
         """Make the user a member of a public channel. Raises BadChannel, NotAllowed."""
         if not access.is_member:
             check_not_archived(access.channel)
             await self._add(access.channel, access.user)
-        return Access(access.channel, access.user, True, access.count)
+        return evolve(access, is_member=True)
 
     async def add(self, access: Access, users: Collection[str]) -> None:
         """Add members. Every member may do so. Raises BadChannel, NoSuchAccount, NotAllowed."""
@@ -250,8 +291,11 @@ class Channels:
         """Leave a channel, or remove a member as its manager. Raises BadChannel, NotAllowed."""
         channel = access.channel
         _check_own_members(channel)
-        if user != access.user and not await self.may_manage(access):
-            raise NotAllowed("Only the managers of this channel can remove members.")
+        is_audited = user != access.user and await self.require_manager(
+            access, "Only the managers of this channel can remove members."
+        )
+        if not is_valid_name(user):
+            return
         if access.user and channel.is_private and not channel.is_archived:
             first = await scan_after(self._table, channel.row, b"", 2, MEMBER)
             if [cell.col for cell in first] == [MEMBER + user.encode()]:
@@ -259,6 +303,8 @@ class Channels:
                     "The last member cannot leave a private channel. Archive it first."
                 )
         await self.drop_member(channel, user)
+        if is_audited:
+            await self._audit.record(access.user, f"remove {user} from channel", channel.name)
 
     async def drop_member(self, channel: Channel, user: str) -> None:
         """End a membership without any check."""
@@ -269,9 +315,10 @@ class Channels:
         changes = DeleteCell(column), AddToCell(MEMBERS, -1), AddToCell(REMOVALS, 1)
         try:
             await self._table.mutate(channel.row, [IfValue(column, b""), *changes])
-        except Conflict:
-            return
-        await self._lists.remove(user, channel.id)
+        except Conflict:  # An earlier attempt may have ended after this mutation.
+            await self._lists.remove_if_listed(user, channel.id)
+        else:
+            await self._lists.remove(user, channel.id)
 
     async def members(self, channel: Channel) -> AsyncIterator[str]:
         """Yield the members of a channel in alphabetical order."""

@@ -16,7 +16,7 @@ from penncloud.services.base.jobs import MARGIN_S, JobKind
 from penncloud.services.chat.channels import GROUP, NAME, Channels, direct_column
 from penncloud.services.chat.indexing import INDEXING
 from penncloud.services.chat.lists import Lists
-from penncloud.services.chat.model import GENERAL_ID, INFO, MEMBER, Channel, channel_row
+from penncloud.services.chat.model import DIRECTORY, GENERAL_ID, INFO, MEMBER, Channel, channel_row
 from penncloud.services.common import Common
 from penncloud.services.identity.groups import group_members
 from penncloud.store.table import DeleteCell, IfVersion, PutCell, after, delete_all, scan_all
@@ -62,6 +62,10 @@ class ChannelDeletion:
             return
         if channel := await self._deleted(channel_id):
             await self._release_names(channel)
+            # A renaming that was interrupted has left a second name.
+            async for cell in scan_all(self._table, DIRECTORY, NAME):
+                if cell.value == channel_id.encode():
+                    await self._channels.release(cell.col, channel_id)
             for cleanup in self._cleanups:
                 await cleanup(channel_id)
             for user in channel.people or await group_members(self._table, channel.group):

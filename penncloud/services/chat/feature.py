@@ -16,7 +16,7 @@ from penncloud.services.chat.attachments import (
     AttachmentReferences,
     Attachments,
 )
-from penncloud.services.chat.authorship import Authorship
+from penncloud.services.chat.authorship import Authorship, as_json
 from penncloud.services.chat.channels import Channels
 from penncloud.services.chat.deletion import CHANNEL_DELETION, ChannelDeletion
 from penncloud.services.chat.expiry import EXPIRY, expire
@@ -36,6 +36,7 @@ from penncloud.services.chat.typists import TYPING_ROWS, Typing, forget_typists
 from penncloud.services.chat.unread import UnreadCounts
 from penncloud.services.chat.webhooks import Webhooks
 from penncloud.services.common import Common
+from penncloud.services.identity.groups import find_group
 
 
 class ChatFeature(Feature):
@@ -107,7 +108,12 @@ class ChatFeature(Feature):
         await self.of_groups.follow_member(group, user, is_member=is_member)
 
     async def export(self, owner: str) -> AsyncIterator[ExportedFile]:
-        yield ExportedFile("messages.json", self._authorship.as_json(owner))
+        if await find_group(self._table, owner) and (channel := await self.of_groups.find(owner)):
+            yield ExportedFile("messages.json", as_json(self._authorship.messages_in(channel)))
+            async for file in self.attachments.export_channel(channel.id):
+                yield file
+            return
+        yield ExportedFile("messages.json", as_json(self._authorship.messages_of(owner)))
         created = self.webhooks.created_by(owner)
         if webhooks := [{"channel": x.name, "webhook": each} async for x, each in created]:
             yield json_file("webhooks.json", webhooks)

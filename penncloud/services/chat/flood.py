@@ -44,4 +44,4 @@ class FloodLimit:
 
     def add(self, sender: str) -> None:
         """Count a further part of the message that was just taken, even beyond the limit."""
-        self._full_at[sender] += 1 / PER_SECOND
+        self._full_at[sender] += 1 / self._per_second

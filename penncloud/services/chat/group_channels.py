@@ -89,9 +89,10 @@ class GroupChannels:
             await self._channels.release(GROUP + group.encode(), channel_id)
 
     async def _list(self, user: str, channel: Channel) -> None:
-        # A member whose list is full finds the channel by its name.
-        with suppress(BadChannel):
+        try:
             await self._lists.add(user, channel)
+        except BadChannel:  # A member whose list is full finds the channel by its name.
+            await self._lists.note_author(user, channel.id)
 
     async def _find_id(self, group: str) -> str:
         cell = await self._table.get(DIRECTORY, GROUP + group.encode())

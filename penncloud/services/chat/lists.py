@@ -3,6 +3,8 @@
 The list gives no right. An entry is written before a membership and removed after it, and those that a crash
 leaves are not shown.
 
+Nobody can leave a direct conversation. So a full list drops a hidden one, which its next message lists again.
+
 The unread messages of a channel are its counter minus the user's position, so a post writes nothing per
 member.
 """
@@ -15,7 +17,7 @@ from typing import Final, Literal
 import msgspec
 from attrs import frozen
 
-from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.concurrency import gather, gather_limited, retry_on_conflict
 from penncloud.services.base.declarations import RowKind
 from penncloud.services.base.notifications import Notifications
 from penncloud.services.chat.access import Access, find_access
@@ -58,6 +60,7 @@ LIST_ROWS: Final = RowKind(
 MAX_CHANNELS_PER_USER: Final = 500
 # A position that is set further back counts so many messages as unread.
 _MAX_MARKED_UNREAD: Final = 500
+_AT_ONCE: Final = 16
 _IN: Final = b"in/"
 _WAS: Final = b"was/"
 
@@ -97,8 +100,13 @@ class Listed:
         return self.entry.level or ("all" if self.channel.is_direct else "mentions")
 
     @property
+    def is_hidden(self) -> bool:
+        """Whether it is a direct conversation that waits for its next message."""
+        return self.entry.is_closed and not self.unread
+
+    @property
     def is_shown(self) -> bool:
-        return not self.channel.is_archived and not (self.entry.is_closed and not self.unread)
+        return not self.channel.is_archived and not self.is_hidden
 
 
 class Lists:
@@ -145,7 +153,7 @@ class Lists:
         entries = await self.entries(user)
         if channel.id in entries:
             return
-        if len(entries) >= MAX_CHANNELS_PER_USER:
+        if not await self._make_room(user, entries):
             raise BadChannel(
                 f"{user} is in {MAX_CHANNELS_PER_USER} channels and conversations, which is the limit."
             )
@@ -159,18 +167,49 @@ class Lists:
         """Remember that a channel has messages of a user who need not be a member."""
         await self._table.put(LIST_ROWS.row(user), _WAS + channel_id.encode(), b"")
 
+    async def _make_room(self, user: str, entries: dict[str, Entry]) -> bool:
+        """Return whether a list has room for another entry. A full one first drops what it can spare."""
+        if len(entries) < MAX_CHANNELS_PER_USER:
+            return True
+        found = await gather_limited(_AT_ONCE, (find_access(self._table, "", x) for x in entries))
+        # Channels that do not exist are first, and then the hidden conversations with the fewest messages.
+        spare = [
+            (-1 if access is None else access.count, channel_id)
+            for (channel_id, entry), access in zip(entries.items(), found, strict=True)
+            if access is None or (entry.level is None and Listed(access, entry).is_hidden)
+        ]
+        if spare:
+            await self._drop(user, min(spare)[1])
+        return bool(spare)
+
+    async def level_for_message(self, user: str, channel: Channel, message_id: str) -> Level:
+        """Return the level of a new message's recipient. List a conversation again that was dropped."""
+        access = Access(channel, user, is_member=True)
+        cell = await self._table.get(LIST_ROWS.row(user), _column(channel.id))
+        if cell is None and channel.is_direct:
+            is_reply = "-" in message_id
+            await (self.mark_read(access) if is_reply else self.mark_unread(access, message_id))
+        return Listed(access, _entry(cell)).level
+
     async def remove(self, user: str, channel_id: str) -> None:
         """Take a channel out of a list, and remember that the user can have written in it."""
-        changes = DeleteCell(_column(channel_id)), PutCell(_WAS + channel_id.encode(), b"")
-        await self._table.mutate(LIST_ROWS.row(user), changes)
+        await self._end_membership(user, channel_id)
+        await self._drop(user, channel_id)
+
+    async def remove_if_listed(self, user: str, channel_id: str) -> None:
+        """Like `remove`, but add nothing to the rows of a user who may have been deleted."""
+        await self._end_membership(user, channel_id)
+        if await self._table.get(LIST_ROWS.row(user), _column(channel_id)):
+            await self._drop(user, channel_id)
+
+    async def _end_membership(self, user: str, channel_id: str) -> None:
         await set_following(self._table, channel_id, user, is_on=False)
         await end_webhooks(self._table, channel_id, user)
         await self._notifications.clear(user, notification_prefix(channel_id))
 
-    async def remove_if_listed(self, user: str, channel_id: str) -> None:
-        """Like `remove`, but write nothing for a user who may have been deleted."""
-        if await self._table.get(LIST_ROWS.row(user), _column(channel_id)):
-            await self.remove(user, channel_id)
+    async def _drop(self, user: str, channel_id: str) -> None:
+        changes = DeleteCell(_column(channel_id)), PutCell(_WAS + channel_id.encode(), b"")
+        await self._table.mutate(LIST_ROWS.row(user), changes)
 
     async def mark_read(self, access: Access, up_to: str = "") -> Listed:
         """Move the position forward to a message, by default the newest. Raises NoSuchMessage.
@@ -235,7 +274,7 @@ class Lists:
 
     @retry_on_conflict
     async def _change(self, access: Access, change: Callable[[Entry], Entry]) -> Listed:
-        """Change the entry of a member. This also repairs a missing one."""
+        """Change the entry of a member. This also adds a missing one if the list has room."""
         if not access.is_member:
             return Listed(access, Entry(read_count=access.count))
         row, column = LIST_ROWS.row(access.user), _column(access.channel.id)
@@ -244,7 +283,10 @@ class Lists:
         entry = change(old)
         if old.is_closed and old.unread(access.count):
             entry = msgspec.structs.replace(entry, is_closed=False)
-        if entry != old or (cell is None and not access.channel.is_general):
+        is_missing = cell is None and not access.channel.is_general
+        if is_missing and not await self._make_room(access.user, await self.entries(access.user)):
+            await self.note_author(access.user, access.channel.id)
+        elif entry != old or is_missing:
             version = 0 if cell is None else cell.version
             await self._table.put_if_version(row, column, version, msgspec.json.encode(entry))
         return Listed(access, entry)

@@ -8,6 +8,7 @@ from attrs import frozen
 
 from penncloud.services.base.concurrency import both, gather
 from penncloud.services.chat.access import find_access, readers_among
+from penncloud.services.chat.channels import MAX_NAME_CHARACTERS, NAME
 from penncloud.services.chat.markup import EVERYBODY, channel_names, mentioned_names
 from penncloud.services.chat.model import DIRECTORY, GENERAL_ID, GENERAL_NAME, Channel
 from penncloud.services.identity.accounts import is_valid_name
@@ -18,8 +19,6 @@ from penncloud.store.table import Table, scan_after
 MAX_LINKED_CHANNELS: Final = 20
 # Names in the directory that a suggestion reads. Some belong to channels that the user cannot see.
 _CANDIDATES: Final = 20
-_MAX_NAME_CHARACTERS: Final = 80
-_NAME: Final = b"name/"
 
 
 @frozen
@@ -35,7 +34,7 @@ async def resolve_names(table: Table, user: str, text: str) -> Names:
     typed = mentioned_names(text)
     users, groups = await both(_existing(table, USERS, typed), _existing(table, GROUPS, typed))
     known = {*users, *groups, *EVERYBODY}
-    names = [each for each in channel_names(text) if len(each) <= _MAX_NAME_CHARACTERS]
+    names = [each for each in channel_names(text) if len(each) <= MAX_NAME_CHARACTERS]
     channels = await _visible(table, user, await _channel_ids(table, names[:MAX_LINKED_CHANNELS]))
     return Names(tuple(x for x in typed if x in known), {each.name: each.id for each in channels})
 
@@ -49,8 +48,8 @@ async def mentioned_outsiders(table: Table, channel: Channel, text: str) -> list
 
 async def suggest_channels(table: Table, user: str, typed: str) -> list[Channel]:
     """Return some channels whose names begin with a text, which the user can see."""
-    typed = typed.lower()[:_MAX_NAME_CHARACTERS]
-    cells = await scan_after(table, DIRECTORY, b"", _CANDIDATES, _NAME + typed.encode())
+    typed = typed.lower()[:MAX_NAME_CHARACTERS]
+    cells = await scan_after(table, DIRECTORY, b"", _CANDIDATES, NAME + typed.encode())
     ids = [GENERAL_ID] * GENERAL_NAME.startswith(typed) + [each.value.decode() for each in cells]
     return [each for each in await _visible(table, user, ids) if not each.is_archived]
 
@@ -62,7 +61,7 @@ async def _existing(table: Table, row: bytes, typed: list[str]) -> list[str]:
 
 
 async def _channel_ids(table: Table, names: list[str]) -> list[str]:
-    cells = await table.get_many(DIRECTORY, [_NAME + x.encode() for x in names]) if names else []
+    cells = await table.get_many(DIRECTORY, [NAME + x.encode() for x in names]) if names else []
     return [GENERAL_ID] * (GENERAL_NAME in names) + [x.value.decode() for x in cells if x]
 
 

@@ -75,7 +75,8 @@ def clean_text(text: str) -> str:
 class Messages:
     """The changes of messages. Whoever writes in a public channel joins it.
 
-    The methods raise Unavailable, TooManyMessages, and NotAllowed for an archived channel.
+    The methods raise Unavailable. All but `delete` also raise TooManyMessages, NotAllowed in an archived
+    channel, and BadChannel if the user cannot join.
     """
 
     def __init__(
@@ -83,6 +84,7 @@ class Messages:
     ) -> None:
         self._table = common.table
         self._jobs = common.jobs
+        self._audit = common.audit
         self._environment = common.environment
         self._channels = channels
         self._notifier = notifier
@@ -200,8 +202,9 @@ class Messages:
         """Delete an own message, or any as a manager. Its replies stay. Raises NoSuchMessage, NotAllowed."""
         channel = access.channel
         message, unchanged = await self._read(channel, message_id)
-        if message.author != access.user and not await self._channels.may_manage(access):
-            raise NotAllowed("You can only delete your own messages.")
+        is_audited = message.author != access.user and await self._channels.require_manager(
+            access, "You can only delete your own messages."
+        )
         operations = [unchanged, *await self._attachments.deleting(channel.id, message.attachments)]
         if message.pinned_by:
             operations += _pin_operations(message_id, is_pinned=False)
@@ -220,6 +223,9 @@ class Messages:
             last_reply=message.last_reply,
         )
         await self._store(channel, empty, operations, mark_of_change(channel, message, empty))
+        if is_audited:
+            action = f"delete a message of {message.author or message.shown_as} in channel"
+            await self._audit.record(access.user, action, channel.name)
         if message.attachments:
             with suppress(Unavailable):  # A job does it later.
                 await self._attachments.release(channel.id)

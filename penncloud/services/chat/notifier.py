@@ -19,7 +19,7 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import TaskPool
 from penncloud.services.base.jobs import JobKind
 from penncloud.services.base.notifications import Kind, Notification
-from penncloud.services.chat.access import Access, find_access, readers_among
+from penncloud.services.chat.access import find_access, readers_among
 from penncloud.services.chat.channels import Channels
 from penncloud.services.chat.followers import followers
 from penncloud.services.chat.history import History
@@ -162,7 +162,7 @@ class Notifier:
             for user in await readers_among(self._table, channel, users):
                 title = _title(added[user], channel, name)
                 notification = Notification(key, added[user].name, title, text, url, author)
-                await pool.start(self._notify, user, channel, notification)
+                await pool.start(self._notify, user, channel, message, notification)
         await pool.finish()
         await self._table.delete(channel.row, column)
 
@@ -171,8 +171,11 @@ class Notifier:
         users = set(mentions) - EVERYBODY
         for group in await self._common.groups.find_all(sorted(users)) if users else ():
             users = (users - {group.name}) | set(group.members)
-        if not EVERYBODY.isdisjoint(mentions):
-            users |= {each async for each in self._channels.members(channel)}
+        if words := EVERYBODY.intersection(mentions):
+            members = {each async for each in self._channels.members(channel)}
+            users |= (
+                members & await self._common.presence.online() if words == {"here"} else members
+            )
         return users
 
     async def _others(self, channel: Channel, thread: str, root: Message | None) -> dict[str, Kind]:
@@ -183,8 +186,10 @@ class Notifier:
         participants = (root.author, *root.repliers) if root else ()
         return dict.fromkeys(channel.people, DIRECT) | dict.fromkeys(participants, REPLY)
 
-    async def _notify(self, user: str, channel: Channel, notification: Notification) -> None:
-        level = (await self._lists.get(Access(channel, user, is_member=True))).level
+    async def _notify(
+        self, user: str, channel: Channel, message: Message, notification: Notification
+    ) -> None:
+        level = await self._lists.level_for_message(user, channel, message.id)
         is_personal = notification.kind in (MENTION.name, REPLY.name)
         if level == "all" or (level == "mentions" and is_personal):
             await self._common.notifications.add(user, notification)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Any, Final
 
 import msgspec
+from attrs import evolve
 from msgspec import UNSET, Meta, UnsetType
 
 from penncloud.services.base.concurrency import gather
@@ -101,34 +102,34 @@ async def open_conversation(call: Call, body: NewConversation) -> ChatChannel:
 @api.route("GET", "/chat/channels/{name}", _NO_SUCH_CHANNEL)
 async def get_channel(call: Call, name: Name) -> ChatChannel:
     """Return a channel by its name or id."""
-    return await call.cloud.chat.overview.describe(await _open(call, name))
+    return await call.cloud.chat.overview.describe(await open_for(call, name))
 
 
 @api.route("PATCH", "/chat/channels/{name}", _NAME_TAKEN, *_REFUSALS)
 async def change_channel(call: Call, name: Name, body: ChannelChange) -> ChatChannel:
     """Rename or archive a channel, or change its other settings."""
-    chat, access = call.cloud.chat, await _open(call, name)
+    chat, access = call.cloud.chat, await open_for(call, name)
     changed = await chat.channels.update(access, **_changes(call, body))
-    return await chat.overview.describe(Access(changed, call.user, access.is_member, access.count))
+    return await chat.overview.describe(evolve(access, channel=changed))
 
 
 @api.route("GET", "/chat/channels/{name}/members", _NO_SUCH_CHANNEL)
 async def list_channel_members(call: Call, name: Name, paging: Paging) -> Page[ChannelMember]:
     """List the members of a channel in the order of their names."""
-    return await _members(call, await _open(call, name), paging)
+    return await _members(call, await open_for(call, name), paging)
 
 
 @api.route("PUT", "/chat/channels/{name}/members/{user}", _NO_SUCH_USER, *_REFUSALS)
 async def add_channel_member(call: Call, name: Name, user: Name) -> None:
     """Join a public channel, or add a user to a channel of which you are or become a member."""
-    channels, access, user = call.cloud.chat.channels, await _open(call, name), call.name(user)
+    channels, access, user = call.cloud.chat.channels, await open_for(call, name), call.name(user)
     await (channels.join(access) if user == call.user else channels.add(access, [user]))
 
 
 @api.route("DELETE", "/chat/channels/{name}/members/{user}", *_REFUSALS)
 async def remove_channel_member(call: Call, name: Name, user: Name) -> None:
     """Leave a channel, or remove a member from one that you manage."""
-    await call.cloud.chat.channels.remove(await _open(call, name), call.name(user))
+    await call.cloud.chat.channels.remove(await open_for(call, name), call.name(user))
 
 
 @api.route("GET", "/chat/memberships")
@@ -141,7 +142,7 @@ async def list_memberships(call: Call, paging: Paging) -> Page[ChannelMembership
 @api.route("PATCH", "/chat/memberships/{name}", _NO_SUCH_CHANNEL, _NOT_ALLOWED)
 async def change_membership(call: Call, name: Name, body: MembershipChange) -> ChannelMembership:
     """Mute one of your channels, or choose which of its messages notify you."""
-    access = await _open(call, name)
+    access = await open_for(call, name)
     if not access.is_member:
         raise NotAllowed("Join the channel first.")
     return await _membership(call, await call.cloud.chat.lists.set_level(access, body.level))
@@ -191,8 +192,10 @@ async def remove_member_from_any_channel(call: Call, name: Name, user: Name) -> 
     await call.cloud.chat.admin.remove(call.user, name, [call.name(user)])
 
 
-async def _open(call: Call, name: str) -> Access:
-    return await call.cloud.chat.channels.open(call.user, name)
+async def open_for(call: Call, name: str) -> Access:
+    """Return the caller's access. The rights of an administrator need the scope for them."""
+    access = await call.cloud.chat.channels.open(call.user, name)
+    return evolve(access, may_administer=ADMIN_SCOPE in call.rights.scopes)
 
 
 async def _browse(call: Call, user: str, paging: Paging) -> Page[ChatChannel]:

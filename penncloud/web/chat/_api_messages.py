@@ -11,7 +11,6 @@ from msgspec import Meta
 
 from penncloud.services.base.times import utc_time
 from penncloud.services.chat import model
-from penncloud.services.chat.access import Access
 from penncloud.services.chat.messages import MAX_CHARACTERS
 from penncloud.services.chat.model import (
     BadChannel,
@@ -21,6 +20,7 @@ from penncloud.services.chat.model import (
     NoSuchMessage,
     NotAllowed,
 )
+from penncloud.web.chat._api_channels import open_for
 from penncloud.web.chat._attachments import ChatAttachment, public_attachment
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Page, Paging, Refusal
@@ -126,10 +126,6 @@ def _public(channel: Channel, message: model.Message) -> ChatMessage:
     )
 
 
-async def _open(call: Call, name: str) -> Access:
-    return await call.cloud.chat.channels.open(call.user, name)
-
-
 @api.route("GET", _CHANNEL + "/messages", *_NOT_FOUND)
 async def list_chat_messages(
     call: Call, name: str, paging: Paging, *, before: _Id = "", after: _Id = "", thread: _Id = ""
@@ -139,7 +135,7 @@ async def list_chat_messages(
     `name` can also be the id of a channel or direct conversation. `next_cursor` leads to older messages, as
     does the id of a message in `before`. With an id or `start` in `after`, the pages lead to newer ones.
     """
-    channel, history = (await _open(call, name)).channel, call.cloud.chat.history
+    channel, history = (await open_for(call, name)).channel, call.cloud.chat.history
     if paging.after.startswith(">") or (after and not paging.after):
         last = paging.after[1:] or after
         found = await history.following(
@@ -164,7 +160,7 @@ async def post_chat_message(
 
     With the header Idempotency-Key, you can repeat the request for a week, and it is stored only once.
     """
-    access = await _open(call, name)
+    access = await open_for(call, name)
     key = idempotency_key.encode() or call.context.environment.entropy(16)
     client_id = hashlib.sha256(key).hexdigest()[:32]
     messages = call.cloud.chat.messages
@@ -177,7 +173,7 @@ async def post_chat_message(
 @api.route("GET", _MESSAGE, *_NOT_FOUND)
 async def get_chat_message(call: Call, name: str, message_id: str) -> ChatMessage:
     """Return a message or a reply."""
-    channel = (await _open(call, name)).channel
+    channel = (await open_for(call, name)).channel
     return _public(channel, await call.cloud.chat.history.get(channel.id, message_id))
 
 
@@ -186,7 +182,7 @@ async def edit_chat_message(
     call: Call, name: str, message_id: str, body: ChatMessageChange
 ) -> ChatMessage:
     """Replace the text of one of your messages."""
-    access = await _open(call, name)
+    access = await open_for(call, name)
     edited = await call.cloud.chat.messages.edit(access, message_id, body.text)
     return _public(access.channel, edited)
 
@@ -194,13 +190,13 @@ async def edit_chat_message(
 @api.route("DELETE", _MESSAGE, *_REFUSALS)
 async def delete_chat_message(call: Call, name: str, message_id: str) -> None:
     """Delete one of your messages, or any as a manager of the channel. Its replies stay."""
-    await call.cloud.chat.messages.delete(await _open(call, name), message_id)
+    await call.cloud.chat.messages.delete(await open_for(call, name), message_id)
 
 
 @api.route("PUT", _MESSAGE + "/reactions/{emoji}", *_REFUSALS)
 async def add_chat_reaction(call: Call, name: str, message_id: str, emoji: str) -> ChatMessage:
     """React with an emoji, or its name such as `tada`."""
-    access = await _open(call, name)
+    access = await open_for(call, name)
     changed = await call.cloud.chat.messages.react(access, message_id, emoji, is_on=True)
     return _public(access.channel, changed)
 
@@ -208,13 +204,13 @@ async def add_chat_reaction(call: Call, name: str, message_id: str, emoji: str) 
 @api.route("DELETE", _MESSAGE + "/reactions/{emoji}", *_REFUSALS)
 async def remove_chat_reaction(call: Call, name: str, message_id: str, emoji: str) -> None:
     """Take back your reaction."""
-    await call.cloud.chat.messages.react(await _open(call, name), message_id, emoji, is_on=False)
+    await call.cloud.chat.messages.react(await open_for(call, name), message_id, emoji, is_on=False)
 
 
 @api.route("GET", _CHANNEL + "/pins", *_NOT_FOUND, items="messages")
 async def list_chat_pins(call: Call, name: str, paging: Paging) -> Page[ChatMessage]:
     """List the pinned messages of a channel, the oldest first."""
-    channel = (await _open(call, name)).channel
+    channel = (await open_for(call, name)).channel
     pinned = await call.cloud.chat.history.pinned(channel.id)
     return paging.cut((_public(channel, each) for each in pinned), lambda each: each.id)
 
@@ -222,13 +218,13 @@ async def list_chat_pins(call: Call, name: str, paging: Paging) -> Page[ChatMess
 @api.route("PUT", _CHANNEL + "/pins/{message_id}", *_REFUSALS)
 async def pin_chat_message(call: Call, name: str, message_id: str) -> None:
     """Pin a message for everybody in the channel."""
-    await call.cloud.chat.messages.pin(await _open(call, name), message_id, is_on=True)
+    await call.cloud.chat.messages.pin(await open_for(call, name), message_id, is_on=True)
 
 
 @api.route("DELETE", _CHANNEL + "/pins/{message_id}", *_REFUSALS)
 async def unpin_chat_message(call: Call, name: str, message_id: str) -> None:
     """Unpin a message."""
-    await call.cloud.chat.messages.pin(await _open(call, name), message_id, is_on=False)
+    await call.cloud.chat.messages.pin(await open_for(call, name), message_id, is_on=False)
 
 
 @api.route("GET", _CHANNEL + "/changes", _NOT_FOUND[0])
@@ -237,7 +233,7 @@ async def list_chat_changes(call: Call, name: str, cursor: _Id = "") -> ChatChan
 
     Without a cursor, with one that is older than a week, and after an import, the response is a `reset`.
     """
-    channel = (await _open(call, name)).channel
+    channel = (await open_for(call, name)).channel
     changes = await call.cloud.chat.history.changes(channel.id, cursor)
     new, changed = ([_public(channel, x) for x in each] for each in (changes.new, changes.changed))
     return ChatChanges(new, changed, changes.cursor, changes.more, changes.is_reset)
@@ -246,7 +242,7 @@ async def list_chat_changes(call: Call, name: str, cursor: _Id = "") -> ChatChan
 @api.route("GET", _CHANNEL + "/read", _NOT_FOUND[0])
 async def get_chat_read_position(call: Call, name: str) -> ReadPosition:
     """Return the id of the last message that you have read, and how many follow."""
-    access = await _open(call, name)
+    access = await open_for(call, name)
     listed = await call.cloud.chat.lists.get(access)
     return ReadPosition(listed.entry.read_id or None, listed.unread if access.is_member else 0)
 
@@ -254,7 +250,7 @@ async def get_chat_read_position(call: Call, name: str) -> ReadPosition:
 @api.route("PUT", _CHANNEL + "/read", *_NOT_FOUND)
 async def set_chat_read_position(call: Call, name: str, body: NewReadPosition) -> ReadPosition:
     """Mark the messages up to one as read, on all your devices. The position only moves forward."""
-    access, chat = await _open(call, name), call.cloud.chat
+    access, chat = await open_for(call, name), call.cloud.chat
     if body.last_read:
         await chat.history.get(access.channel.id, body.last_read)
     listed = await chat.lists.mark_read(access, body.last_read or "")

@@ -12,6 +12,7 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.history import PAGE_SIZE, History
 from penncloud.services.chat.model import (
+    BadChannel,
     BadMessage,
     Message,
     NoSuchChannel,
@@ -31,6 +32,7 @@ ERRORS: Final[ErrorStatuses] = {
     NoSuchChannel: 404,
     NoSuchMessage: 404,
     NotAllowed: 403,
+    BadChannel: 409,
     BadMessage: 422,
 }
 

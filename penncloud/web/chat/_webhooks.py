@@ -31,6 +31,7 @@ from penncloud.services.chat.webhooks import (
     webhook_url,
 )
 from penncloud.services.identity.sessions import Session
+from penncloud.web.chat._api_channels import open_for
 from penncloud.web.chat._frame import frame_values
 from penncloud.web.core.api import CODES, UPGRADE_PENDING, Call, Endpoints
 from penncloud.web.core.application import Application, ErrorStatuses, see_other
@@ -168,8 +169,7 @@ class CreatedWebhook(Webhook, frozen=True):
 @api.route("GET", _ENDPOINT, _NO_CHANNEL)
 async def list_webhooks(call: Call, name: str, paging: Paging) -> Page[Webhook]:
     """List the incoming webhooks of a channel."""
-    chat = call.cloud.chat
-    webhooks = await chat.webhooks.all(await chat.channels.open(call.user, name))
+    webhooks = await call.cloud.chat.webhooks.all(await open_for(call, name))
     return paging.cut(webhooks, lambda each: f"{each.created.isoformat()} {each.id}")
 
 
@@ -184,7 +184,7 @@ async def list_webhooks(call: Call, name: str, paging: Paging) -> Page[Webhook]:
 )
 async def create_webhook(call: Call, name: str, body: NewWebhook) -> CreatedWebhook:
     """Create an address that accepts what Slack's webhooks do. It ends when you leave the channel."""
-    access = await call.cloud.chat.channels.open(call.user, name)
+    access = await open_for(call, name)
     webhook, token = await call.cloud.chat.webhooks.create(access, body.name, actor=call.user)
     url = webhook_url(call.context.config.lb_url, token)
     return CreatedWebhook(**msgspec.structs.asdict(webhook), url=url)
@@ -199,7 +199,7 @@ async def create_webhook(call: Call, name: str, body: NewWebhook) -> CreatedWebh
 )
 async def revoke_webhook(call: Call, name: str, webhook_id: str) -> None:
     """Revoke one of your webhooks, or any as a manager of the channel."""
-    access = await call.cloud.chat.channels.open(call.user, name)
+    access = await open_for(call, name)
     await call.cloud.chat.webhooks.revoke(access, webhook_id, actor=call.user)
 
 

@@ -115,6 +115,41 @@ class AdministrationTests(ChannelCase):
         ]
         self.assertEqual(await self.audited(4), expected)
 
+    async def test_a_token_without_the_scope_admin_manages_no_channel_of_others(self):
+        await self.create("lab")
+        message = await say(self.cloud, "ada", "hello", channel="lab")
+        hook = await self.ada.call("POST", "/chat/channels/lab/webhooks", {"name": "Freezer"})
+        for client in (await self.with_token("admin", "chat"), self.client(basic("admin"))):
+            for method, path, body in (
+                ("PATCH", "", {"archived": True}),
+                ("DELETE", "/members/ada", None),
+                ("DELETE", f"/messages/{message.id}", None),
+                ("DELETE", f"/webhooks/{hook['id']}", None),
+            ):
+                refusal = await client.refusal(method, f"/chat/channels/lab{path}", body)
+                self.assertEqual(refusal, (403, "not_allowed"))
+
+    async def test_what_only_an_administrator_may_do_in_a_channel_is_audited(self):
+        await self.create("lab")
+        message = await say(self.cloud, "ada", "hello", channel="lab")
+        await say(self.cloud, "grace", "hello", channel="lab")
+        await self.admin.call("POST", "/chat/channels", {"name": "own"})
+        before = await self.audited(20)
+        await self.ada.call("PATCH", "/chat/channels/lab", {"topic": "Pipettes"})
+        await self.admin.call("PATCH", "/chat/channels/own", {"archived": True})
+        await self.admin.call("DELETE", f"/chat/channels/lab/messages/{message.id}")
+        await self.admin.call("DELETE", "/chat/channels/lab/members/grace")
+        await self.admin.call("PATCH", "/chat/channels/lab", {"name": "old", "archived": True})
+        self.assertEqual(
+            [each for each in await self.audited(20) if each not in before],
+            [
+                "admin: archive channel: lab",
+                "admin: change name of channel: lab (now old)",
+                "admin: delete a message of ada in channel: lab",
+                "admin: remove grace from channel: lab",
+            ],
+        )
+
     async def test_a_deleted_channel_is_closed_at_once_and_a_job_deletes_its_data(self):
         old, chat = (await self.create("lab"))["id"], self.cloud.chat
         access = await chat.channels.open("ada", "lab")
