@@ -126,7 +126,9 @@ class LeavingCommandTests(SynchronousTestCase):
         self.patch(sys, "stdin", Terminal("leavy\n"))
         output = self.command(0, "user", "delete", "leavy", "--transfer-to=heir")
         for text in output.split("Type leavy"):
-            self.assertRegex(text, r"to heir: files.*; mail; [^\n]*addresses\.\n")
+            self.assertRegex(
+                text, r"to heir: files.*; mail; [^\n]*addresses; calendars; contacts\.\n"
+            )
             self.assertRegex(text, r"[Dd]eleted: .*trash of files.*; notes\.\n")
 
     def test_only_servers_of_an_older_release_prevent_a_deletion(self):

@@ -6,6 +6,7 @@ from penncloud.services.files.entries import NoSuchEntry, NotOwner
 from penncloud.services.files.file_tree import Item
 from penncloud.services.files.shares import NoSuchShare
 from penncloud.services.files.sharing import NotYours
+from penncloud.services.files.tree import INDEXING
 from penncloud.services.identity.accounts import NoSuchAccount
 from tests.cli import test_accounts
 
@@ -36,6 +37,13 @@ class TeamFileTests(test_accounts.CommandCase):
         self.assertRegex(shown, r"carol +deleted +/lab/old.txt")
         self.assertEqual(len(self.listed("folder", "activity", "bob", "/lab")), 3)
         self.assertRaises(NoSuchAccount, self.run_command, "folder", "activity", "lab", "/")
+
+    def test_reindex(self):
+        jobs = self.world.cloud.jobs
+        self.successResultOf(jobs.cancel(INDEXING, "lab"))
+        self.run_command("folder", "reindex", "Lab")
+        self.assertIsNotNone(self.successResultOf(jobs.find(INDEXING, "lab")))
+        self.assertRaises(NoSuchAccount, self.run_command, "folder", "reindex", "nobody")
 
     def test_restore(self):
         line = self.run_command("folder", "trash", "bob", "lab").splitlines()[1]

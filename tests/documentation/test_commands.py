@@ -35,7 +35,7 @@ EXECUTED_BY = {
     r"penncloud completion( bash > \S+)?": "tests.cli.test_completion.CompletionTests.test_bash",
     r"penncloud job (list --failing|retry( files-cleanup ada)?)": "tests.cli.test_job.JobCommandTests",
     r"penncloud (user admin|group delete) NAME": "tests.cli.test_accounts.AuditLogTests",
-    r"penncloud (folder|share) \w+ USER.*": "tests.cli.test_team_files.TeamFileTests",
+    r"penncloud (folder|share) \w+ (USER|OWNER).*": "tests.cli.test_team_files.TeamFileTests",
     r"penncloud notification \w+ USER.*": "tests.cli.test_notification.NotificationTests",
     r"penncloud oidc (list|link USER SUBJECT|unlink USER)": "tests.cli.test_notes_and_links.LinkTests",
     r"penncloud (user import FILE\.csv|user list --csv|settings|audit( --csv)?)": (
@@ -92,7 +92,7 @@ EXECUTED_BY = {
 NOT_EXECUTED = {
     r"apt install .*": "needs the network",
     r"pip install -e '\.\[bench\]'": "needs the network, because no test uses these packages",
-    r"scripts/test( .*)?|scripts/interop|\.ci/run": "runs these tests",
+    r"scripts/test( .*)?|scripts/interop( \w+)?|\.ci/run": "runs these tests",
     r"UPDATE_OFFERED=1 .*|\S+ -m tests\.compatibility\.make_release_data .*": "changes files of the tests",
     r"scripts/fuzz( .*)?": "installs atheris. tests.harness.fuzzing runs its targets",
     r"scripts/screenshots": "changes the images of the documents",
@@ -100,7 +100,7 @@ NOT_EXECUTED = {
     r"wapiti .*": "scans for a minute, and Debian 12 does not have version 3.2",
     r"kill -9|nc -N|scripts/ec2": "only names a program",
     r"add header|no action|rewrite subject|soft reject": "not a command: an action of rspamd",
-    r"(pet )?\(?cat OR dog\)?|pet \(cat OR dog\)|label:a label:b": "not a command: a search",
+    r"(pet )?\(?cat OR dog\)?|pet \(cat OR dog\)|label:a label:b|budget pipettes": "not a command: a search",
     r"appendfsync always|async logs": "not a command",
 }
 

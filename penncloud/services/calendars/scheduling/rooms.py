@@ -205,7 +205,7 @@ class Rooms:
         ]
         starts = [each.start_s for each in others]
         # Of the bookings up to each one, that which ends last.
-        longest: list[Shown] = list(accumulate(others, lambda a, b: b if b.end_s > a.end_s else a))
+        longest = list(accumulate(others, _ending_later))
         refusals: dict[str, str] = {}
         for each in wanted:
             first_s, last_s = each.span(zone)
@@ -243,3 +243,7 @@ def _booking(message: CalendarObject, refusals: dict[str, str]) -> CalendarObjec
         if any(source is each for each in declined):
             event.set(Property("STATUS", "CANCELLED"))
     return CalendarObject.build(calendar)
+
+
+def _ending_later(first: Shown, second: Shown) -> Shown:
+    return second if second.end_s > first.end_s else first
