@@ -104,6 +104,14 @@ class PagesCase(ApiCase):
 
 
 class FormTests(PagesCase):
+    async def test_a_form_that_is_sent_again_creates_one_event(self):
+        form = await self.form("/calendar/new?start=2023-12-04T09:00")
+        answers = [await self.save(form, title=x) for x in ("Tea", "Tea", "Walk")]
+        self.assertEqual([each.status for each in answers], [200] * 3)
+        self.assertEqual(sorted(await self.shown()), ["12-04T09:00 Tea", "12-04T09:00 Walk"])
+        await self.create()
+        self.assertEqual(len(await self.shown()), 3)
+
     async def test_an_event_is_in_the_zone_of_each_reader(self):
         await self.create(title="<b>Tea</b>", zone="new york", reminder=["10"], place="Lab")
         self.assertEqual(await self.shown(), ["12-04T15:00 <b>Tea</b>"])

@@ -67,6 +67,14 @@ class ContactTests(ContactsCase):
         self.assertEqual((answer.status, await self.stored("k.vcf")), (409, data))
         self.assertIn(">typed</textarea>", answer.text)
 
+    async def test_a_form_that_is_sent_again_adds_one_contact(self):
+        page = await self.browser.get("/contacts/new")
+        form = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', page.text))
+        for name in ("Kim", "Kim", "Lee"):
+            answer = await self.browser.post("/contacts/new", form | {"first_name": name})
+            self.assertEqual(answer.status, 303)
+        self.assertEqual(await self.labels(), ["Kim", "Lee"])
+
     async def test_wrong_input_is_named(self):
         for form, reason in (
             ({}, "Enter a name"),

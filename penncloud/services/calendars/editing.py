@@ -62,11 +62,11 @@ class Editor:
 
     _common: Common
 
-    async def create(self, view: CalendarView, fields: EventFields) -> Item:
-        """Create an event. Without an end, it lasts a day or an hour."""
+    async def create(self, view: CalendarView, fields: EventFields, uid: str = "") -> Item:
+        """Create an event, or return that with `uid`. Without an end, it lasts a day or an hour."""
         if fields.start is UNSET:
             raise BadEvent("an event needs a start")
-        uid, now = self._new_uid(), self._common.environment.now()
+        uid, now = uid or self._new_uid(), self._common.environment.now()
         event = Component("VEVENT", [Property("UID", uid), stamp_property("CREATED", now)])
         start, end = _new_times(fields, None)
         if fields.rule:
@@ -77,9 +77,11 @@ class Editor:
         await self._write_details(view, [event], fields, Component("VEVENT"))
         self._stamp([event], None)
         _set_privacy([event], fields, None)
-        return await view.put(
-            name_for(uid), _not_empty(CalendarObject.build(new_calendar([event]))), ""
-        )
+        content = _not_empty(CalendarObject.build(new_calendar([event])))
+        try:
+            return await view.put(name_for(uid), content, "")
+        except ObjectChanged:
+            return await view.get(name_for(uid))
 
     async def update(
         self,

@@ -186,9 +186,9 @@ class AddressBook:
     async def refresh(self) -> None:
         self.collection = await self.collections.refreshed(self.collection)
 
-    def new_card(self) -> Card:
-        uid = uuid.UUID(bytes=self.collections.environment.entropy(16), version=4)
-        return Card("3.0", [Line("UID", str(uid))])
+    def new_card(self, uid: str = "") -> Card:
+        uid = uid or str(uuid.UUID(bytes=self.collections.environment.entropy(16), version=4))
+        return Card("3.0", [Line("UID", uid)])
 
 
 class PeopleBook(AddressBook):

@@ -94,13 +94,17 @@ class Contacts:
             raise NoSuchContact
         return _contact(book, found[0], card, groups)
 
-    async def add(self, user: str, key: str, fields: Fields, photo: bytes = b"") -> Contact:
-        """Raises BadObject."""
+    async def add(
+        self, user: str, key: str, fields: Fields, photo: bytes = b"", uid: str = ""
+    ) -> Contact:
+        """Add a contact, or return that with `uid`. Raises BadObject."""
         book = await self._books.open(user, key)
-        card = book.new_card()
-        return await self._save(
-            Contact(book, f"{card.text('UID')}.vcf", "", card, Fields()), fields, photo
-        )
+        card = book.new_card(uid)
+        name = f"{card.text('UID')}.vcf"
+        try:
+            return await self._save(Contact(book, name, "", card, Fields()), fields, photo)
+        except StaleContact:
+            return await self.get(user, key, name)
 
     async def edit(
         self, old: Contact, etag: str, fields: Fields, photo: bytes | None = None

@@ -29,7 +29,7 @@ from penncloud.web.calendars._typed import Typed, When, in_zone_of, read_day
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import sentence
-from penncloud.web.core.forms import Form
+from penncloud.web.core.forms import Form, uid_of
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.time_zones import time_zone
 
@@ -95,7 +95,8 @@ class EventForm(Pages):
         try:
             view = await self._cloud.calendars.open(request.login.name, typed.calendar)
             fields = await self._fields(request, typed, None, None)
-            item = await self._cloud.feature(CalendarsFeature).editor.create(view, fields)
+            uid = uid_of(request.form(), typed.calendar, fields)
+            item = await self._cloud.feature(CalendarsFeature).editor.create(view, fields, uid)
         except _REFUSALS as error:
             return await self._page(request, typed, opened, problem=sentence(error))
         day = read_day(typed.when.start_date)
@@ -232,6 +233,7 @@ class EventForm(Pages):
             typed=typed,
             opened=opened,
             uid=event.item.uid if event else "",
+            nonce=self._context.environment.entropy(16).hex(),
             calendars=[each for each in views if each.can_write and "VEVENT" in each.kinds],
             rooms=await rooms_by_address(self._context),
             zones=city_zones(),

@@ -29,7 +29,7 @@ from penncloud.web.contacts._form import one_line, read_birthday, read_fields, t
 from penncloud.web.core.application import see_other
 from penncloud.web.core.context import Pages
 from penncloud.web.core.errors import WebError, sentence
-from penncloud.web.core.forms import Form
+from penncloud.web.core.forms import Form, uid_of
 from penncloud.web.core.request import WebRequest
 
 _DONE: Final = {"saved": "Contact saved.", "sender": "The sender is in your contacts."}
@@ -108,7 +108,8 @@ class CardPages(Pages):
             fields = replace(fields, birthday=read_birthday(form))
             photo = await self._new_photo(user, form, picture)
             if old is None:
-                saved = await contacts.add(user, typed.key, fields, photo or b"")
+                uid = uid_of(form, typed.key, fields, photo)
+                saved = await contacts.add(user, typed.key, fields, photo or b"", uid)
             else:
                 old = await contacts.edit(old, etag, fields, photo)
                 etag = old.etag
@@ -168,6 +169,7 @@ class CardPages(Pages):
             books=books,
             key=typed.key,
             etag=etag,
+            nonce=self._context.environment.entropy(16).hex(),
             groups=groups.values(),
             url=contact_path(old.book.key, old.name) if old else "",
             photo=_photo_url(old) if old else "",

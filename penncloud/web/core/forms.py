@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import uuid
 from collections.abc import Mapping, Sequence
 from typing import Final
 from urllib.parse import parse_qsl
@@ -53,6 +54,16 @@ class Form:
         if not low <= number <= high:
             raise WebError(400, f"The field “{name}” must be between {low} and {high}.")
         return number
+
+
+def uid_of(form: Form, *values: object) -> str:
+    """Return the UID of what a form creates from `values`, or "" if it lacks the random field `nonce`.
+
+    A form that is sent again after a lost response gets the same one. With other values it gets
+    another, because users also go back to a form to create the next thing.
+    """
+    nonce = form.text("nonce", "")
+    return str(uuid.uuid5(uuid.NAMESPACE_OID, repr((nonce, values)))) if nonce else ""
 
 
 def parse_number(text: str) -> int | None:
