@@ -8,12 +8,16 @@ import msgspec
 from twisted.trial.unittest import SynchronousTestCase
 
 UNITS = {"": 1, "KiB": 1024, "MiB": 1024**2, "GiB": 1024**3}
-_PAGE = Path(__file__).parents[2] / "docs" / "reference/limits.md"
-_NUMBER = re.compile(r"\[([\d,]+) ?(\w*)\]\(\.\./\.\./([\w/]+)\.py#([\w.]+)\)")
+_ROOT = Path(__file__).parents[2]
+_PAGE = _ROOT / "docs" / "reference/limits.md"
+_NUMBER = re.compile(r"\[([\d,]+) ?(\w*)\]\(\.\./\.\./([\w/-]+)\.(?:py|js)#([\w.]+)\)")
 
 
 def constant(path, name):
-    """Return a constant of a module or a class, or the default of a key in the configuration."""
+    """Return a constant of a script, a module or a class, or the default of a key in the configuration."""
+    if path.startswith("static/"):
+        script = (_ROOT / f"{path}.js").read_text()
+        return int(re.search(rf"^const {name} = (\d+);$", script, re.MULTILINE)[1])
     owner = import_module(path.replace("/", "."))
     class_name, _, name = name.rpartition(".")
     if class_name:

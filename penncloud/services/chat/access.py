@@ -1,4 +1,4 @@
-"""Who may see a channel. Everything that a user does in chat begins with `open_channel`."""
+"""The check whether a user may read a channel. Every request in chat begins with `open_channel`."""
 
 from __future__ import annotations
 

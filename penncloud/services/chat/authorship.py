@@ -1,7 +1,7 @@
-"""What a user has written in chat: exporting it, and separating it from the name of a deleted account.
+"""Exports messages, and replaces the name of a deleted account in them.
 
 The messages of a deleted account stay. Their author becomes "NAME (former member)", which is nobody's name,
-because somebody else may get NAME. Both read every channel of which the user has ever been a member.
+because somebody else may get NAME. An export and a deletion read every channel in which the user has been.
 """
 
 from __future__ import annotations

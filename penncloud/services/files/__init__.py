@@ -12,7 +12,7 @@ One owner's tree
 - `file_tree`: all other changes
 - `copying`, `favourites`, `name_search`, `links`, `shares`, `shared_entries`
 - `restored_folders`: joining a restored folder with the entries that were restored before it
-- `word_index`: the index of these words
+- `word_index`: the index of the words in files
 - `trees`: all of this for any owner
 - `team_folders`: the folder of a group, and its mounts
 
@@ -29,6 +29,7 @@ The whole
 - `service`: the object that leads to everything above, and the cleanup
 - `finding`, `word_search`: the searches of apps, and of the search field
 - `sharing`, `link_administration`: who may share what, for pages, apps and the API; the links of all owners
+- `notifications`: telling the recipients of a new share
 - `public_forms`: shares, trash and activity as the API and the commands show them
 - `migrations`, `references`: conversions of old data; the blobs that a backup needs
 - `export`, `inheritance`, `deletion`: what happens to the files of an owner who leaves

@@ -9,7 +9,7 @@ import { channelUrl, insist } from "./requests.js";
 const PREFIX = `chat-outbox/${userName}/`;
 const MAX_WAITING = 20;
 // The server remembers the id of a message for longer than this.
-const MAX_AGE_MS = 3 * 24 * 3600 * 1000;
+const MAX_AGE_DAYS = 3;
 // The tab in which a message was written has this long to send it alone.
 const TAKE_OVER_MS = 5000;
 
@@ -97,7 +97,7 @@ export class Outbox extends EventTarget {
 
   async #deliver(entry) {
     const { id, channel, thread, text, attachments, createdMs } = entry;
-    if (Date.now() - createdMs > MAX_AGE_MS) {
+    if (Date.now() - createdMs > MAX_AGE_DAYS * 24 * 3600 * 1000) {
       this.#refuse(entry, "This message may not have been sent. Please check, and send it again if it is missing.");
       return;
     }
