@@ -97,6 +97,18 @@ def seen_by(data: bytes, whose: str) -> bytes:
     return content.calendar.encode()
 
 
+def has_alarms_of(data: bytes, user: str) -> bool:
+    """Return whether a stored object has alarms of a user who is not its owner."""
+    return f"\n{_USER}:{user}\r".encode() in data
+
+
+def without_alarms_of(data: bytes, user: str) -> bytes:
+    content = CalendarObject(data)
+    for component in content.components:
+        _set_alarms(component, [x for x in component.named("VALARM") if _whose(x) != user])
+    return content.calendar.encode()
+
+
 def to_store(content: CalendarObject, whose: str, replaced: bytes = b"") -> CalendarObject:
     """Return what a user has written, with the alarms that others have in the stored object `replaced`."""
     alarms = [alarm for each in content.components for alarm in each.named("VALARM")]

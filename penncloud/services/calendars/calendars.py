@@ -19,6 +19,7 @@ from penncloud.services.calendars.components import CONTROLS
 from penncloud.services.calendars.view import (
     COLOR,
     DESCRIPTION,
+    PERSONAL_ROWS,
     SEPARATOR,
     TITLE,
     Access,
@@ -50,14 +51,6 @@ CALENDAR_ROWS: Final = RowKind(
         "inbox/NAME": "a line with the Unix time, and a message in the scheduling inbox of CalDAV",
     },
     is_counted=True,
-)
-PERSONAL_ROWS: Final = RowKind(
-    "calendar-settings/{owner}",
-    "What a user has chosen for the calendars of others, and the reminders that the user has got.",
-    {
-        "personal/OWNER/ID": "JSON: name, color and other properties of the calendar ID of OWNER",
-        "sent/TIME/DIGEST": "empty; a reminder that was due at TIME is sent",
-    },
 )
 CLEANUP: Final = JobKind(
     "calendars-cleanup", "Removes deleted calendars, and forgets old deletions.", is_per_owner=True

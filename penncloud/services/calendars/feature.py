@@ -13,11 +13,10 @@ from penncloud.services.calendars.calendars import (
     CALENDAR_ROWS,
     CLEANUP,
     FEATURE,
-    PERSONAL_ROWS,
     Calendars,
 )
 from penncloud.services.calendars.editing import Editor
-from penncloud.services.calendars.leaving import exported_files, hand_over
+from penncloud.services.calendars.leaving import exported_files, hand_over, remove_personal, visited
 from penncloud.services.calendars.notifications import CalendarNotifications
 from penncloud.services.calendars.reminders import Reminders
 from penncloud.services.calendars.scheduling.addresses import Post
@@ -26,6 +25,7 @@ from penncloud.services.calendars.scheduling.scheduler import Scheduling
 from penncloud.services.calendars.search import EVENT, search_events
 from penncloud.services.calendars.sharing import CalendarSharing
 from penncloud.services.calendars.subscriptions import REFRESH, Subscriptions
+from penncloud.services.calendars.view import PERSONAL_ROWS
 from penncloud.services.common import Common
 
 
@@ -80,6 +80,9 @@ class CalendarsFeature(Feature):
     async def delete(self, owner: str) -> None:
         for view in await self.calendars.owned_by(owner):
             await self._scheduling.forget(view)
+        async for view in visited(self.calendars, owner):
+            await self._scheduling.forget(view, owner)
+            await remove_personal(view, owner)
         await super().delete(owner)
 
     async def repair_restored(self, row: bytes) -> None:

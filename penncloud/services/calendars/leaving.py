@@ -1,4 +1,4 @@
-"""Exports of calendars, and their transfer to an heir."""
+"""Exports of calendars, their transfer to an heir, and what a deleted user has in those of others."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import suppress
 from typing import Final
 
+from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import ExportedFile
+from penncloud.services.calendars.alarms import has_alarms_of, without_alarms_of
 from penncloud.services.calendars.calendar_files import join_objects
 from penncloud.services.calendars.calendars import (
     FEATURE,
@@ -16,15 +18,26 @@ from penncloud.services.calendars.calendars import (
     busy_item,
 )
 from penncloud.services.calendars.importing import add_missing
-from penncloud.services.calendars.view import COLOR, COMPONENTS, SOURCE, CalendarView
+from penncloud.services.calendars.scheduling.reception import ORGANIZER
+from penncloud.services.calendars.view import (
+    AUTHOR,
+    COLOR,
+    COMPONENTS,
+    PERSONAL_ROWS,
+    SOURCE,
+    VISITED,
+    CalendarView,
+)
 from penncloud.services.common import Common
 from penncloud.services.identity.collections import (
     DEFAULT,
     BadCollection,
+    Delete,
     NoSuchCollection,
     Put,
     batches,
 )
+from penncloud.store.table import scan_all
 
 _AT_ONCE: Final = 200
 
@@ -56,7 +69,9 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         target, puts = await _inherited(calendars, view, heir), list[Put]()
         async for item in view.items():
             if not item.content.is_private:
-                puts.append(target.as_put(item.name, item.content, item.notes))
+                # The heir sends the changes of a meeting only while its address is the heir's.
+                notes = {key: value for key, value in item.notes.items() if key != ORGANIZER}
+                puts.append(target.as_put(item.name, item.content, notes))
             if len(puts) == _AT_ONCE:
                 await _add(target, puts)
                 puts = []
@@ -65,6 +80,33 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         if new.name != DEFAULT:  # whose other events are not for these people
             items |= {old.id: new.id, busy_item(old): busy_item(new)}
     await common.grants.hand_over(FEATURE, owner, heir, items)
+
+
+async def visited(calendars: Calendars, user: str) -> AsyncIterator[CalendarView]:
+    """Yield the calendars of others that can have alarms or private events of a user, with all rights."""
+    async for cell in scan_all(calendars.collections.table, PERSONAL_ROWS.row(user), VISITED):
+        for view in await calendars.owned_by(cell.col.removeprefix(VISITED).decode()):
+            yield view
+
+
+async def remove_personal(view: CalendarView, user: str) -> None:
+    """Delete the alarms and private events of a user, which the next one with this name would get."""
+    with suppress(NoSuchCollection):
+        async for stored in view.collections.all_objects(view.collection):
+            if stored.notes.get(AUTHOR) == user or has_alarms_of(stored.data, user):
+                await _remove_from(view, stored.name, user)
+
+
+@retry_on_conflict
+async def _remove_from(view: CalendarView, name: str, user: str) -> None:
+    for stored in await view.collections.objects(view.collection, [name]):
+        if stored.notes.get(AUTHOR) == user:
+            await view.write([Delete(name)])
+        else:
+            others = without_alarms_of(stored.data, user)
+            for item in await view.get_many([name]):
+                put = view.as_put(name, item.content, item.notes, others)
+                await view.write([put], ignores_quota=True)
 
 
 async def _add(target: CalendarView, puts: list[Put]) -> None:

@@ -9,11 +9,13 @@ from math import inf
 from typing import Final
 
 from penncloud.services.calendars.components import (
+    MAX_LINES,
     BadCalendarData,
     Component,
     Property,
     new_calendar,
     parse_calendar,
+    unfold,
 )
 from penncloud.services.calendars.series import Occurrence, Series
 from penncloud.services.calendars.times import instant, parse_time
@@ -46,6 +48,9 @@ class CalendarObject:
             raise ObjectTooLarge(
                 f"it has {len(data):,} bytes, and the limit is {MAX_OBJECT_BYTES:,}"
             )
+        # Once it is stored, it has to pass `parse_calendar`, or its whole calendar could not be shown.
+        if calendar and data.count(b"\n") > MAX_LINES and unfold(data).count(b"\n") > MAX_LINES:
+            raise ObjectTooLarge(f"it has more than {MAX_LINES:,} lines")
         self.data = data
         self.calendar = calendar or parse_calendar(data)
         self.components = [each for each in self.calendar.children if each.name in KINDS]

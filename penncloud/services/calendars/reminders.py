@@ -13,7 +13,6 @@ from contextlib import aclosing, suppress
 from datetime import UTC, datetime, timedelta, tzinfo
 from math import inf
 from typing import Final
-from urllib.parse import quote
 
 from attrs import define, field, frozen
 
@@ -33,12 +32,19 @@ from penncloud.services.calendars.alarms import (
     index_key,
     time_of_key,
 )
-from penncloud.services.calendars.calendars import PERSONAL_ROWS, Calendars
+from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.notifications import REMINDER, reminder_key
 from penncloud.services.calendars.rules import TooManyRepetitions
 from penncloud.services.calendars.series import Occurrence
 from penncloud.services.calendars.times import DAY_S, wall_clock
-from penncloud.services.calendars.view import SOURCE, Access, CalendarView, Item
+from penncloud.services.calendars.view import (
+    PERSONAL_ROWS,
+    SOURCE,
+    Access,
+    CalendarView,
+    Item,
+    event_url,
+)
 from penncloud.services.common import Common
 from penncloud.services.identity.profiles import find_zone
 from penncloud.store.table import PutCell, delete_all, scan_all
@@ -191,8 +197,7 @@ class Reminders:
         view, occurrence = reminder.view, reminder.occurrence
         title = " ".join(occurrence.component.text("SUMMARY").split())[:200] or "(no title)"
         when, place = _when(occurrence, zone), occurrence.component.text("LOCATION")
-        url = f"/calendar/{quote(view.key, safe='')}/events/{quote(reminder.item.name, safe='')}"
-        url += f"?at={occurrence.key}" if occurrence.key else ""
+        url = event_url(view, reminder.item.name, occurrence.key)
         if occurrence.component.name != "VEVENT":
             url = f"/calendar?view=day&date={wall_clock(occurrence.end):%Y-%m-%d}"
         if reminder.is_mail:

@@ -6,7 +6,6 @@ from contextlib import suppress
 from datetime import tzinfo
 from math import inf
 from typing import Final
-from urllib.parse import quote
 
 from penncloud.services.base.concurrency import both, gather, gather_limited
 from penncloud.services.base.search_results import Found, Result, ResultKind
@@ -14,7 +13,7 @@ from penncloud.services.base.text_index.highlights import snippet
 from penncloud.services.base.text_index.query import BadQuery, SearchQuery
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.rules import TooManyRepetitions
-from penncloud.services.calendars.view import Access, CalendarView, Item
+from penncloud.services.calendars.view import Access, CalendarView, Item, event_url
 from penncloud.services.calendars.word_index import hits, texts_of
 from penncloud.services.common import Common
 
@@ -56,7 +55,9 @@ async def search_events(
 async def _candidates(
     view: CalendarView, query: SearchQuery, now: float
 ) -> tuple[dict[str, float], bool]:
-    found = await gather(hits(view.collections, view.collection, x, now) for x in query.ranges)
+    found = await gather(
+        hits(view.collections, view.collection, x, now, view.user) for x in query.ranges
+    )
     complete = [names for names, is_complete in found if is_complete]
     first, *others = complete or [found[0][0]]
     return {x: first[x] for x in first if all(x in each for each in others)}, bool(complete)
@@ -77,13 +78,12 @@ def _result(
         some = [x for x, _ in zip(coming, range(len(content.components)), strict=False)]
         shown = min(some, key=lambda each: each.span(zone), default=shown)
     assert shown is not None
-    url = f"/calendar/{quote(view.key, safe='')}/events/{quote(item.name, safe='')}"
     event = shown.component
     details = " · ".join(filter(None, (event.text("LOCATION"), event.text("DESCRIPTION"))))
     return Result(
         EVENT.name,
         event.text("SUMMARY") or "Untitled",
-        f"{url}?at={shown.key}" if shown.key else url,
+        event_url(view, item.name, shown.key),
         snippet(details[:_MAX_TEXT_CHARACTERS], query),
         view.title,
         shown.span(zone)[0],

@@ -8,7 +8,7 @@ at nine when summer time begins.
 from __future__ import annotations
 
 import heapq
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import cached_property
@@ -16,7 +16,7 @@ from itertools import islice
 from math import inf
 from typing import Final
 
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.services.calendars.components import BadCalendarData, Component
 from penncloud.services.calendars.rules import Budget, Rule, TooManyRepetitions, parse_rule
@@ -119,6 +119,8 @@ class Series:
                 if source.parameter("RANGE").upper() == "THISANDFUTURE":
                     ranges.add(instant(original))
         self._ranges = sorted(ranges)
+        # A message can name thousands of occurrences, so all calls of `find` share one budget.
+        self._finding = Budget(MAX_QUERY_STEPS)
 
     @property
     def repeats(self) -> bool:
@@ -165,10 +167,18 @@ class Series:
         if (override := self.overrides.get(position)) is not None:
             return override if self._counts(override) else None
         if self.first is not None:
-            for original in self._originals(position, position):
+            for original in self._originals(position, position, self._uncounted, self._finding):
                 if instant(original) == position:
                     return self._occurrence(self.first, original)
         return None
+
+    def most_within(self, days: int) -> float:
+        """Return an upper bound of the number of occurrences that overlap any range of this length."""
+        if self.first is None or not self.repeats:
+            return len(self.overrides) or 1
+        reached_days = days + sum(self._reach(self.first)) / DAY_S
+        ruled = sum(rule.steps_per_day for rule in self.rules) * reached_days
+        return 1 + ruled + len(self._dates) + len(self.overrides)
 
     def given_among(self, positions: set[float]) -> set[float]:
         """Return those of some positions at which the master has an occurrence."""
@@ -263,20 +273,47 @@ class Series:
             shifts.append(position - start_s)
         return max(lengths), max(shifts)
 
-    def _originals(self, start_s: float, end_s: float) -> Iterator[Time]:
-        """Yield in order the starts that the master gives in a range, and some around it."""
+    @cached_property
+    def _uncounted(self) -> tuple[list[Rule], list[Rule]]:
+        """The rules and exclusions with UNTIL for COUNT, so that an expansion need not begin at the start."""
+        budget = Budget(MAX_QUERY_STEPS)
+
+        def ended(rule: Rule) -> Rule:
+            if rule.count is None:
+                return rule
+            last = max(rule.between(EARLIEST, LATEST, budget), default=rule.start)
+            return evolve(rule, count=None, until=last)
+
+        return list(map(ended, self.rules)), list(map(ended, self._exclusions))
+
+    @cached_property
+    def _listed(self) -> list[datetime]:
+        """The start and the values of RDATE, on the clock and in order."""
         assert self.first is not None
-        first, budget = self.first.start, Budget(MAX_QUERY_STEPS)
-        own_zone = zone_of(first)
-        low, high = clock_in_utc(start_s - DAY_S), clock_in_utc(end_s + DAY_S)
         listed = [each for each, _ in self._dates.values()]
         # A rule that ends before its start is how some programs delete a whole series.
         if not self.rules or any(x.until is None or x.until >= x.start for x in self.rules):
-            listed.append(first)
-        clocks = sorted(each for each in map(wall_clock, listed) if low <= each <= high)
-        ruled_out = heapq.merge(*(x.between(low, high, budget) for x in self._exclusions))
+            listed.append(self.first.start)
+        return sorted(map(wall_clock, listed))
+
+    def _originals(
+        self,
+        start_s: float,
+        end_s: float,
+        all_rules: tuple[list[Rule], list[Rule]] | None = None,
+        budget: Budget | None = None,
+    ) -> Iterator[Time]:
+        """Yield in order the starts that the master gives in a range, and some around it."""
+        assert self.first is not None
+        first, own_zone = self.first.start, zone_of(self.first.start)
+        rules, exclusions = all_rules or (self.rules, self._exclusions)
+        budget = budget or Budget(MAX_QUERY_STEPS)
+        low, high = clock_in_utc(start_s - DAY_S), clock_in_utc(end_s + DAY_S)
+        clocks = self._listed[bisect_left(self._listed, low) : bisect_right(self._listed, high)]
+        budget.spend(len(clocks))
+        ruled_out = heapq.merge(*(x.between(low, high, budget) for x in exclusions))
         previous, next_out = None, next(ruled_out, None)
-        for local in heapq.merge(clocks, *(x.between(low, high, budget) for x in self.rules)):
+        for local in heapq.merge(clocks, *(x.between(low, high, budget) for x in rules)):
             original = (
                 local.replace(tzinfo=own_zone) if isinstance(first, datetime) else local.date()
             )

@@ -13,17 +13,20 @@ from datetime import UTC, tzinfo
 from enum import IntEnum
 from functools import cached_property
 from typing import Final, Protocol
+from urllib.parse import quote
 
 from attrs import define, field, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import Pace, chunks, paced, paced_sorted
 from penncloud.services.base.concurrency import gather, retry_on_conflict
+from penncloud.services.base.declarations import RowKind
 from penncloud.services.calendars.alarms import (
     OWNER,
     REMIND,
     alarm_entries,
     coming,
+    has_alarms_of,
     seen_by,
     to_store,
 )
@@ -47,6 +50,16 @@ from penncloud.services.identity.collections import (
 )
 from penncloud.store.table import Conflict, StorageFailed, SubOperation, Unavailable
 
+PERSONAL_ROWS: Final = RowKind(
+    "calendar-settings/{owner}",
+    "What a user has chosen for the calendars of others, and the reminders that the user has got.",
+    {
+        "personal/OWNER/ID": "JSON: name, color and other properties of the calendar ID of OWNER",
+        "sent/TIME/DIGEST": "empty; a reminder that was due at TIME is sent",
+        "visited/OWNER": "empty; the calendars of OWNER can have alarms or private events of the user",
+    },
+)
+VISITED: Final = b"visited/"
 # Keys of `Collection.properties`.
 COLOR: Final = "color"  # such as #3366cc
 ORDER: Final = "order"  # its position in the lists of apps
@@ -59,7 +72,9 @@ DESCRIPTION: Final = "description"
 # Between the owner and the name in the key of a shared calendar.
 SEPARATOR: Final = "~"
 MAX_OCCURRENCES: Final = 20_000
-_AUTHOR: Final = "author"  # the note that names who has made an object private
+# Keys of `Item.notes`.
+AUTHOR: Final = "author"  # who has made an object private
+UNTOUCHED: Final = "untouched"  # the time at which mail has added it, until the user changes it
 _TIMES_ONLY: Final = (
     "-t"  # ends ETags and tokens, so that apps read all again when the right changes
 )
@@ -136,6 +151,12 @@ class Scheduler(Protocol):
 
     async def forget(self, view: CalendarView) -> None:
         """Prepare the deletion of a whole calendar."""
+
+
+def event_url(view: CalendarView, name: str, key: str = "") -> str:
+    """Return the path of the page of an object, or of the occurrence with a key."""
+    path = f"/calendar/{quote(view.key, safe='')}/events/{quote(name, safe='')}"
+    return f"{path}?at={key}" if key else path
 
 
 def name_for(uid: str) -> str:
@@ -348,10 +369,14 @@ class CalendarView:
         replaced: the stored data with this name, from which it takes the alarms of other users.
         """
         content = to_store(content, self.whose, replaced)
-        kept = {key: value for key, value in (notes or {}).items() if key != _AUTHOR}
+        kept = {key: value for key, value in (notes or {}).items() if key != AUTHOR}
         if content.is_private:
-            kept[_AUTHOR] = self.user if not self.is_own else (notes or {}).get(_AUTHOR, self.user)
-        index = index_entries(content) | alarm_entries(content) | word_entries(content)
+            kept[AUTHOR] = self.user if not self.is_own else (notes or {}).get(AUTHOR, self.user)
+        index = (
+            index_entries(content)
+            | alarm_entries(content)
+            | word_entries(content, kept.get(AUTHOR, ""))
+        )
         return Put(name, content.uid, content.data, index, kept)
 
     async def write(
@@ -369,6 +394,9 @@ class CalendarView:
         indexes = (each.index for each in changes if isinstance(each, Put))
         alarms = {(self.owner if x == OWNER else x, due_s) for x, due_s in coming(indexes, now)}
         await gather(jobs.expect_change(REMIND, user) for user in sorted({x for x, _ in alarms}))
+        if not self.is_own and any(map(self._is_personal, changes)):
+            column = VISITED + self.owner.encode()
+            await self.collections.table.put(PERSONAL_ROWS.row(self.user), column, b"")
         try:
             self.collection = await self.collections.change(
                 self.collection, changes, operations, ignores_quota=ignores_quota
@@ -379,6 +407,12 @@ class CalendarView:
         for user in sorted({x for x, due_s in alarms if now <= due_s < now + REMIND.delay_s}):
             with suppress(Unavailable, StorageFailed):  # Then the run above sends it a little late.
                 await jobs.schedule(REMIND, user)
+
+    def _is_personal(self, change: Put | Delete) -> bool:
+        """Return whether it stores something that has to be deleted with the user."""
+        return isinstance(change, Put) and (
+            AUTHOR in change.notes or has_alarms_of(change.data, self.user)
+        )
 
     async def _change(
         self, name: str, new: CalendarObject | None, etag: str | None, schedules: bool
@@ -423,8 +457,10 @@ class CalendarView:
                     yield item
 
     def _item(self, stored: StoredObject) -> Item | None:
+        if not self.user and UNTOUCHED in stored.notes:
+            return None  # Otherwise anybody could publish a text at a public link by sending mail.
         data = stored.data
-        is_private = not self.is_own and stored.notes.get(_AUTHOR, self.user) != self.user
+        is_private = not self.is_own and stored.notes.get(AUTHOR, self.user) != self.user
         is_masked = is_private or self.access == Access.FREE_BUSY
         if is_masked:
             content = CalendarObject(data)

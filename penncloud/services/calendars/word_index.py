@@ -20,7 +20,7 @@ MAX_HITS: Final = 2000
 _PREFIX: Final = "w/"
 _MAX_WORD_CHARACTERS: Final = 40
 _MAX_TEXT_CHARACTERS: Final = 4000
-_SPAN: Final = msgspec.json.Decoder(tuple[float | None, float | None])  # None is infinite
+_SPAN: Final = msgspec.json.Decoder(tuple[float | None, float | None, str])  # None is infinite
 
 
 def texts_of(content: CalendarObject) -> Iterator[str]:
@@ -31,16 +31,19 @@ def texts_of(content: CalendarObject) -> Iterator[str]:
     yield from (f"{each.parameter('CN')} {address_of(each)}" for each in people)
 
 
-def word_entries(content: CalendarObject) -> dict[str, bytes]:
+def word_entries(content: CalendarObject, author: str = "") -> dict[str, bytes]:
+    """`author` is the user who has made it private."""
     text = fold("\n".join(islice(filter(None, texts_of(content)), 100))[:_MAX_TEXT_CHARACTERS])
     words = [x for portion in indexed_words(text) for x in portion if x.isprintable()]
     words.sort(key=lambda word: (text.find(word), word))
     keys = dict.fromkeys(_PREFIX + word[:_MAX_WORD_CHARACTERS] for word in words)
-    return dict.fromkeys(islice(keys, MAX_INDEXED_WORDS), msgspec.json.encode(content.bounds))
+    return dict.fromkeys(
+        islice(keys, MAX_INDEXED_WORDS), msgspec.json.encode((*content.bounds, author))
+    )
 
 
 async def hits(
-    collections: Collections, collection: Collection, terms: TermRange, now: float
+    collections: Collections, collection: Collection, terms: TermRange, now: float, user: str
 ) -> tuple[dict[str, float], bool]:
     """Return the objects with one of the terms, each with its distance from now, and whether that is all."""
     start = terms.start[:_MAX_WORD_CHARACTERS]
@@ -50,7 +53,9 @@ async def hits(
     found: dict[str, float] = {}
     count = 0
     async for _, name, value in collections.index(collection, _PREFIX + start, _PREFIX + stop):
-        first_s, last_s = _SPAN.decode(value)
+        first_s, last_s, author = _SPAN.decode(value)
+        if author not in ("", user) and user != collection.owner:
+            continue  # Even a link to more results would tell that a private event has the word.
         found[name] = max((first_s or now) - now, now - (last_s or now), 0)
         if (count := count + 1) == MAX_HITS:
             return found, False

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from attrs import field, frozen
 
-from penncloud.services.calendars.calendars import CALENDAR_ROWS, FEATURE, PERSONAL_ROWS
-from penncloud.services.calendars.view import CalendarView
+from penncloud.services.calendars.calendars import CALENDAR_ROWS, FEATURE
+from penncloud.services.calendars.view import PERSONAL_ROWS, CalendarView
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.sessions import Session
 from penncloud.web.calendars._listing import version_of

@@ -10,7 +10,6 @@ from __future__ import annotations
 import hashlib
 from contextlib import suppress
 from typing import Final
-from urllib.parse import quote
 
 import msgspec
 
@@ -38,7 +37,7 @@ from penncloud.services.calendars.scheduling.participants import (
 from penncloud.services.calendars.scheduling.reception import Copy, Reception, write_copy
 from penncloud.services.calendars.scheduling.versions import draft_of, stamp_of, written
 from penncloud.services.calendars.times import parse_time
-from penncloud.services.calendars.view import SEPARATOR, CalendarView
+from penncloud.services.calendars.view import SEPARATOR, CalendarView, event_url
 from penncloud.services.common import Common
 from penncloud.services.identity.collections import BadObject, NoSuchCollection
 from penncloud.services.identity.quotas import QuotaExceeded
@@ -82,10 +81,6 @@ class Pending(msgspec.Struct):
 def pending_cell(uid: str, stamp_s: float, token: str, pending: Pending) -> PutCell:
     column = _PREFIX + f"{_digest(uid)}/{int(stamp_s):012}-{token}".encode()
     return PutCell(column, msgspec.msgpack.encode(pending))
-
-
-def event_url(view: CalendarView, name: str) -> str:
-    return f"/calendar/{quote(view.key, safe='')}/events/{quote(name, safe='')}"
 
 
 def notification_prefix(uid: str) -> str:

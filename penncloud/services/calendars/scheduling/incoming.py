@@ -36,11 +36,13 @@ from penncloud.services.calendars.scheduling.versions import (
 )
 from penncloud.services.calendars.series import Occurrence, sequence_of
 from penncloud.services.calendars.times import instant, stamp_property
+from penncloud.services.identity.collections import MAX_OBJECT_BYTES, BadObject, ObjectTooLarge
 
 # What attendees set for themselves, besides alarms.
 _PERSONAL: Final = ("TRANSP", "CATEGORIES", "COLOR", "X-MOZ-LASTACK", "X-MOZ-SNOOZE-TIME")
 _ANSWERS: Final = ("ACCEPTED", "TENTATIVE", "DECLINED", "DELEGATED", UNANSWERED)
 _MAX_COMMENT_CHARACTERS: Final = 300
+_MAX_RANGES: Final = 20
 
 
 def read_message(text: str) -> CalendarObject:
@@ -72,6 +74,7 @@ def apply_request(
             return None
         kept = []
     elif stored:
+        _check_cost(stored, message)
         first, former = draft.series.first, stored.series.first
         news = [each for each in news if _is_newer(each, stored)]
         if not news or (first and news[0] is not first and not _is_same(first, former)):
@@ -89,6 +92,7 @@ def apply_request(
 
 def apply_cancel(stored: CalendarObject, message: CalendarObject) -> CalendarObject | None:
     """The event stays as a cancelled one, so that the user notices, and a late REQUEST cannot restore it."""
+    _check_cost(stored, message)
     draft, has_changed = draft_of(stored), False
     for event in message.components:
         original = recurrence_id_of(message, event)
@@ -118,6 +122,7 @@ def apply_reply(
     stored: CalendarObject, message: CalendarObject, address: str, *, adds_attendee: bool = False
 ) -> CalendarObject | None:
     """`adds_attendee`: also if the address is not invited, because the invitation was passed on."""
+    _check_cost(stored, message)
     draft, has_changed = draft_of(stored), False
     # The master comes last, so that new overrides start from the previous answer.
     for event in sorted(message.components, key=lambda x: x.get("RECURRENCE-ID") is None):
@@ -150,6 +155,18 @@ def apply_reply(
         for target in targets:
             set_attendees(target, [address], rsvp="", schedule_status=ANSWERED, **state)
     return CalendarObject.build(draft.calendar) if has_changed else None
+
+
+def _check_cost(stored: CalendarObject, message: CalendarObject) -> None:
+    """Refuse a message before it copies the master for many occurrences, or visits all overrides often."""
+    lines = [each.get("RECURRENCE-ID") for each in message.components]
+    if sum(line is None or bool(line.parameter("RANGE")) for line in lines) > _MAX_RANGES:
+        raise BadObject("it changes the whole series too often")
+    positions = [stored.series.position(message.zones.time(line)) for line in lines if line]
+    if added := sum(each not in stored.series.overrides for each in positions):
+        largest = max(len(each.encode()) for each in stored.components)
+        if added * largest > MAX_OBJECT_BYTES:
+            raise ObjectTooLarge("it changes too many occurrences at once")
 
 
 def _is_later_reply(state: dict[str, str], known: Property) -> bool:

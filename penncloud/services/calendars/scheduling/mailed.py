@@ -14,7 +14,6 @@ from penncloud.services.base.addresses import comparable
 from penncloud.services.calendars.busy import busy_kind
 from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.objects import CalendarObject
-from penncloud.services.calendars.scheduling.dispatch import event_url
 from penncloud.services.calendars.scheduling.incoming import method_of, read_message
 from penncloud.services.calendars.scheduling.participants import Answer
 from penncloud.services.calendars.scheduling.reception import Copy
@@ -28,7 +27,7 @@ from penncloud.services.calendars.scheduling.versions import (
     written,
 )
 from penncloud.services.calendars.series import Occurrence
-from penncloud.services.calendars.view import NotAllowed, name_for
+from penncloud.services.calendars.view import NotAllowed, event_url, name_for
 from penncloud.services.identity.collections import BadObject
 
 MAX_OTHER_EVENTS: Final = 5

@@ -31,7 +31,7 @@ from penncloud.services.calendars.scheduling.incoming import (
 from penncloud.services.calendars.scheduling.outgoing import invited
 from penncloud.services.calendars.scheduling.versions import organizer_of
 from penncloud.services.calendars.times import DAY_S
-from penncloud.services.calendars.view import CalendarView, Item, name_for
+from penncloud.services.calendars.view import UNTOUCHED, CalendarView, Item, name_for
 from penncloud.services.common import Common
 from penncloud.services.identity.collections import (
     DEFAULT,
@@ -47,11 +47,13 @@ INVITED: Final = (
 )
 ORGANIZER: Final = "organizer"  # under this address, all who can change it send its messages
 TAG: Final = "schedule-tag"
-UNTOUCHED: Final = "untouched"  # the time at which mail has added it, until the user changes it
 UNPROVEN: Final = "unproven"  # the sender of that mail may be forged
 # Mail adds no further invitations while so many from the last days are untouched.
 MAX_UNTOUCHED: Final = 100
 UNTOUCHED_DAYS: Final = 30
+# Together they stay below `MAX_OCCURRENCES` in the six weeks of a month's page, which would show nothing.
+MAX_UNTOUCHED_OCCURRENCES: Final = 150
+_SHOWN_DAYS: Final = 42
 MAX_MAILED_BYTES: Final = 256 * 1024
 # In larger meetings, attendees see the answers of others only with the organizer's next change.
 MAX_REFRESHED: Final = 30
@@ -200,6 +202,9 @@ class Reception:
                 return Effect(None)
             notes[UNTOUCHED] = f"{int(self._common.environment.now()):012}"
             notes |= {UNPROVEN: ""} if trust == "unproven" else {}
+        is_unasked = UNTOUCHED in notes and trust in ("proven", "unproven")
+        if is_unasked and result.series.most_within(_SHOWN_DAYS) > MAX_UNTOUCHED_OCCURRENCES:
+            return Effect(copy)
         view = copy.view if copy else default
         name = copy.item.name if copy else name_for(result.uid)
         if copy is None and await view.get_many([name]):

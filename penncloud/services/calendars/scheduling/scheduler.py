@@ -44,7 +44,6 @@ from penncloud.services.calendars.scheduling.reception import (
     ORGANIZER,
     TAG,
     UNPROVEN,
-    UNTOUCHED,
     Reception,
 )
 from penncloud.services.calendars.scheduling.rooms import Rooms
@@ -55,6 +54,8 @@ from penncloud.services.calendars.scheduling.versions import (
 )
 from penncloud.services.calendars.times import DAY_S, parse_time, time_text
 from penncloud.services.calendars.view import (
+    AUTHOR,
+    UNTOUCHED,
     CalendarView,
     Change,
     Item,
@@ -157,12 +158,12 @@ class Scheduling:
         except Unavailable as error:  # The change is stored, so the user must not repeat it.
             self._log.warn("invitations are left to a job: {error}", error=str(error))
 
-    async def forget(self, view: CalendarView) -> None:
-        """Free the rooms that the events of a calendar have booked. People are not told."""
+    async def forget(self, view: CalendarView, author: str = "") -> None:
+        """Free the rooms of a calendar's events, or of the private ones of an author. People are not told."""
         rooms = {each.address.lower(): each.name for each in await self.rooms.all()}
         if rooms:
             async for item in view.between(self._common.environment.now(), inf, kind="VEVENT"):
-                if ORGANIZER in item.notes:
+                if ORGANIZER in item.notes and author in ("", item.notes.get(AUTHOR)):
                     for address in rooms.keys() & outgoing.invited(item.content).keys():
                         await self.rooms.release(rooms[address], item.content)
 
@@ -171,8 +172,9 @@ class Scheduling:
         view = change.view
         views = [each for each in await self._calendars.of(view.user) if each.key != view.key]
         for copy in await self.reception.copies(views, content.uid):
-            is_organized = ORGANIZER in copy.item.notes and (
-                change.new or ORGANIZER in change.notes
+            # A copy in the calendar of another owner must not take along the right to use the address.
+            is_organized = ORGANIZER in copy.item.notes and await self._organizes(
+                view, content, change.notes
             )
             is_same = organizer_of(copy.item.content) == organizer_of(content)
             if is_same and (copy.view.owner == view.owner or is_organized):
