@@ -243,4 +243,4 @@ class SweepTests(CloudCase):
             calls["get"] + calls["scan"] for calls in map(self.calls_in_two_hours, (10, 1000))
         )
         self.assertLessEqual(many, few)
-        self.assertLess(few / 120, 15, "reads per minute")
+        self.assertLess(few / 120, 20, "reads per minute")

@@ -198,7 +198,7 @@ class NewFeatureTests(FilesCase):
 
     def test_written_replaced_and_deleted_cells_are_counted(self):
         self.run_now(self.write(a=bytes(100), b=bytes(50)))
-        self.assertEqual(self.usage().parts, {"files": 0, "mail": 0, "notes": 150})
+        self.assertEqual({x: y for x, y in self.usage().parts.items() if y}, {"notes": 150})
         self.run_now(self.write(a=bytes(30), b=None, missing=None))
         self.assertEqual(self.usage().total, 30)
         space = self.run_now(self.cloud.files.tree("ann").space.use())

@@ -96,6 +96,12 @@ class AdmissionTests(FrontendTests):
             open_paths,
             {
                 "/",  # only OPTIONS, for WebDAV
+                # These four only redirect.
+                "/.well-known/caldav",
+                "/.well-known/carddav",
+                "/principals",
+                "/principals/<path:path>",
+                "/public/calendars/<owner>/<name>",
                 "/s/<token>",
                 "/s/<token>/<path:path>",
                 "/s/<token>/unlock",

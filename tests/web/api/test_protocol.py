@@ -57,6 +57,8 @@ class ErrorTests(ApiCase):
             if endpoint.variables and endpoint.method in ("GET", "DELETE"):
                 names = dict.fromkeys(endpoint.variables, "nonsense")
                 path = endpoint.path.format_map(names | {"uid": "1"})
+                if path.endswith(("/events", "/busy-times")) or path.startswith("/busy-times"):
+                    path += "?start=2026-01-01&end=2026-02-01"
                 declared = [(each.status, each.code) for each in endpoint.refusals]
                 self.assertIn(await self.admin.refusal(endpoint.method, path), declared, path)
 
