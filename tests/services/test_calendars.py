@@ -179,6 +179,43 @@ class ImportTests(Case):
             self.load(data, target)
             self.assertEqual(self.shown(target), ["01-05 09 Grüße für Jürgen"])
 
+    def imported(self, *lines):
+        """Return the lines that an app gets of an imported event."""
+        target = self.do(self.calendars.create("ann", "Imported"))
+        self.assertEqual(self.load(ics(component(*lines, uid="x")), target).problems, [])
+        data = self.do(target.find("x")).data
+        self.do(self.calendars.delete(target))
+        return data.decode().replace("\r\n ", "").splitlines()
+
+    def test_apps_get_odd_lines_in_their_standard_form(self):
+        for given, expected in (
+            (
+                "EXDATE:2026-01-06T09:00:00Z,20260107T0900Z",
+                "EXDATE:20260106T090000Z,20260107T090000Z",
+            ),
+            ("RDATE:20260107", "RDATE;VALUE=DATE:20260107"),
+            ("RDATE;VALUE=DATE:20260107T090000Z", "RDATE:20260107T090000Z"),
+            ("RRULE:freq=daily; COUNT=-1;UNTIL=2026-02-01;", "RRULE:FREQ=DAILY;UNTIL=20260201"),
+            ("DTEND:20260105T080000Z", "DTEND:20260105T090000Z"),
+            ("DTEND;TZID=GMT+02:00:20260105T120000", 'DTEND;TZID="GMT+02:00":20260105T120000'),
+            ("SUMMARY;ENCODING=QUOTED-PRINTABLE:Gr=C3=BC=\r\n=C3=9Fe=0D=0Aa", "SUMMARY:Grüße\\na"),
+            ("SUMMARY;CHARSET=ISO-8859-2;ENCODING=QUOTED-PRINTABLE:=B3ad", "SUMMARY:ład"),
+        ):
+            self.assertIn(expected, self.imported(NINE, given))
+        self.assertNotIn("DTEND", "".join(self.imported("DTSTART:20260105", "DTEND:20260105")))
+
+    def test_apps_get_a_definition_of_a_guessed_zone(self):
+        for zone, offset in (("(UTC+01:00) Amsterdam", "+0200"), ("GMT+05:30", "+0530")):
+            lines = self.imported(f'DTSTART;TZID="{zone}":20260105T090000')
+            self.assertLessEqual({f"TZID:{zone}", f"TZOFFSETTO:{offset}"}, set(lines))
+
+    def test_an_old_charset_among_utf8(self):
+        data = ics(
+            component(NINE, "SUMMARY:Größe 日本語", uid="a"), component(NINE, "SUMMARY:Café")
+        )
+        self.load(data.replace("é".encode(), b"\xe9"))
+        self.assertEqual(sorted(self.shown()), ["01-05 09 Café", "01-05 09 Größe 日本語"])
+
     def test_zip_file_has_several_calendars(self):
         with ZipFile(packed := BytesIO(), "w", ZIP_DEFLATED) as archive:
             archive.writestr(

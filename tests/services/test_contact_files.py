@@ -183,6 +183,15 @@ class TableTests(TestCase):
         for text in (english, german):
             self.assertEqual(read(text.encode("cp1252")), ([expected], []))
 
+    def test_colleagues_in_exchange_get_their_mail_addresses(self):
+        found, _ = read(
+            "First Name,E-mail Address,E-mail Type,E-mail Display Name\n"
+            "Kim,/o=ExchangeLabs/ou=Group/cn=kim,EX,Kim Lee (kim@x.org)\n"
+            "Lee,lee@x.org,SMTP,Lee (old@x.org)\n"
+        )
+        expected = [(Labelled("kim@x.org"),), (Labelled("lee@x.org"),)]
+        self.assertEqual([each.emails for each in found], expected)
+
     def test_thunderbird(self):
         (fields,), _ = read(
             "Display Name,Primary Email,Home Address,Home ZipCode,Birth Year,Birth Month,Birth Day\n"

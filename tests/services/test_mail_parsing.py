@@ -525,10 +525,10 @@ class InvitationTests(SynchronousTestCase):
         for start, end, expected in (
             (":20270108T130000Z", ":20270108T130000Z", "Fri, 08 Jan 2027, 13:00"),
             (
-                ";TZID=W. Europe Standard Time:20270108T140000",
-                ";TZID=W. Europe Standard Time:20270108T150000",
-                "Fri, 08 Jan 2027, 14:00 W. Europe Standard Time"
-                " - Fri, 08 Jan 2027, 15:00 W. Europe Standard Time",
+                ";TZID=Customized Time Zone:20270108T140000",
+                ";TZID=Customized Time Zone:20270108T150000",
+                "Fri, 08 Jan 2027, 14:00 Customized Time Zone"
+                " - Fri, 08 Jan 2027, 15:00 Customized Time Zone",
             ),
             (";VALUE=DATE:20270108", ";VALUE=DATE:20270109", "Fri, 08 Jan 2027"),
             (
@@ -542,6 +542,12 @@ class InvitationTests(SynchronousTestCase):
             assert found is not None
             shown = " - ".join(str(each) for each in (found.start, found.end) if each)
             self.assertEqual(shown, expected)
+
+    def test_zones_of_outlook_are_known(self) -> None:
+        for zone in ("W. Europe Standard Time", '"(UTC+01:00) Amsterdam, Berlin"'):
+            found = parse_invitation(self.event(f"DTSTART;TZID={zone}:20270108T140000"))
+            assert found is not None
+            self.assertEqual(found.start.unix_s, 1799413200.0)
 
     def test_invalid_events(self) -> None:
         for line in ("DTSTART:20271308", "DTSTART:99991231T235959", "DTSTART:soon", "SUMMARY:x"):

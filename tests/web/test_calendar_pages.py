@@ -345,6 +345,22 @@ class AttendeeTests(PagesCase):
         [again] = await self.events(grace)
         self.assertNotEqual(again["state"], "cancelled")
 
+    async def test_saving_and_moving_tell_that_a_room_is_taken(self):
+        room = await self.cloud.scheduling.rooms.put("admin", "lab", title="Lab")
+        answers = [await self.create(title=x, rooms=room.address) for x in ("A", "B")]
+        for start, end in (("12-04T11:00", "12-04T12:00"), ("12-04T09:30", "12-04T10:30")):
+            [second] = [each for each in await self.events() if each["title"] == "B"]
+            answers.append(await self.move(second, start, end))
+        self.assertEqual(
+            [json.loads(each.text)["message"] for each in answers],
+            [
+                "Event created",
+                "Event created, but Lab is not free",
+                "Event moved",
+                "Event moved, but Lab is not free",
+            ],
+        )
+
     async def test_free_times_show_people_and_rooms_but_no_titles(self):
         await self.cloud.scheduling.rooms.put("admin", "lab", title="Lab")
         [room] = await self.cloud.scheduling.rooms.all()

@@ -19,6 +19,7 @@ from attrs import define, field
 from penncloud.platform.environment import Environment
 from penncloud.platform.long_work import chunks, paced
 from penncloud.services.base.charsets import decode_unlabelled, guess_codec
+from penncloud.services.base.zone_names import find_named_zone
 from penncloud.services.calendars.components import (
     CONTROLS,
     MAX_LINES,
@@ -32,19 +33,19 @@ from penncloud.services.calendars.components import (
 )
 from penncloud.services.calendars.objects import KINDS, CalendarObject
 from penncloud.services.calendars.series import sequence_of
+from penncloud.services.calendars.standard_forms import TIME_NAMES, standardize
 from penncloud.services.calendars.times import parse_time, time_property
 from penncloud.services.calendars.zone_definitions import used_zones, zone_definition
-from penncloud.services.calendars.zones import find_named_zone
 from penncloud.services.identity.collections import MAX_OBJECT_BYTES, BadObject, ObjectTooLarge
 
 MAX_FILE_BYTES: Final = 50_000_000
 MAX_FILE_OBJECTS: Final = 200_000
-_TIME_NAMES: Final = ("DTSTART", "DTEND", "DUE", "RECURRENCE-ID", "RDATE", "EXDATE")
 _TEXT_NAMES: Final = ("SUMMARY", "DESCRIPTION", "LOCATION", "COMMENT", "X-ALT-DESC")
 _PARTS: Final = tuple(each.encode() for each in (*KINDS, "VTIMEZONE", "VFREEBUSY", "VAVAILABILITY"))
 _BOUNDARY: Final = re.compile(rb"(?:\xef\xbb\xbf)?(BEGIN|END):\s*([A-Z]+)\s*", re.IGNORECASE)
 _IDENTITY: Final = re.compile(rb"(?:UID|TZID)[;:]", re.IGNORECASE)
 _PROSE: Final = re.compile(r"[A-Za-z][a-z]+:(?: |//)")  # text that looks like a property
+_UNQUOTED_ZONE: Final = re.compile(r"^([A-Z-]+;TZID=)((?:GMT|UTC)[+-]\d\d?:\d\d)(?=[:;])")
 _FOLDED_CHARACTERS: Final = 60
 _COLOR: Final = "X-APPLE-CALENDAR-COLOR"
 _HEADERS: Final = ("VERSION", "X-WR-TIMEZONE", "X-WR-CALNAME", "NAME", "X-WR-CALDESC", _COLOR)
@@ -172,7 +173,10 @@ class CalendarFile:
         try:
             text = data.decode()
         except UnicodeDecodeError:
-            text = data.decode(self._codec or "cp1252", "replace")
+            if self._codec == "utf-8":  # Single lines come from an older program.
+                text = "\n".join(map(_utf8_or_western, data.split(b"\n")))
+            else:
+                text = data.decode(self._codec or "cp1252", "replace")
         return CONTROLS.sub("", text)
 
     def _component(self, text: bytes) -> Component:
@@ -180,6 +184,8 @@ class CalendarFile:
         return parse_calendar("\n".join(lines).encode()).children[0]
 
     def _object(self, source: _Source, components: list[Component]) -> CalendarObject:
+        for component in components:
+            standardize(component)
         if zone := find_named_zone(source.header.text("X-WR-TIMEZONE")):
             for component in components:
                 component.properties = [_in_zone(each, zone) for each in component.properties]
@@ -249,6 +255,11 @@ def _renamed(source: Property, zones: dict[str, str]) -> Property:
     return source.with_parameters(tzid=name) if name else source
 
 
+def _utf8_or_western(line: bytes) -> str:
+    text = line.decode(errors="replace")
+    return line.decode("cp1252", "replace") if text.replace("\ufffd", "").isascii() else text
+
+
 def _unfolded(data: bytes) -> Iterator[bytes]:
     pieces: list[bytes] = []
     for line in BytesIO(data if b"\n" in data[:100_000].rstrip() else data.replace(b"\r", b"\n")):
@@ -268,7 +279,7 @@ def _repaired(lines: list[str]) -> list[str]:
     joined: list[list[str]] = []
     names: list[str] = []  # of the open components
     previous = ""
-    for line in lines:
+    for line in (_UNQUOTED_ZONE.sub(r'\1"\2"', each) for each in lines):
         found = parse_line(line)
         if previous in _TEXT_NAMES and (found is None or _PROSE.match(line)):
             joined[-1].append("\\n" + line)  # a line break that is not escaped
@@ -311,7 +322,7 @@ def _separated(components: list[Component]) -> list[list[Component]]:
 def _in_zone(source: Property, zone: tzinfo) -> Property:
     """Apply X-WR-TIMEZONE, with which Google means that times in UTC repeat on the clock of that zone."""
     if (
-        source.name not in _TIME_NAMES
+        source.name not in TIME_NAMES
         or source.parameter("TZID")
         or "/" in source.value
         or zone is UTC

@@ -8,10 +8,10 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from penncloud.services.base.zone_names import find_named_zone, guess_zone
 from penncloud.services.calendars.components import Component, Property, text_property
 from penncloud.services.calendars.rules import WEEKDAYS
 from penncloud.services.calendars.times import DAY_S, clock_in_utc, instant, time_text
-from penncloud.services.calendars.zones import find_named_zone
 
 # A rule that still holds in the last year is written without an end.
 _YEARS: Final = range(1970, 2038)
@@ -43,7 +43,8 @@ def add_zones(calendar: Component) -> None:
     zones = []
     for name, year in used_zones(others).items():
         given = present.get(name)
-        if (given is None or _begins_after(given, year)) and find_named_zone(name):
+        is_missing = given is None or _begins_after(given, year)
+        if (is_missing and find_named_zone(name)) or (given is None and guess_zone(name)):
             given = zone_definition(name, year)
         if given is not None:
             zones.append(given)
@@ -51,7 +52,7 @@ def add_zones(calendar: Component) -> None:
 
 
 def zone_definition(name: str, year: int) -> Component:
-    """Return the VTIMEZONE of a zone that `find_named_zone` knows, valid from a year on."""
+    """Return the VTIMEZONE of a zone that is known or guessed by its name, valid from a year on."""
     return _definition(name, min(max(year - 1, _YEARS[0]), _YEARS[-10])).copy()
 
 
@@ -62,7 +63,7 @@ def _begins_after(definition: Component, year: int) -> bool:
 
 @lru_cache(maxsize=128)
 def _definition(name: str, year: int) -> Component:
-    zone = find_named_zone(name) or UTC
+    zone = find_named_zone(name) or guess_zone(name) or UTC
     runs: list[list[_Change]] = []
     for change in _changes(zone, year):
         if run := next((each for each in runs if _continues(each, change)), None):

@@ -9,30 +9,21 @@ from __future__ import annotations
 import re
 from bisect import bisect_right
 from collections.abc import Iterator
-from datetime import UTC, datetime, timedelta, timezone, tzinfo
-from functools import cache, lru_cache
-from importlib import resources
+from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Final
-from zoneinfo import ZoneInfo
 
 from attrs import frozen
 
+from penncloud.services.base.zone_names import find_named_zone, guess_zone
 from penncloud.services.calendars.components import BadCalendarData, Component, Property
 from penncloud.services.calendars.rules import Budget, Rule, parse_rule
 from penncloud.services.calendars.times import LATEST, Time, parse_time, wall_clock
 
 _OFFSET: Final = re.compile(r"([+-]?)([01][0-9]|2[0-3]):?([0-5][0-9])([0-5][0-9])?")
-_FIXED: Final = re.compile(r"(?:UTC|GMT) ?([+-])(0?[0-9]|1[0-4])(?::?([0-5][0-9]))?", re.IGNORECASE)
-_MAX_NAME_CHARACTERS: Final = 200
 # For the zones that an object defines: in all, and for one year.
 _MAX_STEPS: Final = 200_000
 _MAX_YEARLY_STEPS: Final = 10_000
 _YEARS_OF_A_QUERY: Final = 6
-
-
-def find_named_zone(name: str) -> tzinfo | None:
-    """Return the zone for a name such as Europe/Berlin, /mozilla.org/1/Europe/Berlin or that of Windows."""
-    return _named_zone(name.strip().lower()) if len(name) <= _MAX_NAME_CHARACTERS else None
 
 
 class Zones:
@@ -58,7 +49,7 @@ class Zones:
             if zone is None and (definition := self._definitions.get(name.strip())):
                 zone = _DefinedZone(name, definition, self._budget)
                 self._yearly_budget.spend(zone.yearly_steps)
-            self._found[name] = zone or _guessed_zone(name)
+            self._found[name] = zone or guess_zone(name)
         return self._found[name]
 
     def time(self, source: Property, text: str | None = None) -> Time:
@@ -73,40 +64,6 @@ class Zones:
                 self._unknown.add(name)
             return value.replace(tzinfo=zone)
         return value
-
-
-@cache
-def _iana_names() -> dict[str, str]:
-    names = resources.files("tzdata").joinpath("zones").read_text().split()
-    return {name.lower(): name for name in names}
-
-
-@lru_cache(maxsize=256)
-def _named_zone(name: str) -> tzinfo | None:
-    if name in ("utc", "z", "etc/utc"):
-        return UTC
-    parts, names = name.split("/"), _iana_names()
-    endings = ["/".join(parts[-size:]) for size in (3, 2)]
-    if found := next((names[each] for each in endings if each in names), None):
-        return ZoneInfo(found)
-    from tzlocal.windows_tz import win_tz
-
-    found = next((zone for windows, zone in win_tz.items() if windows.lower() == name), None)
-    return ZoneInfo(found) if found and found.lower() in names else None
-
-
-def _guessed_zone(name: str) -> tzinfo | None:
-    """Return the zone for GMT+02:00, or for a label such as "(UTC+01:00) Amsterdam, Berlin"."""
-    if match := _FIXED.fullmatch(name):
-        offset = timedelta(hours=int(match[2]), minutes=int(match[3] or 0))
-        return timezone(-offset if match[1] == "-" else offset, name)
-    if name.startswith(("(UTC", "(GMT")):
-        places = name[:_MAX_NAME_CHARACTERS].partition(")")[2].lower().split(",")
-        endings = tuple("/" + place.strip().replace(" ", "_") for place in places)
-        return next(
-            (ZoneInfo(x) for key, x in _iana_names().items() if key.endswith(endings)), None
-        )
-    return None
 
 
 @frozen

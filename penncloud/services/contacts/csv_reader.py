@@ -97,10 +97,14 @@ def _values(
     values: dict[str, Any] = {}
     slots: dict[tuple[str, str], dict[str, str]] = defaultdict(dict)
     notes = []
-    for index, (heading, named, cell) in enumerate(zip_longest(headings, columns, cells)):
-        if not cell or (named and named.field == IGNORED):
+    for index, (heading, named, written) in enumerate(zip_longest(headings, columns, cells)):
+        if not (cell := written) or (named and named.field == IGNORED):
             continue
         column = named or (Column("emails", "value", str(index)) if _MAIL.fullmatch(cell) else None)
+        if column and column.field == "emails" and cell.lower().startswith("/o="):
+            # For a user of Exchange, Outlook has the address two columns on, as "Name (address)".
+            shown = _MAIL.findall("".join(cells[index + 2 : index + 3])[:1000].replace("(", " "))
+            cell = shown[-1].rstrip(")") if shown else cell
         if column and column.part:
             slot = slots[column.field, column.slot]
             slot.setdefault("label", column.label)

@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterator, Mapping
 from datetime import UTC, date, datetime, timedelta
 from typing import Final
-from zoneinfo import ZoneInfo
 
 from attrs import frozen
 
+from penncloud.services.base.zone_names import find_named_zone, guess_zone
 from penncloud.services.mail.contents import Contents
 from penncloud.services.mail.headers import clean_text
 
@@ -144,13 +144,10 @@ def _time(parameters: Mapping[str, str], value: str) -> EventTime | None:
         return EventTime(time.date())
     if match[3]:
         return EventTime(time.replace(tzinfo=UTC))
-    # ZoneInfo imports a package for each "/" in a name, recursively.
-    zone = parameters.get("TZID", "")[:100]
-    try:
-        return EventTime(time.replace(tzinfo=ZoneInfo(zone)))
-    except (ValueError, KeyError, OSError):
-        # Outlook has names of its own, such as "W. Europe Standard Time".
-        return EventTime(time, clean_text(zone))
+    name = parameters.get("TZID", "")[:100]
+    if zone := find_named_zone(name) or guess_zone(name):
+        return EventTime(time.replace(tzinfo=zone))
+    return EventTime(time, clean_text(name))
 
 
 def _end(event: Mapping[str, tuple[Mapping[str, str], str]], start: EventTime) -> EventTime | None:

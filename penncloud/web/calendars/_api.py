@@ -10,6 +10,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from penncloud.services.base.times import utc_time
+from penncloud.services.base.zone_names import find_named_zone
 from penncloud.services.calendars.busy import Busy, busy_times
 from penncloud.services.calendars.calendar_files import MAX_FILE_BYTES
 from penncloud.services.calendars.editing import Editor, Scope
@@ -39,7 +40,6 @@ from penncloud.services.calendars.view import (
     ObjectChanged,
     Shown,
 )
-from penncloud.services.calendars.zones import find_named_zone
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.collections import BadCollection, BadObject, NoSuchCollection
 from penncloud.web.calendars._transfer import send_calendar

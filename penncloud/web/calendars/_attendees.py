@@ -17,6 +17,7 @@ from penncloud.services.calendars.fields import Attendee, BadEvent, attendees_of
 from penncloud.services.calendars.rules import TooManyRepetitions
 from penncloud.services.calendars.scheduling.participants import address_of, participants
 from penncloud.services.calendars.times import instant
+from penncloud.services.calendars.view import CalendarView, Item
 from penncloud.services.identity.profiles import Person
 from penncloud.services.identity.user_names import user_name
 from penncloud.services.mail.sending import InvalidMessage
@@ -65,6 +66,22 @@ async def guests_of(context: WebContext, event: Component) -> list[Guest]:
         Guest(replace(people[name], full_name=people[name].full_name or full_name), address, *rest)
         for name, (address, full_name, *rest) in zip(names, lines, strict=True)
     ]
+
+
+async def refusal_text(view: CalendarView, item: Item) -> str:
+    """Return the end of a sentence that names the rooms that have declined an event, or ""."""
+    if not any(each.get("ATTENDEE") for each in item.content.components):
+        return ""
+    # Rooms answer after the event is stored.
+    names = {
+        each.name or each.address
+        for stored in await view.get_many([item.name])
+        for event in stored.content.components
+        for each in participants(event)
+        if each.is_room and each.answer == "DECLINED"
+    }
+    verb = "is" if len(names) == 1 else "are"
+    return f", but {' and '.join(sorted(names))} {verb} not free" if names else ""
 
 
 async def rooms_by_address(context: WebContext) -> dict[str, str]:

@@ -18,7 +18,7 @@ from penncloud.services.calendars.series import Occurrence
 from penncloud.services.calendars.times import Time
 from penncloud.services.calendars.undo import steps_back
 from penncloud.services.calendars.view import Access, CalendarView, Item, NoSuchObject, Shown
-from penncloud.web.calendars._attendees import guests_of
+from penncloud.web.calendars._attendees import guests_of, refusal_text
 from penncloud.web.calendars._listing import NO_TITLE, Listed, event_path, local
 from penncloud.web.calendars._repetition import repetition_text
 from penncloud.web.calendars._results import ERRORS, day_path, done, undo_text
@@ -148,7 +148,8 @@ class EventPages(Pages):
             etag=form.text("etag"),
         )
         steps = await steps_back(view, opened.item, item)
-        return done(request, "Event moved", local(start, zone).date(), steps, item.etag)
+        message = "Event moved" + await refusal_text(view, item)
+        return done(request, message, local(start, zone).date(), steps, item.etag)
 
     async def answer(self, request: WebRequest, key: str, name: str) -> bytes:
         opened = await open_event(self._context, request, key, name)

@@ -18,6 +18,7 @@ from penncloud.services.identity.profiles import city_zones
 from penncloud.services.identity.quotas import QuotaExceeded
 from penncloud.web.calendars._attendees import (
     read_addresses,
+    refusal_text,
     rooms_by_address,
     typed_attendees,
     with_attendees,
@@ -100,7 +101,8 @@ class EventForm(Pages):
         except _REFUSALS as error:
             return await self._page(request, typed, opened, problem=sentence(error))
         day = read_day(typed.when.start_date)
-        return done(request, "Event created", day, await steps_back(view, None, item))
+        message = "Event created" + await refusal_text(view, item)
+        return done(request, message, day, await steps_back(view, None, item))
 
     async def show(self, request: WebRequest, key: str, name: str) -> bytes:
         event = await open_event(self._context, request, key, name)
@@ -159,7 +161,8 @@ class EventForm(Pages):
             target=target,
         )
         steps = await steps_back(view, event.item, item) if is_same_calendar else []
-        return done(request, "Event saved", read_day(typed.when.start_date), steps)
+        message = "Event saved" + await refusal_text(target, item)
+        return done(request, message, read_day(typed.when.start_date), steps)
 
     async def _changes(self, typed: Typed, opened: Typed) -> dict[str, Any]:
         """The field for people rewrites its text, so only other addresses count as a change."""

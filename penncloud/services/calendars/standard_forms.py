@@ -1,0 +1,67 @@
+"""Rewrites the lines of imported events that we can read but that break RFC 5545.
+
+Apps are stricter: one such line can hide an event from them, or stop their synchronization.
+"""
+
+from __future__ import annotations
+
+import binascii
+from contextlib import suppress
+from datetime import datetime
+from typing import Final
+
+from penncloud.services.base.charset_labels import decode_bytes
+from penncloud.services.calendars.components import (
+    BadCalendarData,
+    Component,
+    Property,
+    text_property,
+)
+from penncloud.services.calendars.rules import rule_parts, rule_text
+from penncloud.services.calendars.times import parse_time, time_text
+
+TIME_NAMES: Final = ("DTSTART", "DTEND", "DUE", "RECURRENCE-ID", "RDATE", "EXDATE")
+_STAMP_NAMES: Final = ("DTSTAMP", "CREATED", "LAST-MODIFIED", "COMPLETED")
+
+
+def standardize(component: Component) -> None:
+    """Change a component without changing its meaning. What cannot be read stays."""
+    for index, line in enumerate(component.properties):
+        with suppress(BadCalendarData):
+            if line.name in TIME_NAMES + _STAMP_NAMES:
+                component.properties[index] = _times(line)
+            elif line.name == "RRULE":
+                component.properties[index] = _rule(line)
+            elif line.parameter("ENCODING").upper() == "QUOTED-PRINTABLE":
+                component.properties[index] = _unquoted(line)
+    start, end = component.get("DTSTART"), component.get("DTEND")
+    if start and end and (start.parameters, len(start.value)) == (end.parameters, len(end.value)):
+        if end.value < start.value:
+            component.set(start._replace(value=end.value))
+            component.set(end._replace(value=start.value))
+        elif end.value == start.value and start.parameter("VALUE").upper() == "DATE":
+            component.remove("DTEND")
+
+
+def _times(line: Property) -> Property:
+    values = [parse_time(each) for each in line.value.split(",") if each.strip()]
+    kinds = {isinstance(each, datetime) for each in values}
+    if len(kinds) != 1:
+        return line
+    line = line._replace(value=",".join(map(time_text, values)))
+    return line.with_parameters(value="" if True in kinds else "DATE")
+
+
+def _rule(line: Property) -> Property:
+    parts = rule_parts(line.value)
+    if parts.get("UNTIL"):
+        parts["UNTIL"] = time_text(parse_time(parts["UNTIL"]))
+    if parts.get("COUNT") in ("0", "-1"):
+        del parts["COUNT"]
+    return line._replace(value=rule_text(parts))
+
+
+def _unquoted(line: Property) -> Property:
+    text = decode_bytes(binascii.a2b_qp(line.text.encode()), line.parameter("CHARSET"))
+    plain = text_property(line.name, text)._replace(parameters=line.parameters)
+    return plain.with_parameters(encoding="", charset="")
