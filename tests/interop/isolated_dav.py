@@ -91,7 +91,7 @@ def caldav(home, url):
     users = [{"url": url, "username": user, "password": PASSWORD} for user in USERS]
     server = {"type": "external", "enabled": True, **users[0], "scheduling_users": users}
     # Without any `features`, the tests of schedule tags are skipped. One of them wants the tag to stay after
-    # an attendee's own answer. Ours changes with each PUT, so that a second device cannot undo the answer.
+    # an attendee's own answer. RFC 6638 (3.2.10) requires that each PUT changes it.
     server["features"] = {"scheduling.schedule-tag.stable-partstat": {"support": "unsupported"}}
     _configure(home, "test_servers.json", {"test-servers": {"Tried": server}})
     # Without these, the tests look for servers on other ports.

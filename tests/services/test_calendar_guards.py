@@ -1,9 +1,12 @@
 """What strangers, colleagues and later owners of a name cannot do to a calendar."""
 
+import re
+
 from penncloud.services.base.text_index.query import parse_search
 from penncloud.services.calendars import rules
 from penncloud.services.calendars.components import MAX_LINES
 from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.fields import EventFields
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.scheduling.incoming import apply_cancel
 from penncloud.services.calendars.search import EVENT
@@ -115,3 +118,24 @@ class ColleaguesTest(InvitationCase):
         for key in (LAB, "bob~default"):
             self.assertNotIn(b"VALARM", (await self.copy("ada", key=key)).data)
         self.assertIn(b"VALARM", (await self.copy("cy", key=LAB)).data)
+
+    async def test_an_event_that_is_moved_away_sends_nothing_in_the_name_of_its_organizer(self):
+        item = await self.put("ada", vevent(*self.people("ada")), key=LAB)
+        lab, own = [await self.cloud.calendars.open("cy", key) for key in (LAB, "default")]
+        await self.feature.editor.update(lab, item.name, EventFields(), target=own)
+        await self.put("cy", vevent(*self.people("ada", EVE)))
+        self.assertEqual(await self.sent(), [])
+
+    async def test_an_export_has_the_own_private_events_of_groups_and_the_subscriptions(self):
+        for user in ("ada", "cy"):
+            await self.put(user, vevent("CLASS:PRIVATE", uid=user), key=LAB)
+        await self.put("ada", vevent(), key=LAB)
+        await self.feature.subscriptions.subscribe_later(
+            "ada", "ada:secret@far.example/a.ics", "Fair"
+        )
+        files = {
+            each.path: b"".join([piece async for piece in each.content])
+            async for each in self.feature.export("ada")
+        }
+        self.assertEqual(re.findall(rb"UID:(\w+)", files["Private events in lab.ics"]), [b"ada"])
+        self.assertEqual(files["Subscriptions.txt"], b"Fair: https://far.example/a.ics\n")

@@ -1,1 +1,22 @@
-"""Calendars: events, tasks and journal entries in the format iCalendar."""
+"""Calendars: events, tasks and journal entries in the format iCalendar.
+
+The format, without I/O
+- `components`, `times`, `zones`, `zone_definitions`: lines, times, and reading and writing time zones
+- `rules`, `series`, `series_changes`: repetition; the occurrences of an event; changing them
+- `objects`, `fields`, `alarms`: one stored object; the fields of its form; the alarms of each user
+
+One calendar
+- `calendars`, `view`: who may open it; reading and writing it as that user
+- `time_index`, `word_index`, `search`, `busy`: finding events, and busy times
+- `editing`, `undo`: changes by pages and the API
+- `calendar_files`, `importing`, `subscriptions`, `birthdays`: events from files, other servers and contacts
+
+Other people
+- `sharing`: shares and public links
+- `scheduling`: invitations, answers and rooms
+- `reminders`, `notifications`: sending alarms; the kinds of notifications
+
+The whole
+- `leaving`: exports, heirs, and what a deleted user has in the calendars of others
+- `feature`: the declaration of rows and jobs
+"""

@@ -12,12 +12,12 @@ from typing import Final, NamedTuple
 
 from attrs import define, field
 
+from penncloud.services.base.content_lines import folded
 from penncloud.services.identity.collections import BadObject
 
 PRODUCT: Final = "-//PennCloud//Calendar//EN"
 MAX_LINES: Final = 30_000
 _MAX_DEPTH: Final = 8
-_LINE_BYTES: Final = 75
 _FOLD: Final = re.compile(rb"\n[ \t]")
 _LINE: Final = re.compile(r'([A-Za-z0-9_.-]++)((?:;(?:"[^"]*+"|[^":;]++)*+)*+):(.*+)', re.S)
 _PARAMETER: Final = re.compile(r';([^=;"]++)=((?:"[^"]*+"|[^";]++)*+)')
@@ -116,7 +116,7 @@ class Component:
         return Component(self.name, list(self.properties), [each.copy() for each in self.children])
 
     def encode(self) -> bytes:
-        lines = [_folded(f"{x.name}{x.parameters}:{x.value}".encode()) for x in self.properties]
+        lines = [folded(f"{x.name}{x.parameters}:{x.value}".encode()) for x in self.properties]
         lines += [each.encode() for each in self.children]
         name = self.name.encode()
         return b"BEGIN:%s\r\n%sEND:%s\r\n" % (name, b"".join(lines), name)
@@ -185,14 +185,3 @@ def _clean(text: str) -> str:
 def _quoted(value: str) -> str:
     escaped = _clean(value).replace("^", "^^").replace("\n", "^n").replace('"', "^'")
     return f'"{escaped}"' if re.search("[:;,]", escaped) else escaped
-
-
-def _folded(line: bytes) -> bytes:
-    pieces, start, room = [], 0, _LINE_BYTES
-    while len(line) - start > room:
-        stop = start + room
-        while line[stop] & 0xC0 == 0x80:  # within a character
-            stop -= 1
-        pieces.append(line[start:stop])
-        start, room = stop, _LINE_BYTES - 1
-    return b"\r\n ".join([*pieces, line[start:]]) + b"\r\n"

@@ -24,6 +24,7 @@ from penncloud.services.calendars.fields import (
 )
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.rules import parse_rule, rule_parts
+from penncloud.services.calendars.scheduling.reception import notes_for_another_owner
 from penncloud.services.calendars.series import Occurrence, sequence_of
 from penncloud.services.calendars.series_changes import rebuilt, set_rule, set_times
 from penncloud.services.calendars.times import (
@@ -356,7 +357,7 @@ def _check_move(view: CalendarView, target: CalendarView, content: CalendarObjec
 
 async def _move(view: CalendarView, item: Item, target: CalendarView) -> Item:
     """Copy an object and then delete it. Its attendees notice nothing."""
-    copy = await _copy(item, target, ignores_quota=target.owner == view.owner)
+    copy = await _copy(item, target, is_same_owner=target.owner == view.owner)
     if target.owner == view.owner:
         copy = await _inherit_alarms(target, copy.name, await _stored_data(view, item.name))
     try:
@@ -369,7 +370,7 @@ async def _move(view: CalendarView, item: Item, target: CalendarView) -> Item:
 
 
 @retry_on_conflict
-async def _copy(item: Item, target: CalendarView, *, ignores_quota: bool) -> Item:
+async def _copy(item: Item, target: CalendarView, *, is_same_owner: bool) -> Item:
     if present := await target.find(item.uid):
         if present.data != item.data:
             raise BadEvent(f"the calendar “{target.title}” has this event already")
@@ -377,5 +378,6 @@ async def _copy(item: Item, target: CalendarView, *, ignores_quota: bool) -> Ite
     name = name_for(item.uid) if await target.get_many([item.name]) else item.name
     if name != item.name and await target.get_many([name]):
         raise BadEvent(f"the calendar “{target.title}” has another event with the name of this one")
-    await target.write([target.as_put(name, item.content, item.notes)], ignores_quota=ignores_quota)
+    notes = item.notes if is_same_owner else notes_for_another_owner(item)
+    await target.write([target.as_put(name, item.content, notes)], ignores_quota=is_same_owner)
     return await target.get(name)

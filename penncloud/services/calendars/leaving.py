@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import suppress
 from typing import Final
 
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.declarations import ExportedFile
-from penncloud.services.calendars.alarms import has_alarms_of, without_alarms_of
+from penncloud.services.calendars.alarms import has_alarms_of, seen_by, without_alarms_of
 from penncloud.services.calendars.calendar_files import join_objects
 from penncloud.services.calendars.calendars import (
     FEATURE,
@@ -18,7 +19,9 @@ from penncloud.services.calendars.calendars import (
     busy_item,
 )
 from penncloud.services.calendars.importing import add_missing
-from penncloud.services.calendars.scheduling.reception import ORGANIZER
+from penncloud.services.calendars.objects import CalendarObject
+from penncloud.services.calendars.scheduling.reception import notes_for_another_owner
+from penncloud.services.calendars.subscriptions import subscription_of
 from penncloud.services.calendars.view import (
     AUTHOR,
     COLOR,
@@ -53,13 +56,37 @@ def file_name(view: CalendarView) -> str:
 
 
 async def exported_files(calendars: Calendars, owner: str) -> AsyncIterator[ExportedFile]:
+    """Yield the own calendars, the owner's private events in those of groups, and a list of subscriptions."""
     names: set[str] = set()
-    for view in await _with_own_objects(calendars, owner):
-        name = file_name(view)
+
+    def unique(name: str) -> str:
         while name.casefold() in names:
             name = f"{name.removesuffix('.ics')} {len(names) + 1}.ics"
         names.add(name.casefold())
-        yield ExportedFile(name, as_file(view))
+        return name
+
+    for view in await _with_own_objects(calendars, owner):
+        yield ExportedFile(unique(file_name(view)), as_file(view))
+    async for view in visited(calendars, owner):
+        if [each.uid async for each in _private_events(view, owner)]:
+            title = f"Private events in {view.owner}"
+            yield ExportedFile(
+                unique(f"{title}.ics"), join_objects(_private_events(view, owner), title)
+            )
+    if any(map(subscription_of, views := await calendars.owned_by(owner))):
+        yield ExportedFile("Subscriptions.txt", _subscription_lines(views))
+
+
+async def _private_events(view: CalendarView, user: str) -> AsyncIterator[CalendarObject]:
+    async for stored in view.collections.all_objects(view.collection):
+        if stored.notes.get(AUTHOR) == user:
+            yield CalendarObject(seen_by(stored.data, user))
+
+
+async def _subscription_lines(views: list[CalendarView]) -> AsyncIterator[bytes]:
+    """The passwords in addresses are left out, because administrators can export accounts, too."""
+    for each in filter(None, map(subscription_of, views)):
+        yield f"{each.title}: {re.sub('://[^/]*@', '://', each.url, count=1)}\n".encode()
 
 
 async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str) -> None:
@@ -69,8 +96,7 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         target, puts = await _inherited(calendars, view, heir), list[Put]()
         async for item in view.items():
             if not item.content.is_private:
-                # The heir sends the changes of a meeting only while its address is the heir's.
-                notes = {key: value for key, value in item.notes.items() if key != ORGANIZER}
+                notes = notes_for_another_owner(item)
                 puts.append(target.as_put(item.name, item.content, notes))
             if len(puts) == _AT_ONCE:
                 await _add(target, puts)

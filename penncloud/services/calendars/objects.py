@@ -21,7 +21,7 @@ from penncloud.services.calendars.series import Occurrence, Series
 from penncloud.services.calendars.times import instant, parse_time
 from penncloud.services.calendars.zone_definitions import add_zones
 from penncloud.services.calendars.zones import Zones
-from penncloud.services.identity.collections import MAX_OBJECT_BYTES, BadObject, ObjectTooLarge
+from penncloud.services.identity.collections import BadObject, ObjectTooLarge, check_size
 
 KINDS: Final = ("VEVENT", "VTODO", "VJOURNAL")
 BUSY_TITLE: Final = "Busy"
@@ -44,10 +44,7 @@ class CalendarObject:
 
     def __init__(self, data: bytes, calendar: Component | None = None) -> None:
         """Read an object. `check` has to follow unless it was stored. Raises BadObject."""
-        if len(data) > MAX_OBJECT_BYTES:
-            raise ObjectTooLarge(
-                f"it has {len(data):,} bytes, and the limit is {MAX_OBJECT_BYTES:,}"
-            )
+        check_size(data)
         # Once it is stored, it has to pass `parse_calendar`, or its whole calendar could not be shown.
         if calendar and data.count(b"\n") > MAX_LINES and unfold(data).count(b"\n") > MAX_LINES:
             raise ObjectTooLarge(f"it has more than {MAX_LINES:,} lines")

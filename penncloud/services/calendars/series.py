@@ -343,7 +343,7 @@ def _last_time(rule: Rule, length_s: float, budget: Budget, *, is_dense: bool) -
         )
     if is_dense or rule.count is not None:
         return max(rule.between(EARLIEST, LATEST, budget), default=rule.start)
-    budget.spend(int(rule.steps_per_day * length_s / DAY_S))  # for those that overlap one moment
+    budget.spend(int(rule.steps_per_day * length_s / DAY_S))  # occurrences that overlap
     list(islice(rule.between(EARLIEST, LATEST, budget), 2))
     return rule.until
 

@@ -190,12 +190,12 @@ class CalendarView:
 
     @property
     def key(self) -> str:
-        """Names it among the user's calendars, as one segment of a path."""
+        """The name of the calendar in the user's addresses. It is one segment of a path."""
         return ("" if self.is_own else self.owner + SEPARATOR) + self.collection.name
 
     @property
     def title(self) -> str:
-        """For that of somebody else, it names the owner, because apps show nothing but titles."""
+        """The title of a shared calendar names its owner, because apps show nothing but titles."""
         title = self.collection.title or self.collection.name
         if self.is_own or TITLE in self.personal:
             return self.personal.get(TITLE, title)
@@ -209,7 +209,7 @@ class CalendarView:
 
     @property
     def properties(self) -> Mapping[str, str]:
-        """Those that apply to the user. The owner's others can be secret, such as `LINK` and `SOURCE`."""
+        """The properties that apply to the user. Only the owner sees secrets such as `LINK` and `SOURCE`."""
         stored = self.collection.properties
         if self.is_own:
             return stored
@@ -265,7 +265,7 @@ class CalendarView:
                 yield item
 
     async def entries(self) -> AsyncIterator[Entry]:
-        """Yield name and ETag of each object. For one that is masked, `size` can be that of the whole."""
+        """Yield name and ETag of each object. The `size` of a private object includes its hidden parts."""
         if self.access > Access.FREE_BUSY:
             async for entry in self.collections.entries(self.collection):
                 yield entry
@@ -433,7 +433,7 @@ class CalendarView:
             raise NoSuchObject("the event does not exist")
         if etag is not None and etag not in ((old.etag, "*") if old else ("",)):
             raise ObjectChanged("the event has been changed meanwhile")
-        # Otherwise nobody could remove what a former member has left in the calendar of a group.
+        # Managers can delete private events, because their authors may have left the group.
         if old and old.is_masked and (new or self.access < Access.MANAGE):
             raise NotAllowed("this event is private")
         if old and new and old.uid != new.uid:

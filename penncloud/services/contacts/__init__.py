@@ -1,1 +1,15 @@
-"""Contacts: address books of vCards."""
+"""Contacts: address books of vCards.
+
+The formats, without I/O
+- `vcard`, `versions`, `fields`, `dates`: reading and writing cards; 3.0 and 4.0; the fields of the form
+- `csv_columns`, `csv_reader`: the tables of other programs
+
+One address book
+- `books`, `people_cards`: opening and changing it; the one with the cloud's users
+- `contacts`, `groups`: changes by pages and the API
+- `index`, `finding`: lists, searches and suggestions
+- `imports`, `exports`: files
+
+The whole
+- `feature`: the declaration of rows and jobs, the transfer to an heir, and the job for birthdays
+"""

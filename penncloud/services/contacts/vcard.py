@@ -15,14 +15,14 @@ from typing import Final
 from attrs import field, frozen
 
 from penncloud.services.base.charsets import guess_codec
-from penncloud.services.identity.collections import MAX_OBJECT_BYTES, BadObject, ObjectTooLarge
+from penncloud.services.base.content_lines import folded
+from penncloud.services.identity.collections import BadObject, check_size
 
 # A card is read in one step. A group has a line for each member.
 MAX_LINES: Final = 5000
 _MAX_FOLDED_LINES: Final = 30_000
 _MAX_HEAD_BYTES: Final = 4000
 _MAX_PARAMETERS: Final = 20_000
-_LINE_BYTES: Final = 75
 _NEWLINE: Final = re.compile(rb"\r{0,2}\n|\r")
 # It begins with the colon, which is found quickly.
 _MARK: Final = re.compile(
@@ -79,7 +79,7 @@ class Line:
         head = f"{self.group}.{self.name}" if self.group else self.name
         for name, values in self.params.items():
             head += f";{name}=" + ",".join(map(_quoted, values))
-        return _folded(f"{head}:{self.value}".encode())
+        return folded(f"{head}:{self.value}".encode())
 
 
 @frozen
@@ -157,8 +157,7 @@ def read_card(data: bytes, codec: str = "") -> Card:
 
     Raises BadCard, ObjectTooLarge.
     """
-    if len(data) > MAX_OBJECT_BYTES:
-        raise ObjectTooLarge(f"it has {len(data):,} bytes, and the limit is {MAX_OBJECT_BYTES:,}")
+    check_size(data)
     cards = split_cards(data)
     _, own = next(cards, (0, b""))
     if not own or next(cards, None):
@@ -291,14 +290,3 @@ def _parameters(text: str) -> dict[str, list[str]]:
 
 def _quoted(value: str) -> str:
     return f'"{value}"' if re.search("[,;:]", value) else value
-
-
-def _folded(line: bytes) -> bytes:
-    pieces, start = [], 0
-    while len(line) - start > (room := _LINE_BYTES - bool(start)):
-        stop = start + room
-        while line[stop] & 0xC0 == 0x80:  # within a character
-            stop -= 1
-        pieces.append(line[start:stop])
-        start = stop
-    return b"\r\n ".join([*pieces, line[start:]]) + b"\r\n"

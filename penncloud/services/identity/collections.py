@@ -512,12 +512,15 @@ def _apply(
     ), operations
 
 
+def check_size(data: bytes) -> None:
+    """Raises ObjectTooLarge."""
+    if len(data) > MAX_OBJECT_BYTES:
+        raise ObjectTooLarge(f"it has {len(data):,} bytes, and the limit is {MAX_OBJECT_BYTES:,}")
+
+
 def check_put(put: Put) -> None:
     """Raise BadObject if `change` would refuse an object in any collection."""
-    if len(put.data) > MAX_OBJECT_BYTES:
-        raise ObjectTooLarge(
-            f"it has {len(put.data):,} bytes, and the limit is {MAX_OBJECT_BYTES:,}"
-        )
+    check_size(put.data)
     if not _is_name(put.name):
         raise BadObject(f"a name has 1 to {MAX_NAME_BYTES} bytes, and no slash")
     if not 0 < len(put.uid) <= _MAX_UID_CHARACTERS:

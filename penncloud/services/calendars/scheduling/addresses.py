@@ -1,4 +1,4 @@
-"""Who is behind the address of an organizer or attendee."""
+"""Finds the users or the room behind the address of an organizer or attendee."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Post(Protocol):
 
 @frozen
 class Route:
-    """Where the messages for an address go. It is false for an address that does not exist."""
+    """The recipients of the messages for an address. A route is false if the address does not exist."""
 
     users: Sequence[str] = ()
     is_mailed: bool = False

@@ -1,4 +1,4 @@
-"""What a REQUEST, CANCEL or REPLY does to a stored event (RFC 5546, 2.1.5 and 3.2).
+"""Applies a REQUEST, CANCEL or REPLY to a stored event (RFC 5546, 2.1.5 and 3.2).
 
 Each function returns the changed event, or None if the message is outdated or was applied before. Whether its
 sender may change the event is decided elsewhere. They raise BadObject.
@@ -69,7 +69,7 @@ def apply_request(
     kept = written(stored) if stored else []
     if stored and is_complete:
         is_later = max(map(stamp_of, message.components)) > max(map(stamp_of, stored.components))
-        # The stamps of an event that is deleted and stored again begin anew.
+        # A restored event can have an earlier DTSTAMP than its cancellation, so SEQUENCE counts, too.
         if not is_later and sequence_of(message.main) <= sequence_of(stored.main):
             return None
         kept = []

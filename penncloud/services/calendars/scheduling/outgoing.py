@@ -1,4 +1,4 @@
-"""What a change by the organizer or by an attendee stores, and which messages it sends (RFC 6638, 3.2)."""
+"""Revises a change by the organizer or an attendee, and computes its messages (RFC 6638, 3.2)."""
 
 from __future__ import annotations
 

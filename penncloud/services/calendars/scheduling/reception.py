@@ -42,9 +42,7 @@ from penncloud.services.identity.collections import (
 from penncloud.services.identity.quotas import QuotaExceeded
 
 # Keys of `Item.notes`.
-INVITED: Final = (
-    "invited"  # it is the copy of an attendee, and has come by `mail` or from the `cloud`
-)
+INVITED: Final = "invited"  # an attendee's copy, from `mail` or from the `cloud`
 ORGANIZER: Final = "organizer"  # under this address, all who can change it send its messages
 TAG: Final = "schedule-tag"
 UNPROVEN: Final = "unproven"  # the sender of that mail may be forged
@@ -70,7 +68,10 @@ class Copy:
 
 @frozen
 class Effect:
-    """What a message would do. `result` is None if it changes nothing. `is_foreign`: it may not."""
+    """The effect of a message on a calendar. `result` is None if it changes nothing.
+
+    is_foreign: the message is refused, because the event with its UID has another organizer.
+    """
 
     stored: Copy | None
     result: CalendarObject | None = None
@@ -80,6 +81,11 @@ class Effect:
 def schedule_tag(item: Item) -> str:
     """Return a text that changes like the ETag, but not with the answers of others (RFC 6638, 3.2.10)."""
     return item.notes.get(TAG, item.etag)
+
+
+def notes_for_another_owner(item: Item) -> dict[str, str]:
+    """Return the notes of an event without the right to send its messages under the organizer's address."""
+    return {key: value for key, value in item.notes.items() if key != ORGANIZER}
 
 
 class Reception:
@@ -93,9 +99,8 @@ class Reception:
 
     async def receive_mail(self, owner: str, text: str, sender: str, author: str) -> None:
         """Apply the calendar part of a mail from `sender`. `author` is the proven address, or ""."""
-        with suppress(
-            BadObject, QuotaExceeded, NoSuchCollection
-        ):  # The page of the mail tells why.
+        # The page of the mail shows the reason.
+        with suppress(BadObject, QuotaExceeded, NoSuchCollection):
             message = read_message(text)
             if len(message.data) > MAX_MAILED_BYTES:
                 return

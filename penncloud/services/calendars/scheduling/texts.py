@@ -1,4 +1,4 @@
-"""What people read about an invitation, in mail and in notifications."""
+"""The texts about invitations in mail and notifications."""
 
 from __future__ import annotations
 
