@@ -9,6 +9,7 @@ from penncloud.services.calendars.scheduling.participants import participants
 from penncloud.services.calendars.scheduling.reception import schedule_tag
 from penncloud.services.calendars.scheduling.scheduler import TooManyAttendees
 from penncloud.services.calendars.view import NotAllowed
+from penncloud.services.identity.profiles import ProfileChange
 from penncloud.store.table import Unavailable
 from tests.harness.jobs import run_due_jobs
 from tests.services.invitations import ALARM, WEEKLY, YEAR, InvitationCase, vevent
@@ -58,6 +59,13 @@ class BetweenUsersTest(InvitationCase):
             self.assertEqual(await self.answers(user), {"bob": OPEN})
         self.assertIn(b"TRIGGER:-PT9M", (await self.copy("bob")).data)
         self.assertEqual(await self.times("bob"), [(8, 14)])
+
+    async def test_notifications_name_a_user_whom_the_event_has_only_by_address(self):
+        await self.cloud.people.change("bob", ProfileChange("Bob Bee"))
+        await self.put("ada", vevent(*self.people("ada", "bob")))
+        await self.answer("bob", "ACCEPTED")
+        [news] = await self.news("ada")
+        self.assertIn("Bob Bee has accepted", news)
 
     async def test_the_organizer_cannot_answer_for_others(self):
         line = f"ATTENDEE;PARTSTAT=ACCEPTED:mailto:{self.address('bob')}"

@@ -14,7 +14,7 @@ from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.web.calendars import _listing
 from tests.harness.costs import CostCase
 from tests.services.calendar_case import event
-from tests.web.api.case import ApiCase
+from tests.web.api.case import PASSWORD, ApiCase
 from tests.web.frontend import start_frontend
 from tests.web.test_events import StreamRequest
 
@@ -344,6 +344,31 @@ class AttendeeTests(PagesCase):
         await self.undo(deleted)
         [again] = await self.events(grace)
         self.assertNotEqual(again["state"], "cancelled")
+
+    async def meeting_of_a_colleague(self):
+        """Return the browser of an attendee outside the group. `browser` becomes another member's."""
+        for name in ("kim", "lee"):
+            await self.cloud.accounts.create(name, PASSWORD)
+        await self.cloud.groups.create("lab", members=["ada", "kim"])
+        await self.cloud.groups.update("lab", has_calendar=True)
+        await self.create(
+            calendar="lab~default", attendees="lee", repeat="daily", ends="after", count="3"
+        )
+        self.browser = await self.browser_of("kim")
+        return await self.browser_of("lee")
+
+    async def test_attendees_keep_the_following_events_that_a_colleague_changes(self):
+        attendee = await self.meeting_of_a_colleague()
+        await self.move((await self.events())[1], "12-05T11:00", "12-05T12:00", "following")
+        expected = ["12-04T09:00 Tea", "12-05T11:00 Tea", "12-06T11:00 Tea"]
+        self.assertEqual(sorted(await self.shown(attendee)), expected)
+
+    async def test_there_is_no_undo_that_would_leave_attendees_with_a_cancellation(self):
+        await self.meeting_of_a_colleague()
+        first = (await self.events())[0]
+        path = first["moveUrl"].replace("/move/", "/delete/")
+        answer = await self.browser.post(path, {"etag": first["etag"], "scope": "all"}, accept=JSON)
+        self.assertEqual((await self.shown(), json.loads(answer.text)["undo"]), ([], ""))
 
     async def test_saving_and_moving_tell_that_a_room_is_taken(self):
         room = await self.cloud.scheduling.rooms.put("admin", "lab", title="Lab")

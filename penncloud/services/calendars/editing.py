@@ -24,7 +24,7 @@ from penncloud.services.calendars.fields import (
 )
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.rules import parse_rule, rule_parts
-from penncloud.services.calendars.scheduling.reception import notes_for_another_owner
+from penncloud.services.calendars.scheduling.reception import ORGANIZER, notes_for_another_owner
 from penncloud.services.calendars.series import Occurrence, sequence_of
 from penncloud.services.calendars.series_changes import rebuilt, set_rule, set_times
 from penncloud.services.calendars.times import (
@@ -321,7 +321,9 @@ async def _split(
         event.remove("ATTENDEE", "ORGANIZER")
     has_attendees = events != new.components
     await view.put(name, rebuilt(new, events) if has_attendees else new, "")
-    stored = await _inherit_alarms(view, name, await _stored_data(view, item.name))
+    # This note lets other members of a group send the invitations in the name of the organizer.
+    notes = {ORGANIZER: item.notes[ORGANIZER]} if ORGANIZER in item.notes else {}
+    stored = await _inherit(view, name, await _stored_data(view, item.name), notes)
     try:
         await view.put(item.name, earlier, item.etag)
     except Unavailable:
@@ -338,11 +340,11 @@ async def _stored_data(view: CalendarView, name: str) -> bytes:
 
 
 @retry_on_conflict
-async def _inherit_alarms(view: CalendarView, name: str, source: bytes) -> Item:
-    """Give a new object the alarms that other users have in the stored data `source`."""
+async def _inherit(view: CalendarView, name: str, source: bytes, notes: dict[str, str]) -> Item:
+    """Give a new object some notes, and the alarms that other users have in the stored data `source`."""
     item = await view.get(name)
-    put = view.as_put(name, item.content, item.notes, source)
-    if etag_of(put.data) == item.etag:
+    put = view.as_put(name, item.content, {**item.notes, **notes}, source)
+    if etag_of(put.data) == item.etag and not notes:
         return item
     await view.write([put], ignores_quota=True)
     return await view.get(name)
@@ -359,7 +361,7 @@ async def _move(view: CalendarView, item: Item, target: CalendarView) -> Item:
     """Copy an object and then delete it. Its attendees notice nothing."""
     copy = await _copy(item, target, is_same_owner=target.owner == view.owner)
     if target.owner == view.owner:
-        copy = await _inherit_alarms(target, copy.name, await _stored_data(view, item.name))
+        copy = await _inherit(target, copy.name, await _stored_data(view, item.name), {})
     try:
         with suppress(NoSuchObject):
             await view.delete(item.name, item.etag, schedules=False)

@@ -174,6 +174,9 @@ class EventPages(Pages):
             await steps_back(opened.view, opened.item, None),
             opened.day(time_zone(request)),
         )
+        is_gone = any(not each.etag for each in steps)
+        if is_gone and not await self._cloud.scheduling.can_restore(opened.view, opened.item):
+            steps = []
         if request.wants_page and steps:
             return self._context.page(
                 request, "calendars/done.html", undo=undo_text(steps), back=day_path(day)

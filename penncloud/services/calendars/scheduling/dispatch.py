@@ -19,7 +19,7 @@ from penncloud.services.base.concurrency import gather_limited, retry_on_conflic
 from penncloud.services.base.jobs import JobKind
 from penncloud.services.base.notifications import Notification
 from penncloud.services.calendars.calendars import CALENDAR_ROWS, FEATURE, Calendars
-from penncloud.services.calendars.components import Property
+from penncloud.services.calendars.components import Component, Property
 from penncloud.services.calendars.notifications import ANSWER, INVITATION
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.scheduling import texts
@@ -41,6 +41,7 @@ from penncloud.services.calendars.view import SEPARATOR, CalendarView, event_url
 from penncloud.services.common import Common
 from penncloud.services.identity.collections import BadObject, NoSuchCollection
 from penncloud.services.identity.quotas import QuotaExceeded
+from penncloud.services.identity.user_names import user_name
 from penncloud.store.table import PutCell, scan_all
 
 SENDING: Final = JobKind(
@@ -160,7 +161,7 @@ class Dispatch:
         notification = Notification(
             prefix + _digest(token),
             ANSWER.name if letter.news == "answered" else INVITATION.name,
-            texts.headline(letter.news, message.components[0])[1],
+            await self._headline(letter.news, message.components[0]),
             time,
             event_url(copy.view, copy.item.name),
             actor,
@@ -168,6 +169,16 @@ class Dispatch:
         if letter.news != "answered":
             await self._common.notifications.clear(user, prefix, notification.key.__ne__)
         await self._common.notifications.add(user, notification)
+
+    async def _headline(self, news: News, event: Component) -> str:
+        """Name the author by the profile if the event has only an address."""
+        line = event.get("ATTENDEE" if news == "answered" else "ORGANIZER")
+        if line and not line.parameter("CN"):
+            user = user_name(address_of(line), self._common.cluster.domains)
+            if "@" not in user:
+                event = event.copy()
+                event.set(line.with_parameters(cn=(await self._common.people.get(user)).full_name))
+        return texts.headline(news, event)[1]
 
     async def _mail(
         self, actor: str, token: str, letter: Letter, message: CalendarObject, address: str

@@ -111,6 +111,13 @@ class Scheduling:
         line = find_attendee(event, await self.addresses.own(view.owner, item.content))
         return answer_of(line) if line else ""
 
+    async def can_restore(self, view: CalendarView, item: Item) -> bool:
+        """Return whether attendees would get an event back that the user deletes and stores again.
+
+        The right to send messages for a colleague's event ends with the event.
+        """
+        return ORGANIZER not in item.notes or await self._organizes(view, item.content, {})
+
     async def prepare(self, change: Change) -> None:
         view, notes = change.view, change.notes
         for key in (TAG, UNTOUCHED, UNPROVEN):
