@@ -69,7 +69,9 @@ class LeavingPagesTests(FrontendTests):
         await self.admin.post("/admin/deletions/ann", {"confirm": "ann", "heir": "bob"})
         await self.cloud.deletions.complete("ann")
         for page in (before, await self.admin.get("/admin/deletions")):
-            self.assertRegex(page.text, r"gets files.*addresses\. Deleted in any case: .*; notes\.")
+            self.assertRegex(
+                page.text, r"gets files.*; contacts\. Deleted in any case: .*; notes\."
+            )
 
     async def test_server_of_an_older_release_prevents_a_deletion(self):
         self.frontend.directory.set(node("smtp-1", 0, "dead"))
