@@ -96,7 +96,7 @@ class AdmissionTests(FrontendTests):
             open_paths,
             {
                 "/",  # only OPTIONS, for WebDAV
-                # These four only redirect.
+                # Redirections, and OPTIONS
                 "/.well-known/caldav",
                 "/.well-known/carddav",
                 "/principals",

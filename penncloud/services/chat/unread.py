@@ -64,10 +64,12 @@ class _Refresher:
         self._is_requested = True
         if self._is_running or self._is_stopped:
             return
-        if self._timer is None or not self._timer.active():
-            self._timer = self._reactor.callLater(delay_s, self._start)
-        elif self._timer.getTime() > self._reactor.seconds() + delay_s:
-            self._timer.reset(delay_s)
+        if self._timer is not None and self._timer.active():
+            if self._timer.getTime() <= self._reactor.seconds() + delay_s:
+                return
+            # `reset` would search all timers of the reactor.
+            self._timer.cancel()
+        self._timer = self._reactor.callLater(delay_s, self._start)
 
     @property
     def is_waiting(self) -> bool:
@@ -97,22 +99,30 @@ class _Refresher:
 class _Head:
     """The settings and the counter of a channel. `stamp` changes when a membership may have ended."""
 
-    def __init__(self, table: Table, environment: Environment, channel_id: str) -> None:
-        self._table = table
+    def __init__(self, unread: UnreadCounts, environment: Environment, channel_id: str) -> None:
+        self._unread = unread
+        self._table = unread.table
+        self._clock = environment.reactor
         self._random = environment.random
         self._id = channel_id
         self.channel: Channel | None = None
         self.count = 0
         self.stamp: tuple[int, ...] = ()
         self.followers: dict[Follower, None] = {}
-        self._refresher = _Refresher(environment.reactor, self._read)
-        self._watch = table.watch(channel_row(channel_id), lambda _: self._refresher.request())
+        self._next_read_s = 0.0
+        self._refresher = _Refresher(self._clock, self._read)
+        self._watch = self._table.watch(channel_row(channel_id), self._notice)
+
+    def _notice(self, version: int) -> None:
+        self._refresher.request(max(0.0, self._next_read_s - self._clock.seconds()))
 
     def stop(self) -> None:
         self._watch.stop()
         self._refresher.stop()
 
     async def _read(self) -> None:
+        # The followers would not be told sooner.
+        self._next_read_s = self._clock.seconds() + self._unread.interval_s - INTERVAL_S
         info, removals, count = await self._table.get_many(
             channel_row(self._id), [INFO, REMOVALS, COUNT]
         )
@@ -155,7 +165,7 @@ class Follower:
     def update(self, delay_s: float) -> None:
         """Count again because of a change in a channel."""
         if not self._refresher.is_waiting:
-            self._request(delay_s, max(INTERVAL_S, self._unread.followers / _UPDATES_PER_SECOND))
+            self._request(delay_s, self._unread.interval_s)
 
     def _request(self, delay_s: float, interval_s: float) -> None:
         self._refresher.request(max(delay_s, self._told_at_s + interval_s - self._clock.seconds()))
@@ -236,6 +246,11 @@ class UnreadCounts:
         self._environment = environment
         self._heads: dict[str, _Head] = {}
 
+    @property
+    def interval_s(self) -> float:
+        """The least time between two counts that new messages cause."""
+        return max(INTERVAL_S, self.followers / _UPDATES_PER_SECOND)
+
     def follow(self, user: str, changed: Callable[[], None]) -> Follower:
         """Call `changed` whenever the counts of a user are new, until the follower is stopped."""
         self.followers += 1
@@ -243,7 +258,7 @@ class UnreadCounts:
 
     def attach(self, channel_id: str, follower: Follower) -> _Head:
         if channel_id not in self._heads:
-            self._heads[channel_id] = _Head(self.table, self._environment, channel_id)
+            self._heads[channel_id] = _Head(self, self._environment, channel_id)
         self._heads[channel_id].followers[follower] = None
         return self._heads[channel_id]
 

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 from attrs import field, frozen
 
+from penncloud.services.base.concurrency import both
 from penncloud.services.chat.access import access_stamp, find_access
 from penncloud.services.chat.history import Changes
 from penncloud.services.chat.model import Channel, NoSuchChannel, is_channel_id
@@ -61,11 +62,12 @@ class _ChannelFeed(FullyStampedFeed):
             changes = await history.changes(channel.id, cursor)
         else:
             changes = Changes(await history.position(channel.id))
-        stamp = await access_stamp(self.context.table, channel.id, channel.group)
-        if changes.cursor == cursor:
-            return Batch([], stamp=stamp)
-        data = await _event_data(self.context, channel, cursor, changes)
-        return Batch([Event(changes.cursor, data)], changes.more, stamp)
+        stamp, data = await both(
+            access_stamp(self.context.table, channel.id, channel.group),
+            _event_data(self.context, channel, cursor, changes),
+        )
+        events = [] if changes.cursor == cursor else [Event(changes.cursor, data)]
+        return Batch(events, changes.more, stamp)
 
 
 @frozen
