@@ -110,7 +110,7 @@ class SharedMailboxPageTests(MailCase):
         allowed = {key for key, status in (await self.statuses()).items() if status != 403}
         message = ("", "/html", "/raw", "/attachments", "/attachments/1")
         reads = {"", "/inbox", "/search", "/drafts/1", *(f"/inbox/1{each}" for each in message)}
-        own = {(True, "/inbox/1/save"), (True, "/inbox/view")}
+        own = {(True, "/inbox/1/save"), (True, "/inbox/1/event"), (True, "/inbox/view")}
         self.assertEqual(allowed, {*own, *((False, each) for each in reads)})
         self.assertNotIn(
             "info@", (await self.bob.get("/mail/compose")).text.partition("<form id")[2]
