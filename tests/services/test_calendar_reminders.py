@@ -65,6 +65,12 @@ class ReminderCase(NotificationCase):
 
 
 class TimeTests(ReminderCase):
+    def test_a_user_without_a_zone_gets_the_time_in_that_of_the_event(self):
+        start = "DTSTART;TZID=Asia/Tokyo:20231115T120000"
+        self.put(["BEGIN:VEVENT", "UID:a", start, *alarm(), "END:VEVENT"])
+        self.until(6 * HOUR)
+        self.assertEqual([x.text for x in self.news().notifications], ["Wed, 15 Nov, 12:00 JST"])
+
     def test_alarm_notifies_at_its_time_and_then_no_job_is_left(self):
         self.do(self.cloud.people.change("berta", ProfileChange(time_zone="Europe/Berlin")))
         self.put(self.event(5 * HOUR, "LOCATION:Room 1", *alarm()))

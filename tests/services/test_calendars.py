@@ -195,7 +195,10 @@ class ImportTests(Case):
             ),
             ("RDATE:20260107", "RDATE;VALUE=DATE:20260107"),
             ("RDATE;VALUE=DATE:20260107T090000Z", "RDATE:20260107T090000Z"),
-            ("RRULE:freq=daily; COUNT=-1;UNTIL=2026-02-01;", "RRULE:FREQ=DAILY;UNTIL=20260201"),
+            (
+                "RRULE:freq=daily; COUNT=-1;UNTIL=2026-02-01;",
+                "RRULE:FREQ=DAILY;UNTIL=20260201T235959Z",
+            ),
             ("DTEND:20260105T080000Z", "DTEND:20260105T090000Z"),
             ("DTEND;TZID=GMT+02:00:20260105T120000", 'DTEND;TZID="GMT+02:00":20260105T120000'),
             ("SUMMARY;ENCODING=QUOTED-PRINTABLE:Gr=C3=BC=\r\n=C3=9Fe=0D=0Aa", "SUMMARY:Grüße\\na"),
@@ -203,6 +206,15 @@ class ImportTests(Case):
         ):
             self.assertIn(expected, self.imported(NINE, given))
         self.assertNotIn("DTEND", "".join(self.imported("DTSTART:20260105", "DTEND:20260105")))
+
+    def test_the_last_day_of_a_rule_is_included_for_apps(self):
+        for start, until in (
+            ("DTSTART;TZID=America/New_York:20260105T210000", "20260108T045959Z"),
+            ("DTSTART:20260105T210000", "20260107T235959"),
+            ("DTSTART;VALUE=DATE:20260105", "20260107"),
+        ):
+            lines = self.imported(start, "RRULE:FREQ=DAILY;UNTIL=20260107")
+            self.assertIn(f"RRULE:FREQ=DAILY;UNTIL={until}", lines)
 
     def test_apps_get_a_definition_of_a_guessed_zone(self):
         for zone, offset in (("(UTC+01:00) Amsterdam", "+0200"), ("GMT+05:30", "+0530")):

@@ -184,11 +184,11 @@ class CalendarFile:
         return parse_calendar("\n".join(lines).encode()).children[0]
 
     def _object(self, source: _Source, components: list[Component]) -> CalendarObject:
-        for component in components:
-            standardize(component)
         if zone := find_named_zone(source.header.text("X-WR-TIMEZONE")):
             for component in components:
                 component.properties = [_in_zone(each, zone) for each in component.properties]
+        for component in components:
+            standardize(component)
         # Known zones get a short definition of ours. That of the file can list a century of changes.
         names = [x for x in used_zones(components) if x in source.zones and not find_named_zone(x)]
         if sum(len(source.zones[name]) for name in names) > MAX_OBJECT_BYTES:

@@ -36,7 +36,7 @@ from penncloud.services.calendars.calendars import Calendars
 from penncloud.services.calendars.notifications import REMINDER, reminder_key
 from penncloud.services.calendars.rules import TooManyRepetitions
 from penncloud.services.calendars.series import Occurrence
-from penncloud.services.calendars.times import DAY_S, wall_clock
+from penncloud.services.calendars.times import DAY_S, wall_clock, zone_of
 from penncloud.services.calendars.view import (
     PERSONAL_ROWS,
     SOURCE,
@@ -224,7 +224,9 @@ class Reminders:
 
 def _when(occurrence: Occurrence, zone: tzinfo) -> str:
     is_task = occurrence.component.name == "VTODO"
-    time = datetime.fromtimestamp(occurrence.span(zone)[is_task], zone)
+    # `UTC` itself stands for a user whose zone is not known.
+    shown = (zone is UTC and zone_of(occurrence.start)) or zone
+    time = datetime.fromtimestamp(occurrence.span(zone)[is_task], shown)
     text = f"{'Due ' * is_task}{time:%a}, {time.day} {time:%b}"
     return text if occurrence.is_all_day else f"{text}, {time:%H:%M %Z}"
 

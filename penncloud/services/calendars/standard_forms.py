@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import binascii
 from contextlib import suppress
-from datetime import datetime
+from datetime import datetime, time
 from typing import Final
 
 from penncloud.services.base.charset_labels import decode_bytes
+from penncloud.services.base.zone_names import find_named_zone
 from penncloud.services.calendars.components import (
     BadCalendarData,
     Component,
@@ -18,7 +19,7 @@ from penncloud.services.calendars.components import (
     text_property,
 )
 from penncloud.services.calendars.rules import rule_parts, rule_text
-from penncloud.services.calendars.times import parse_time, time_text
+from penncloud.services.calendars.times import parse_time, time_text, zone_of
 
 TIME_NAMES: Final = ("DTSTART", "DTEND", "DUE", "RECURRENCE-ID", "RDATE", "EXDATE")
 _STAMP_NAMES: Final = ("DTSTAMP", "CREATED", "LAST-MODIFIED", "COMPLETED")
@@ -31,7 +32,7 @@ def standardize(component: Component) -> None:
             if line.name in TIME_NAMES + _STAMP_NAMES:
                 component.properties[index] = _times(line)
             elif line.name == "RRULE":
-                component.properties[index] = _rule(line)
+                component.properties[index] = _rule(line, component.get("DTSTART"))
             elif line.parameter("ENCODING").upper() == "QUOTED-PRINTABLE":
                 component.properties[index] = _unquoted(line)
     start, end = component.get("DTSTART"), component.get("DTEND")
@@ -52,10 +53,16 @@ def _times(line: Property) -> Property:
     return line.with_parameters(value="" if True in kinds else "DATE")
 
 
-def _rule(line: Property) -> Property:
+def _rule(line: Property, start: Property | None) -> Property:
     parts = rule_parts(line.value)
-    if parts.get("UNTIL"):
-        parts["UNTIL"] = time_text(parse_time(parts["UNTIL"]))
+    if parts.get("UNTIL") and start:
+        until, name = parse_time(parts["UNTIL"]), start.parameter("TZID")
+        first = parse_time(start.value, find_named_zone(name))
+        # Apps take a date for the beginning of its day, and lose the last event.
+        is_clear = isinstance(first, datetime) and (zone_of(first) or not name)
+        if is_clear and not isinstance(until, datetime):
+            until = datetime.combine(until, time(23, 59, 59), zone_of(first))
+        parts["UNTIL"] = time_text(until)
     if parts.get("COUNT") in ("0", "-1"):
         del parts["COUNT"]
     return line._replace(value=rule_text(parts))

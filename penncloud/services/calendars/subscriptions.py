@@ -182,7 +182,7 @@ class Subscriptions:
             state |= {_UPDATED: str(self._now()), _PROBLEM: None}
             if report.failed:
                 state[_PROBLEM] = (
-                    f"{report.failed} events cannot be read, such as {report.problems[0]}"
+                    f"{report.failed} of its events cannot be read, such as {report.problems[0]}"
                 )
             else:
                 for header, condition in _CONDITIONS.items():
