@@ -114,8 +114,13 @@ export function openNext(step) {
 async function submit(form, submitter) {
   const body = new URLSearchParams(new FormData(form, submitter));
   const response = await request(form.action, { method: "POST", headers: { accept: "text/html" }, body });
+  const page = parsePage(await response.text());
+  if (!page.getElementById("reading")) {
+    location.assign(response.url); // The result is no page of the mail, such as a new contact.
+    return;
+  }
   history.replaceState(history.state, "", response.url);
-  show(parsePage(await response.text()));
+  show(page);
 }
 
 if (pane && list) {
