@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from playwright.sync_api import expect
 
+from tests.journeys.browser import wait_for
 from tests.journeys.journey import Journey
 
 
@@ -26,8 +27,8 @@ class CalendarJourney(Journey):
 
         own, invited = (x.page.get_by_role("button", name="Journal club") for x in (carla, cyril))
         expect(invited).to_contain_text("unanswered")
-        box = own.bounding_box()
-        assert box is not None
+        # It has no box in the moment in which the grid is drawn again.
+        box = wait_for(page, own.bounding_box, "the event in the grid")
         x, y = box["x"] + 20, box["y"] + 10
         page.mouse.move(x, y)
         page.mouse.down()
