@@ -7,6 +7,7 @@
 It starts a local cluster, and everybody uses its first frontend. Each person looks at one channel, follows
 the unread counts of five, and reports the read position, as the page does. Then Prosody gets the same
 messages, if it is installed. A delay lasts from when a message was due until a listener has received it.
+The first 30 messages are not counted.
 """
 
 from __future__ import annotations
@@ -28,7 +29,8 @@ from bench.chat.pages import Page, open_pages, prepare
 from bench.chat.prosody import Occupant, running_prosody
 from bench.chat.tally import Result, Tally
 from bench.idle import server_pids, server_usage
-from tests.processes.cluster import RunningCluster
+from penncloud.platform.config import Coordinator
+from tests.processes.cluster import WITHOUT_REPLICAS, RunningCluster
 
 
 def main() -> None:
@@ -42,6 +44,7 @@ def main() -> None:
     add("--typing", type=float, default=0.0, help="reports of typing a second")
     add("--history", default="", help="numbers of messages in further channels")
     add("--kill", action="store_true", help="kill a server every few seconds")
+    add("--one-copy", action="store_true", help="leave more of a small machine to the frontend")
     add("--no-peer", action="store_true")
     add("--set", action="append", default=[], metavar="SECTION.KEY=VALUE", help="configuration")
     arguments = parser.parse_args()
@@ -57,9 +60,11 @@ def main() -> None:
 
 
 def _measure_cloud(arguments: argparse.Namespace, directory: Path) -> Result:
-    # The helper for tests would change the first setting.
-    settings = ["http.workers=auto", *arguments.set]
-    cluster = RunningCluster(str(directory / "data"), [f"--set={each}" for each in settings])
+    # The defaults, which `RunningCluster` would change.
+    tablets = f"coordinator.initial_tablets={Coordinator().initial_tablets}"
+    options = [f"--set={each}" for each in ("http.workers=auto", tablets, *arguments.set)]
+    options += WITHOUT_REPLICAS if arguments.one_copy else ()
+    cluster = RunningCluster(str(directory / "data"), options)
     sizes = [int(size) for size in arguments.history.split(",") if size]
     try:
         cluster.start()
@@ -109,7 +114,9 @@ async def _measure(
         for person in people:
             listening.append(group.create_task(person.listen()))
             await person.is_listening.wait()
-        await asyncio.sleep(3)
+        # Servers load libraries and templates at their first message.
+        await tally.talk(people, rate=10, seconds=3)
+        tally.forget()
         others = [group.create_task(work()) for work in beside]
         before, own_s, began = server_usage(pids), time.process_time(), time.monotonic()
         await tally.talk(people, arguments.rate, arguments.seconds)

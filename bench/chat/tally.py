@@ -40,17 +40,25 @@ class Result:
 
 class Tally:
     def __init__(self) -> None:
+        self._first = 0
         self._due: list[float] = []
         self._sent: dict[int, list[int]] = defaultdict(list)  # by channel
         self._seen: dict[Person, list[int]] = defaultdict(list)
         self._delays_s: list[float] = []
 
+    def forget(self) -> None:
+        """Count only the messages that are sent from now on."""
+        self._first = len(self._due)
+        for each in (self._sent, self._seen, self._delays_s):
+            each.clear()
+
     def notice(self, person: Person, data: bytes) -> None:
         """Count the messages in whole events or stanzas that a listener has received."""
         now = time.monotonic()
         for number in map(int, _TOKEN.findall(data)):
-            self._seen[person].append(number)
-            self._delays_s.append(now - self._due[number])
+            if number >= self._first:
+                self._seen[person].append(number)
+                self._delays_s.append(now - self._due[number])
 
     async def talk(self, people: Sequence[Person], rate: float, seconds: float) -> None:
         """Let random people write. Nobody waits for an earlier message."""
@@ -81,4 +89,5 @@ class Tally:
             repeated += len(seen) - len({*seen})
             disordered += orders.setdefault(person.channel, seen) != seen
         delays_s = sorted(self._delays_s)
-        return Result(len(self._due), len(delays_s), missing, repeated, disordered, delays_s)
+        messages = len(self._due) - self._first
+        return Result(messages, len(delays_s), missing, repeated, disordered, delays_s)
