@@ -90,6 +90,7 @@ EXECUTED_BY = {
     r"scripts/generate-docs": "tests.documentation.test_generated.GeneratedPagesTests",
 }
 NOT_EXECUTED = {
+    r"python -m bench\.caldav": "needs Radicale, which scripts/interop downloads",
     r"apt install .*": "needs the network",
     r"pip install -e '\.\[bench\]'": "needs the network, because no test uses these packages",
     r"scripts/test( .*)?|scripts/interop( \w+)?|\.ci/run": "runs these tests",
