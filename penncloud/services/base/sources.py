@@ -1,4 +1,4 @@
-"""What can go wrong with the files and servers from which users import their data."""
+"""Errors of the files and servers from which users import their data."""
 
 from __future__ import annotations
 

@@ -118,7 +118,7 @@ class Authorship:
 
     @retry_on_conflict
     async def _leave_conversation(self, channel: Channel, user: str) -> None:
-        """Leave the conversation to the others, or delete it if there are none."""
+        """Remove the user from a conversation. Delete it if no member is left."""
         cell = await self._table.get(channel.row, INFO)
         if cell is None:
             return

@@ -51,7 +51,7 @@ class MessagePage:
 
 @frozen
 class Changes:
-    """What has happened between two cursors. All messages have their present state.
+    """The changes of a channel between two cursors. All messages have their present state.
 
     new: messages in their order, and then replies in theirs.
     changed: other messages and replies. One that is not known yet will be among later `new` ones.

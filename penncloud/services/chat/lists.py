@@ -68,7 +68,7 @@ Level = Literal["all", "mentions", "muted"]
 
 
 class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a user has read of a channel, and has chosen for it."""
+    """A user's read position and settings for a channel."""
 
     read_id: str = ""  # of the last message that was read
     read_count: int = 0  # the channel's counter after that message

@@ -73,7 +73,7 @@ def clean_text(text: str) -> str:
 
 
 class Messages:
-    """The changes of messages. Whoever writes in a public channel joins it.
+    """Posts and changes messages. A user who writes in a public channel joins it.
 
     The methods raise Unavailable. All but `delete` also raise TooManyMessages, NotAllowed in an archived
     channel, and BadChannel if the user cannot join.

@@ -1,4 +1,4 @@
-"""Who is typing in a channel.
+"""Records which users are typing in a channel.
 
 A channel has a few cells for this in a row of its own, so that typing does not wake those who wait for
 messages. Two users can share a cell, and then only the later one is shown.

@@ -36,7 +36,7 @@ from penncloud.store.table import StorageFailed, Table, Unavailable
 INTERVAL_S: Final = 1.0
 # With more followers in a process, the interval for new messages is longer.
 _UPDATES_PER_SECOND: Final = 200
-# The members of a large channel are told one after the other, so that messages do not wait for all of them.
+# Updates for a large channel are spread over time, so that they do not delay messages.
 _USERS_PER_SECOND: Final = 2000
 _RETRY_S: Final = 1.0
 _log = Logger()

@@ -54,7 +54,7 @@ async def match_people(
 async def _read_mapping(
     common: Common, users: Mapping[str, SlackUser], data: bytes
 ) -> dict[str, str]:
-    """Return the usernames, or "" for nobody, by Slack's ids."""
+    """Return the username for each Slack id; "" means no account."""
     ids: dict[str, list[str]] = {}
     for user in users.values():
         for key in {user.id.lower(), user.handle.lower(), bare_address(user.address)} - {""}:
