@@ -87,7 +87,7 @@ class SingleTests(SynchronousTestCase):
             profile, "full name: Grace Hopper\ntime zone: America/New_York\nphoto: yes\n"
         )
         chat = ada.chat_messages()
-        self.assertEqual(len(chat), 6)
+        self.assertEqual(len(chat), 7)
         cluster.stop()
         cluster.start()
         self.assertEqual(ada.chat_messages(), chat)
