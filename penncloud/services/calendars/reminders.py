@@ -201,7 +201,7 @@ class Reminders:
         if occurrence.component.name != "VEVENT":
             url = f"/calendar?view=day&date={wall_clock(occurrence.end):%Y-%m-%d}"
         if reminder.is_mail:
-            # The attendees of the alarm are ignored, so that nobody can have mail sent to others.
+            # Ignore the alarm's ATTENDEE lines, so that an alarm cannot send mail to other people.
             assert self.send_mail is not None
             link = self._common.http.lb_url and self._common.http.lb_url.rstrip("/") + url
             text = "\n".join(filter(None, [title, when, place, link])) + "\n"

@@ -82,7 +82,7 @@ _READ_AT_ONCE: Final = 200
 
 
 class Access(IntEnum):
-    """What a user may do with a calendar. Each right includes those before it."""
+    """Access levels for a calendar, in ascending order."""
 
     FREE_BUSY = 1
     READ = 2

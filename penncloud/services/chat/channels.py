@@ -288,7 +288,7 @@ class Channels:
             await self._add(access.channel, user)
 
     async def remove(self, access: Access, user: str) -> None:
-        """Leave a channel, or remove a member as its manager. Raises BadChannel, NotAllowed."""
+        """Remove a member. Only managers may remove other users. Raises BadChannel, NotAllowed."""
         channel = access.channel
         _check_own_members(channel)
         is_audited = user != access.user and await self.require_manager(

@@ -46,7 +46,7 @@ class BotMessage:
 
 
 def shown_name(name: str) -> str:
-    """Return a name from outside as one short line."""
+    """Shorten a name that a sender has chosen to one line."""
     return " ".join(clean_text(name[:1000]).split())[:MAX_SHOWN_CHARACTERS]
 
 
