@@ -1,4 +1,4 @@
-"""The numbers in docs/reference/limits.md are those of the code."""
+"""The numbers on the pages about limits are those of the code."""
 
 import re
 from importlib import import_module
@@ -9,8 +9,12 @@ from twisted.trial.unittest import SynchronousTestCase
 
 UNITS = {"": 1, "KiB": 1024, "MiB": 1024**2, "GiB": 1024**3}
 _ROOT = Path(__file__).parents[2]
-_PAGE = _ROOT / "docs" / "reference/limits.md"
+_PAGES = [_ROOT / "docs" / "reference" / name for name in ("limits.md", "server-limits.md")]
 _NUMBER = re.compile(r"\[([\d,]+) ?(\w*)\]\(\.\./\.\./([\w/-]+)\.(?:py|js)#([\w.]+)\)")
+
+
+def read_pages():
+    return "".join(page.read_text() for page in _PAGES)
 
 
 def constant(path, name):
@@ -29,12 +33,12 @@ def constant(path, name):
 
 class LimitsPageTests(SynchronousTestCase):
     def test_numbers_equal_their_constants(self):
-        numbers = _NUMBER.findall(_PAGE.read_text())
+        numbers = _NUMBER.findall(read_pages())
         self.assertGreater(len(numbers), 80)
         for number, unit, path, name in numbers:
             self.assertEqual(int(number.replace(",", "")) * UNITS[unit], constant(path, name), name)
 
     def test_each_value_names_its_constant(self):
-        rows = [line.split("|") for line in _PAGE.read_text().splitlines() if line.startswith("| ")]
+        rows = [line.split("|") for line in read_pages().splitlines() if line.startswith("| ")]
         values = [_NUMBER.sub("", row[2]) for row in rows]
         self.assertEqual([each for each in values if re.search(r"\d", each)], [])
