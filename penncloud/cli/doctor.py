@@ -35,13 +35,14 @@ from penncloud.cli._command import (
 from penncloud.cli.mail import record_checker, smtp_section, web_url
 from penncloud.cli.oidc import check_provider, http_section
 from penncloud.deploy import health_checks
-from penncloud.deploy.health_checks import UNREACHABLE_ADVICE, Finding, ServerReport
+from penncloud.deploy.health_checks import UNREACHABLE_ADVICE, ServerReport
 from penncloud.deploy.layout import Layout
 from penncloud.platform.config import SECTIONS, Cluster, Http, Smtp, read_file, section
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.resources import version
 from penncloud.rpc.endpoints import address_text, client_endpoint, connect, internal_endpoint
+from penncloud.services.base.findings import Finding, worst_level
 from penncloud.services.base.migrations import DataTooNew
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
@@ -81,12 +82,12 @@ def run(arguments: argparse.Namespace) -> int:
         findings += await _check_stored_data(environment, cluster, nodes, http_section(arguments))
         # Only the mail server's configuration has its name. Without a store, there are no DKIM keys.
         is_mail_host = "smtp" in configuration if arguments.config else not arguments.coordinators
-        if is_mail_host and health_checks.worst_level(findings) != "bad":
+        if is_mail_host and worst_level(findings) != "bad":
             findings += await _check_mail(environment, arguments, cluster)
             findings += await check_spam_filter(environment.reactor, smtp_section(arguments))
         findings += _check_host(environment, arguments, cluster, configuration)
         _print(findings, arguments.json)
-        return FAILED if health_checks.worst_level(findings) == "bad" else DONE
+        return FAILED if worst_level(findings) == "bad" else DONE
 
     return run_command(check, get_credentials(arguments))
 
@@ -221,6 +222,8 @@ async def _check_stored_data(
         renewal = await read_renewal_state(table)
         has_default_password = await cloud.accounts.has_default_password(ADMIN)
         findings += await check_provider(cloud, http)
+        for feature in cloud.features:
+            findings += await feature.findings()
     except DataTooNew as error:
         text, _, advice = str(error).partition("; ")
         return [Finding("bad", "data", text, advice)]

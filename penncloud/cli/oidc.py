@@ -17,10 +17,10 @@ from penncloud.cli._command import (
     format_json,
     format_table,
 )
-from penncloud.deploy.health_checks import Finding
 from penncloud.deploy.layout import Layout
 from penncloud.platform.config import Http, read_file, section
 from penncloud.platform.errors import ConfigurationError
+from penncloud.services.base.findings import Finding
 from penncloud.services.cloud import Cloud
 from penncloud.services.identity.oidc_links import OidcLink
 from penncloud.services.identity.oidc_provider import Provider, ProviderError, plain_issuer

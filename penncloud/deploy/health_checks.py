@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final, Literal
+from typing import Final
 
 import msgspec
 
+from penncloud.services.base.findings import Finding, Level
 from penncloud.services.base.job_administration import DataStatus, JobInfo
 from penncloud.services.cluster.certificates import PublicCertificate, RenewalState
 from penncloud.store.client.directory import ClusterView, NodeInfo
-
-Level = Literal["ok", "warn", "bad"]
 
 # Clocks matter only for timestamps and the expiry of sessions.
 _CLOCK_WARN_S: Final = 2.0
@@ -28,15 +27,6 @@ _JOB_FAILURES_WARN: Final = 3
 _JOB_DELAY_WARN_S: Final = 3600.0
 
 UNREACHABLE_ADVICE: Final = "check that the server is running and that no firewall blocks the port"
-
-
-class Finding(msgspec.Struct, frozen=True):
-    """The result of a check. `advice` is empty if there is no problem."""
-
-    level: Level
-    subject: str
-    text: str
-    advice: str = ""
 
 
 class ServerReport(msgspec.Struct, frozen=True):
@@ -83,11 +73,6 @@ def server_version(samples: Mapping[str, float]) -> str:
         if name.startswith('penncloud_build_info{version="'):
             return name.partition('"')[2].partition('"')[0]
     return ""
-
-
-def worst_level(findings: Sequence[Finding]) -> Level:
-    levels = {finding.level for finding in findings}
-    return "bad" if "bad" in levels else "warn" if "warn" in levels else "ok"
 
 
 # -- state of the cluster ----------------------------------------------------------------------------

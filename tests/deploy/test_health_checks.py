@@ -15,8 +15,8 @@ from penncloud.deploy.health_checks import (
     max_value,
     parse_metrics,
     server_version,
-    worst_level,
 )
+from penncloud.services.base.findings import worst_level
 from penncloud.services.base.job_administration import DataStatus, JobInfo
 from penncloud.services.base.times import utc_time
 from penncloud.services.cluster.certificates import PublicCertificate, RenewalState

@@ -28,6 +28,7 @@ import msgspec
 from attrs import field, frozen
 
 from penncloud.services.base.concurrency import gather
+from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.read_ahead import view_of
@@ -143,6 +144,10 @@ class Feature:
     def migrations(self) -> Mapping[Migration, Conversion]:
         """Return the changes of format, each with the function that converts the data of an owner."""
         return {}
+
+    async def findings(self) -> Sequence[Finding]:
+        """Check the feature for `doctor` and the overview. This runs every few minutes, so read little."""
+        return ()
 
     def through(self, table: Table) -> Feature:
         """Return the same feature, whose `usage` reads through a view of the table."""
