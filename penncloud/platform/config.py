@@ -48,6 +48,7 @@ class Cluster(Section, frozen=True, kw_only=True):
     """Section [cluster]. `store` is the section [store] of the same file."""
 
     coordinators: list[str] = msgspec.field(default_factory=list)
+    machine: str = ""
     domain: str = "penncloud"
     other_domains: list[str] = msgspec.field(default_factory=list)
     max_message_bytes: int = 35_000_000

@@ -48,7 +48,8 @@ class Identity(msgspec.Struct, frozen=True):
     balancers. It proves that a request or connection was forwarded by a balancer, so that the server can
     trust the client address in it. Mail servers accept forwarded connections on `proxy_port`.
 
-    `data_version` is the latest version of the services' data that the server knows.
+    `data_version` is the latest version of the services' data that the server knows. `machine` is the key
+    of that name in [cluster], and is filled in by the registration.
     """
 
     role: RoleName
@@ -62,6 +63,7 @@ class Identity(msgspec.Struct, frozen=True):
     proxy_token: str = ""
     proxy_port: int = 0
     data_version: int = 0
+    machine: str = ""
 
 
 def identity(
@@ -319,7 +321,7 @@ class Registration:
         mail: Callable[[], MailStatus] = lambda: "",
         workers: Callable[[], Sequence[Worker]] = tuple,
     ) -> None:
-        self.info = info
+        self.info = msgspec.structs.replace(info, machine=cluster.machine)
         self.incarnation = new_incarnation(environment) if incarnation is None else incarnation
         self._configured = frozenset(cluster.coordinators)
         self._on_assign = on_assign

@@ -117,4 +117,6 @@ def connect_directory(
         return CoordinatorClient(environment, cluster, deadline_s)
     from penncloud.store.client.table_directory import TableDirectory
 
-    return TableDirectory(environment, table or connect_table(environment, cluster))
+    return TableDirectory(
+        environment, table or connect_table(environment, cluster), cluster.machine
+    )

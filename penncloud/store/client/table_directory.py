@@ -122,6 +122,7 @@ class TableDirectory:
 
     _environment: Environment
     _table: StoreTable
+    _machine: str = ""
     _callbacks: CallbackList = field(factory=CallbackList)
     _nodes: Sequence[NodeInfo] | None = None
     # Version of each server's cell, and when it was read first.
@@ -153,6 +154,7 @@ class TableDirectory:
         workers: Callable[[], Sequence[Worker]] = tuple,
     ) -> ServerRegistration:
         number = new_incarnation(self._environment) if incarnation is None else incarnation
+        identity = msgspec.structs.replace(identity, machine=self._machine)
         return TableRegistration(
             self._environment, self._table, identity, number, mail=mail, workers=workers
         )

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+import msgspec
 from twisted.internet.defer import Deferred
 from twisted.logger import Logger
 from twisted.python.failure import Failure
@@ -111,6 +112,7 @@ class CoordinatorGroup:
 
         Raises RaftStoreDamaged, DiskError.
         """
+        identity = msgspec.structs.replace(identity, machine=self._cluster.machine)
         self._identity, self._incarnation, self._stored = identity, incarnation, stored
         self._peers.start(self._address)
         if stored is not None:
@@ -199,7 +201,9 @@ class CoordinatorGroup:
             await self._change(Membership(members.voters, members.learners | {call.id}))
             self.log.info("added {id} as a learner", id=call.id)
         if call.id not in self._raft.state.nodes:
-            identity = Identity("coordinator", call.id, call.host, call.port, 0)
+            identity = Identity(
+                "coordinator", call.id, call.host, call.port, 0, machine=call.machine
+            )
             command = RegisterNode(self._environment.now(), identity, 0)
             accepted(await self._raft.propose_locally(command))
         self.reconcile()
@@ -337,7 +341,8 @@ class CoordinatorGroup:
             await self._forget_removed(members)
 
     async def _ask_to_join(self) -> None:
-        call = AddCoordinator(self._identity.id, self._identity.host, self._identity.port)
+        own = self._identity
+        call = AddCoordinator(own.id, own.host, own.port, machine=own.machine)
         self._retry_at = self._clock.seconds() + RETRY_S
         for member in self._peers.statuses():
             if member.phase == Phase.ACTIVE and member.voters:

@@ -45,6 +45,7 @@ class NodeInfo(msgspec.Struct, frozen=True):
     proxy_token: str = ""  # see `registration.Identity`; sent to load balancers only
     proxy_port: int = 0  # imap, smtp: for connections that load balancers forward
     data_version: int = 0  # http, imap, smtp: the latest version of the data that it knows
+    machine: str = ""  # as configured; see `machines.machine_of`
 
 
 class TabletInfo(msgspec.Struct, frozen=True):
@@ -52,6 +53,7 @@ class TabletInfo(msgspec.Struct, frozen=True):
 
     `state`: `degraded` has fewer live members than configured, `damaged` has a member with an unusable copy,
     `unavailable` has no live primary. `learners` are joining members, `leaving` are members to be removed.
+    `unusable` are members whose copy cannot become primary.
     """
 
     id: int
@@ -64,6 +66,7 @@ class TabletInfo(msgspec.Struct, frozen=True):
     state: TabletState
     learners: list[str] = []
     leaving: list[str] = []
+    unusable: list[str] = []
 
 
 class CoordinatorInfo(msgspec.Struct, frozen=True):
@@ -78,12 +81,19 @@ class CoordinatorInfo(msgspec.Struct, frozen=True):
 
 
 class ClusterView(msgspec.Struct, frozen=True):
-    """State of the cluster. `balanced`: no replica is missing, being copied, or about to be moved."""
+    """State of the cluster. `balanced`: no replica is missing, being copied, or about to be moved.
+
+    `copies` is the configured number of members of a tablet. `voters` are the coordinators that vote, also
+    unreachable ones. `regrouping`: coordinators are being added or removed to follow the machines.
+    """
 
     nodes: list[NodeInfo]
     coordinators: list[CoordinatorInfo]
     tablets: list[TabletInfo]
     balanced: bool = False
+    copies: int = 0
+    voters: list[str] = []
+    regrouping: bool = False
 
 
 class ViewCluster(msgspec.Struct, tag="view-cluster", frozen=True):
@@ -169,6 +179,7 @@ class AddCoordinator(msgspec.Struct, tag="add-coordinator", frozen=True):
     host: str
     port: int
     by_administrator: bool = msgspec.field(default=False, name="by_hand")
+    machine: str = ""
 
 
 class RemoveCoordinator(msgspec.Struct, tag="remove-coordinator", frozen=True):

@@ -49,6 +49,8 @@ class ViewBuilder:
             list(self._coordinators()),
             [self._tablet(tablet) for tablet in self.state.tablets.values()],
             self.is_balanced(),
+            self.copies,
+            self.group.voters,
         )
 
     def nodes(self, now: float, *, proxy_tokens: bool = False) -> list[NodeInfo]:
@@ -91,6 +93,7 @@ class ViewBuilder:
             proxy_token=node.proxy_token if proxy_tokens else "",
             proxy_port=node.proxy_port,
             data_version=node.data_version,
+            machine=node.machine,
         )
 
     def _holds_tablets(self, node_id: str) -> bool:
@@ -128,6 +131,11 @@ class ViewBuilder:
             state=self._tablet_state(tablet),
             learners=tablet.learners,
             leaving=tablet.leaving,
+            unusable=[
+                one
+                for one in tablet.members
+                if (replica := self._replica(tablet.id, one)) and not replica.eligible
+            ],
         )
 
     def _tablet_state(self, tablet: TabletRecord) -> TabletState:

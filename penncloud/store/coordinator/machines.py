@@ -1,0 +1,149 @@
+"""The machines of a cluster view, and which of them the cloud can lose. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, Literal
+
+import msgspec
+
+from penncloud.store.coordinator.messages import ClusterView, NodeInfo, TabletInfo
+
+MachineState = Literal["live", "degraded", "dead"]
+Level = Literal["any", "some", "nothing", "copying", "unknown"]
+
+# Users need a server of each of these roles, if the cloud has the role at all.
+_SERVING_ROLES: Final = ("lb", "http")
+
+
+class Machine(msgspec.Struct, frozen=True):
+    """Servers that fail together. `state` is `degraded` if some of them are dead, and `dead` if all are."""
+
+    name: str
+    host: str
+    state: MachineState
+    nodes: list[NodeInfo]
+
+
+class Survival(msgspec.Struct, frozen=True):
+    """Which of its running machines the cloud can lose now. `sentence` says so to an administrator.
+
+    level    the cloud goes on, with all data, without
+    any      any one machine
+    some     a machine that is not in `needed`
+    nothing  none of them
+    copying  (not settled: data or coordinators are on their way to other machines)
+    unknown  (the data is in PostgreSQL)
+    """
+
+    level: Level
+    sentence: str
+    needed: tuple[str, ...] = ()
+
+
+def machine_of(node: NodeInfo) -> str:
+    """Return the name of a server's machine. Where none is configured, the host stands for it."""
+    return node.machine or node.host
+
+
+def by_machine(nodes: Iterable[NodeInfo]) -> list[Machine]:
+    """Group the servers of a view (`ClusterView.nodes`) by machine, in the order of the names."""
+    groups: dict[str, list[NodeInfo]] = {}
+    for node in nodes:
+        groups.setdefault(machine_of(node), []).append(node)
+    return [_machine(name, groups[name]) for name in sorted(groups, key=natural_order)]
+
+
+def natural_order(name: str) -> list[str | int]:
+    """Return a key that sorts machine-2 before machine-10."""
+    return [int(part) if i % 2 else part for i, part in enumerate(re.split(r"([0-9]+)", name))]
+
+
+def _machine(name: str, nodes: list[NodeInfo]) -> Machine:
+    live = [node for node in nodes if node.state != "dead"]
+    state: MachineState = "dead" if not live else "live" if live == nodes else "degraded"
+    host, _ = Counter(node.host for node in live or nodes).most_common(1)[0]
+    return Machine(name, host, state, nodes)
+
+
+def survival(view: ClusterView) -> Survival:
+    """Return what the cloud survives at the moment of the view."""
+    if not view.coordinators:
+        return Survival("unknown", "The data is in PostgreSQL, which decides what it survives.")
+    machines = by_machine(view.nodes)
+    running = [one.name for one in machines if one.state != "dead"]
+    dead = [one.name for one in machines if one.state == "dead"]
+    prefix = f"{_listed(dead, 'and')} {'is' if len(dead) == 1 else 'are'} down. " if dead else ""
+    live = {node.id: machine_of(node) for node in view.nodes if node.state != "dead"}
+    needed = tuple(name for name in running if not _works_without(name, view, live))
+    if not view.tablets or any(tablet.state == "unavailable" for tablet in view.tablets):
+        return Survival("nothing", f"{prefix}Some data is not available now.", needed)
+    if waiting := _waiting_for(view, live):
+        text = f"The cloud is not ready for the loss of a machine yet: {waiting}."
+        return Survival("copying", prefix + text, needed)
+    if not needed:
+        return Survival("any", f"{prefix}The cloud survives the loss of any one machine.")
+    spare = [name for name in running if name not in needed]
+    text = _what_is_needed(needed, spare)
+    if len(running) < 3:
+        text += " With three running machines it can survive the loss of any one."
+    else:
+        text += f" {_why_needed(needed[0], view, live)}"
+    return Survival("some" if spare else "nothing", prefix + text, needed)
+
+
+def _what_is_needed(needed: Sequence[str], spare: Sequence[str]) -> str:
+    if spare:
+        return (
+            f"The cloud survives the loss of {_listed(spare, 'or')},"
+            f" but not of {_listed(needed, 'or')}."
+        )
+    if len(needed) == 1:
+        return "The cloud runs on one machine and does not survive its loss."
+    return f"The cloud does not survive the loss of {_listed(needed, 'or')}."
+
+
+def _works_without(machine: str, view: ClusterView, live: Mapping[str, str]) -> bool:
+    return not _why_needed(machine, view, live)
+
+
+def _why_needed(machine: str, view: ClusterView, live: Mapping[str, str]) -> str:
+    """Return why the cloud would stop without a machine, or "". `live`: machines of live servers, by id."""
+    left = {node_id for node_id, name in live.items() if name != machine}
+    if any(not left & _usable(tablet) for tablet in view.tablets):
+        return f"{machine} has the only copy of some data."
+    voters = set(view.voters or (one.id for one in view.coordinators if one.role != "learner"))
+    if 2 * len(voters & left) <= len(voters):
+        return f"Without {machine}, too few coordinators are left."
+    for role in _SERVING_ROLES:
+        servers = {node.id for node in view.nodes if node.role == role}
+        if servers and not servers & left:
+            return f"Only {machine} runs a server of the role {role}."
+    return ""
+
+
+def _usable(tablet: TabletInfo) -> set[str]:
+    return set(tablet.members) - set(tablet.unusable)
+
+
+def _waiting_for(view: ClusterView, live: Mapping[str, str]) -> str:
+    """Return what the coordinators are still spreading over the machines, or ""."""
+    storing = {
+        live[node.id]
+        for node in view.nodes
+        if node.role == "storage" and node.id in live and not node.draining
+    }
+    wanted = min(view.copies, len(storing))
+    behind = sum(
+        len({live[one] for one in _usable(tablet) if one in live}) < wanted
+        for tablet in view.tablets
+    )
+    if behind and wanted > 1:
+        return f"{behind} of {len(view.tablets)} tablets are still to be copied"
+    return "its coordinators are being moved" if view.regrouping else ""
+
+
+def _listed(names: Sequence[str], word: str) -> str:
+    return f" {word} ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))
