@@ -11,12 +11,14 @@ DIR/ID/             data of a coordinator or storage server
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 from attrs import frozen
 
 from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.plain_files import replace_file
+
+__all__ = ["Layout", "replace_file"]
 
 
 @frozen
@@ -77,18 +79,3 @@ class Layout:
         except (OSError, UnicodeDecodeError):
             return None
         return int(text) if text.isdecimal() else None
-
-
-def replace_file(path: Path, content: bytes, mode: int) -> None:
-    """Replace a file atomically and durably. Raises ConfigurationError."""
-    temporary = path.with_name(path.name + ".new")
-    try:
-        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, mode)
-        with os.fdopen(descriptor, "wb") as file:
-            os.fchmod(descriptor, mode)
-            file.write(content)
-            file.flush()
-            os.fsync(descriptor)
-        temporary.replace(path)
-    except OSError as error:
-        raise ConfigurationError(f"cannot write {path}: {error.strerror}") from error

@@ -1,13 +1,14 @@
-"""Blocking file access for child processes, which have no reactor."""
+"""Blocking file access for child processes, which have no reactor, and for small files of settings."""
 
 from __future__ import annotations
 
 import errno
 import os
 from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
-from penncloud.platform.errors import DiskError, DiskFull
+from penncloud.platform.errors import ConfigurationError, DiskError, DiskFull
 
 # Errors that mean a full disk or an exceeded quota.
 NO_SPACE: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
@@ -97,3 +98,18 @@ class PlainFiles:
             return PlainNewFile(path, os.open(real, flags, 0o600))
         except OSError as error:
             raise _disk_error(path, error) from error
+
+
+def replace_file(path: Path, content: bytes, mode: int) -> None:
+    """Replace a file atomically and durably. Raises ConfigurationError."""
+    temporary = path.with_name(path.name + ".new")
+    try:
+        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, mode)
+        with os.fdopen(descriptor, "wb") as file:
+            os.fchmod(descriptor, mode)
+            file.write(content)
+            file.flush()
+            os.fsync(descriptor)
+        temporary.replace(path)
+    except OSError as error:
+        raise ConfigurationError(f"cannot write {path}: {error.strerror}") from error
