@@ -45,6 +45,8 @@ from penncloud.store.coordinator.messages import (
     TransferLeadership,
     ViewCluster,
 )
+from penncloud.store.coordinator.records import ReadRecords, RecordsRead, RecordWritten, WriteRecord
+from penncloud.store.coordinator.state import Record
 from penncloud.store.table import Subscription, Unavailable
 
 __all__ = [
@@ -277,6 +279,15 @@ class CoordinatorClient:
         Mutations that its copy does not have are lost.
         """
         await self._call(ForceTablet(tablet, node_id, self._new_request_id()), ServerChanged)
+
+    async def read_records(self, prefix: str) -> dict[str, Record]:
+        """See `store.coordinator.records.Records`."""
+        return (await self._call(ReadRecords(prefix), RecordsRead)).records
+
+    async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
+        """See `store.coordinator.records.Records`."""
+        call = WriteRecord(name, value, expected_version, self._new_request_id())
+        await self._call(call, RecordWritten)
 
     def _new_request_id(self) -> str:
         """Return an id by which coordinators recognize repeated attempts of a change."""

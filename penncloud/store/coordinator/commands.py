@@ -199,6 +199,16 @@ class ForcePrimary(msgspec.Struct, tag="force-primary", frozen=True):
     request: str = ""
 
 
+class SetRecord(msgspec.Struct, tag="set-record", frozen=True):
+    """Set a record, or delete it if `value` is empty, if its version is `expected_version`. See `records`."""
+
+    at: float
+    name: str
+    value: bytes
+    expected_version: int
+    request: str = ""
+
+
 Command = (
     BeginTerm
     | RegisterNode
@@ -214,6 +224,7 @@ Command = (
     | DrainNode
     | ForgetNode
     | ForcePrimary
+    | SetRecord
 )
 
 

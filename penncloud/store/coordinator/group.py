@@ -47,6 +47,7 @@ from penncloud.store.coordinator.messages import (
 from penncloud.store.coordinator.peers import Peers
 from penncloud.store.coordinator.raft_driver import PROPOSAL_TIMEOUT_S, RaftDriver, accepted
 from penncloud.store.coordinator.raft_store import PersistentState, RaftStore
+from penncloud.store.coordinator.state import FORMAT, RECORDS_FORMAT
 from penncloud.store.raft.messages import Membership
 from penncloud.store.raft.node import InvalidMembershipChange
 
@@ -157,6 +158,7 @@ class CoordinatorGroup:
             raft.term,
             raft.leader_id,
             self._identity.pid,
+            FORMAT,
         )
 
     def addresses(self) -> dict[str, str]:
@@ -195,6 +197,10 @@ class CoordinatorGroup:
                     "NOT_STARTED",
                     f"{call.id} has not asked to join: start it first, with"
                     f" {address_text(call.host, call.port)} and the group's addresses in `coordinators`",
+                )
+            if self._raft.state.records_version and call.format < RECORDS_FORMAT:
+                raise CallFailed(
+                    "OLD_COORDINATOR", f"{call.id} runs an earlier version: upgrade it"
                 )
             if len(members.everyone) >= MAX_MEMBERS:
                 raise CallFailed("TOO_MANY", f"a group has at most {MAX_MEMBERS} coordinators")
@@ -342,7 +348,7 @@ class CoordinatorGroup:
 
     async def _ask_to_join(self) -> None:
         own = self._identity
-        call = AddCoordinator(own.id, own.host, own.port, machine=own.machine)
+        call = AddCoordinator(own.id, own.host, own.port, machine=own.machine, format=FORMAT)
         self._retry_at = self._clock.seconds() + RETRY_S
         for member in self._peers.statuses():
             if member.phase == Phase.ACTIVE and member.voters:

@@ -27,6 +27,7 @@ from penncloud.store.coordinator.messages import ClusterView
 from penncloud.store.coordinator.peers import Peers
 from penncloud.store.coordinator.raft_driver import RaftDriver, Timing
 from penncloud.store.coordinator.raft_store import RaftStore, RaftStoreDamaged
+from penncloud.store.coordinator.records_api import CoordinatorRecords
 from penncloud.store.coordinator.servers import Servers
 from penncloud.store.coordinator.tablet_manager import TabletManager
 from penncloud.store.coordinator.text_protocol import TextFactory, locate
@@ -78,6 +79,7 @@ class CoordinatorNode:
             compact_bytes=role.raft_log_bytes,
         )
         self.group = CoordinatorGroup(environment, cluster, self._store, self.raft, self._peers)
+        self.records = CoordinatorRecords(environment, self.raft, self._peers)
         self._servers = Servers(
             environment,
             role,
@@ -123,7 +125,7 @@ class CoordinatorNode:
         except (RaftStoreDamaged, DiskError) as error:
             raise ConfigurationError(f"{directory}: {error}") from error
         calls = Calls()
-        for part in (self._servers, self.group, self._api):
+        for part in (self._servers, self.group, self._api, self.records):
             part.serve(calls)
         self._rpc = RpcServerFactory(environment, calls, hooks=Hooks(closed=self._disconnected))
         switch = SharedPortFactory(

@@ -36,6 +36,7 @@ from penncloud.store.coordinator.commands import (
     Command,
     Rejected,
     Result,
+    SetRecord,
 )
 from penncloud.store.coordinator.messages import Execute, Executed
 from penncloud.store.coordinator.peers import NotConnected, Peers
@@ -626,4 +627,6 @@ def describe(entry: Entry) -> str:
         shown: Any = {"voters": sorted(members.voters), "learners": sorted(members.learners)}
     else:
         shown = _decode(entry)
+    if isinstance(shown, SetRecord):  # its value may be secret
+        shown = msgspec.structs.replace(shown, value=b"")
     return msgspec.json.encode(shown).decode() if shown is not None else ""

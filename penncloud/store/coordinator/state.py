@@ -7,6 +7,7 @@ that a format adds have defaults: earlier formats are read, later ones are refus
     1       (no `format` field) nodes, tablets, requests
     2       incarnation, learners and leaving members of tablets; draining servers; reserved ids; splits
     3       rejected requests with their reason; outranked incarnations
+    4       records. A state that never had one is written in format 3, which coordinators of 0.3 read.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.registration import Identity
 from penncloud.store.coordinator.commands import Rejected, TabletRecord
 
-FORMAT: Final = 3
+FORMAT: Final = 4
+RECORDS_FORMAT: Final = 4
 
 
 class UnsupportedSnapshot(PennCloudError):
@@ -51,11 +53,18 @@ class SplitRecord(msgspec.Struct, frozen=True):
     high: int
 
 
+class Record(msgspec.Struct, frozen=True):
+    """A named value, see `records`. No version is used twice, also after a deletion."""
+
+    value: bytes = b""
+    version: int = 0
+
+
 class State(msgspec.Struct):
     """The replicated state.
 
     `map_version` increases with each change of the tablets. `next_tablet` is the lowest id that was never
-    used.
+    used. `records_version` increases with each change of a record.
     """
 
     term: int = 0
@@ -66,6 +75,8 @@ class State(msgspec.Struct):
     requests: dict[str, Rejected | None] = {}
     next_tablet: int = 1
     splits: dict[int, SplitRecord] = {}
+    records: dict[str, Record] = {}
+    records_version: int = 0
 
     def current_tablets(self, tablet: int) -> list[TabletRecord]:
         """Return the tablet, or the tablets that it was split into; an empty list for an unknown id."""
@@ -90,6 +101,8 @@ class _Snapshot(msgspec.Struct, frozen=True):
     next_tablet: int = 0
     splits: list[SplitRecord] = []
     refused: dict[str, Rejected] = {}
+    records: dict[str, Record] = {}
+    records_version: int = 0
 
 
 _FORMAT_DECODER: Final = msgspec.msgpack.Decoder(_Format)
@@ -103,10 +116,12 @@ def encode_state(state: State) -> bytes:
         [state.nodes[node_id] for node_id in sorted(state.nodes)],
         [state.tablets[number] for number in sorted(state.tablets)],
         requests=list(state.requests),
-        format=FORMAT,
+        format=FORMAT if state.records_version else RECORDS_FORMAT - 1,
         next_tablet=state.next_tablet,
         splits=[state.splits[number] for number in sorted(state.splits)],
         refused={request: result for request, result in state.requests.items() if result},
+        records=dict(sorted(state.records.items())),
+        records_version=state.records_version,
     )
     return msgspec.msgpack.encode(snapshot)
 
@@ -129,4 +144,6 @@ def decode_state(snapshot: bytes) -> State:
         {request: found.refused.get(request) for request in found.requests},
         found.next_tablet or max((record.id for record in found.tablets), default=0) + 1,
         {record.id: record for record in found.splits},
+        found.records,
+        found.records_version,
     )

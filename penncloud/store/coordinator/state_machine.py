@@ -37,11 +37,13 @@ from penncloud.store.coordinator.commands import (
     ReserveIds,
     Result,
     SetEnabled,
+    SetRecord,
     SplitTablet,
     TabletRecord,
 )
 from penncloud.store.coordinator.state import (
     NodeRecord,
+    Record,
     SplitRecord,
     State,
     decode_state,
@@ -53,6 +55,10 @@ from penncloud.store.placement.tablets import Tablet, TabletMap
 MAX_REQUESTS: Final = 1000
 # Ids in one reservation.
 MAX_RESERVED: Final = 64
+# Records: their number, the size of one with its name, and the size of all.
+MAX_RECORDS: Final = 1000
+MAX_RECORD_BYTES: Final = 256 * 1024
+MAX_RECORDS_BYTES: Final = 4 * 1024 * 1024
 
 _R = TypeVar("_R", NodeRecord, TabletRecord)
 
@@ -206,6 +212,23 @@ class StateMachine:
     def _is_storage(self, node_id: str) -> bool:
         known = self.state.nodes.get(node_id)
         return known is not None and known.node.role == "storage"
+
+    # -- records ---------------------------------------------------------------------------------
+
+    def _set_record(self, command: SetRecord) -> Result:
+        name, records = command.name, self.state.records
+        if records.get(name, Record()).version != command.expected_version:
+            _reject("STALE", f"the record {name} was changed meanwhile")
+        others = [len(key) + len(one.value) for key, one in records.items() if key != name]
+        size = sum(others) + len(name) + len(command.value)
+        if command.value and (len(others) >= MAX_RECORDS or size > MAX_RECORDS_BYTES):
+            _reject("TOO_MANY", f"the coordinators have no room for the record {name}")
+        self.state.records_version += 1
+        if command.value:
+            records[name] = Record(command.value, self.state.records_version)
+        else:
+            records.pop(name, None)
+        return Applied()
 
     # -- tablets ---------------------------------------------------------------------------------
 
@@ -373,6 +396,7 @@ _HANDLERS: Final[dict[type[Any], Callable[[StateMachine, Any], Result]]] = {
     DrainNode: StateMachine._drain_node,
     ForgetNode: StateMachine._forget_node,
     ForcePrimary: StateMachine._force_primary,
+    SetRecord: StateMachine._set_record,
 }
 
 

@@ -31,6 +31,7 @@ from penncloud.store.coordinator.messages import (
     ViewCluster,
 )
 from penncloud.store.coordinator.node import CoordinatorNode
+from penncloud.store.coordinator.records import ReadRecords, RecordsRead, RecordWritten, WriteRecord
 from tests.certificates import TestAuthority
 from tests.harness.environment import environment
 from tests.harness.memory_disk import MemoryDisk
@@ -90,6 +91,17 @@ class CertificateTests(TestCase):
         self.assertEqual(await self.ask("admin", "admin", disable, Enabled), "NO_SUCH_NODE")
         view = await self.ask("lb", "lb-1", ViewCluster(), ClusterView)
         self.assertEqual([each.id for each in view.coordinators], ["coordinator-1"])
+
+    async def test_frontends_write_no_records_and_read_only_public_ones(self) -> None:
+        for name in ("public/a", "secret"):
+            write = WriteRecord(name, b"value", 0)
+            self.assertEqual(await self.ask("http", "x", write, RecordWritten), "FORBIDDEN")
+            self.assertEqual(await self.ask("admin", "x", write, RecordWritten), RecordWritten())
+        for prefix in ("", "p", "secret"):
+            read = ReadRecords(prefix)
+            self.assertEqual(await self.ask("http", "x", read, RecordsRead), "FORBIDDEN")
+        public = await self.ask("http", "x", ReadRecords("public/"), RecordsRead)
+        self.assertEqual(list(public.records), ["public/a"])
 
     async def test_only_balancers_receive_proxy_tokens(self) -> None:
         frontend = Identity("http", "http-1", "127.0.0.1", 7001, 1, proxy_token="secret")

@@ -15,7 +15,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.platform.real_disk import RealDisk
 from penncloud.store.coordinator import messages
-from penncloud.store.coordinator.commands import Command
+from penncloud.store.coordinator.commands import Command, SetRecord
 from penncloud.store.coordinator.messages import (
     EncodedRaftMessage,
     decode_raft_message,
@@ -82,7 +82,7 @@ class GoldenTests(SynchronousTestCase):
             for entry in stored.entries
             if entry.kind == "command"
         ]
-        self.assertEqual(len({type(command) for command in commands}), len(Command.__args__))
+        self.assertEqual({type(one) for one in commands}, set(Command.__args__) - {SetRecord})
         for command in commands:
             machine.apply(command)
         expected.restore((GOLDEN / "state.msgpack").read_bytes())

@@ -8,7 +8,7 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry
 from twisted.internet import reactor as real_reactor
-from twisted.internet.defer import Deferred
+from twisted.internet.defer import Deferred, gatherResults
 from twisted.internet.task import deferLater
 from twisted.trial.unittest import TestCase
 
@@ -17,8 +17,10 @@ from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Assign, Identity, Registration
 from penncloud.store.client.directory import ClusterView, CoordinatorClient
 from penncloud.store.client.locator import TabletLocator
+from penncloud.store.coordinator import group
 from penncloud.store.coordinator.messages import Phase
 from penncloud.store.coordinator.node import CoordinatorNode
+from penncloud.store.coordinator.records import read_record, update_record
 from penncloud.store.raft.log import RaftLog
 from penncloud.store.table import Unavailable
 from tests.harness.environment import environment
@@ -158,6 +160,20 @@ class GroupTests(TestCase):
             self.assertEqual(len(found.tablets), 4)
             self.assertTrue(all(tablet.primary for tablet in found.tablets))
             locator.close()
+
+    async def test_records_need_new_coordinators_only_for_the_first_write(self) -> None:
+        await self._start(1, 2, 3)
+        await self._until_equal()
+        client = self._directory()
+        old = self.patch(group, "FORMAT", 3)
+        with self.assertRaisesRegex(CallFailed, "runs an earlier version"):
+            await client.write_record("count", b"1", 0)
+        old.restore()
+        await client.write_record("count", b"1", 0)
+        await self._crash(next(number for number in self.nodes if number != self._leader()))
+        updates = [update_record(client, "count", lambda value: value + b"1") for _ in range(3)]
+        await gatherResults([Deferred.fromCoroutine(update) for update in updates])
+        self.assertEqual((await read_record(client, "count")).value, b"1111")
 
     async def test_bootstrap_waits_for_all_coordinators(self) -> None:
         await self._start(1, 2)

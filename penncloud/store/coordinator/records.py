@@ -1,0 +1,91 @@
+"""Records: a few small named values in the coordinators' replicated state.
+
+They hold what admits a machine or configures a server. The table cannot hold that, because every frontend
+can write it. Only administrators and coordinators write records. Other servers read only the records whose
+name starts with PUBLIC.
+
+A coordinator of 0.3 stops at a command that it does not know. So the first record is written only when all
+members of the group have confirmed that they know records, and older coordinators cannot join afterwards.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, Protocol
+
+import msgspec
+
+from penncloud.rpc.errors import CallFailed
+from penncloud.store.coordinator.state import Record
+
+PUBLIC: Final = "public/"
+# Attempts of `update_record` while others change the same record.
+MAX_ATTEMPTS: Final = 20
+
+
+class ReadRecords(msgspec.Struct, tag="read-records", frozen=True):
+    """Call: read the records whose name starts with `prefix`; the answer is RecordsRead.
+
+    Errors: FORBIDDEN.
+    """
+
+    prefix: str
+
+
+class RecordsRead(msgspec.Struct, frozen=True):
+    records: dict[str, Record]
+
+
+class WriteRecord(msgspec.Struct, tag="write-record", frozen=True):
+    """Call: set a record, or delete it if `value` is empty; the answer is RecordWritten.
+
+    Errors: STALE (its version is not `expected_version`), TOO_LARGE, TOO_MANY, OLD_COORDINATOR.
+    """
+
+    name: str
+    value: bytes
+    expected_version: int
+    request: str = ""
+
+
+class RecordWritten(msgspec.Struct, frozen=True):
+    pass
+
+
+class Records(Protocol):
+    """Linearizable access to the records. `CoordinatorClient` and `CoordinatorRecords` implement it."""
+
+    async def read_records(self, prefix: str) -> dict[str, Record]:
+        """Return the records whose name starts with `prefix`, by name."""
+        ...
+
+    async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
+        """Set a record, or delete it if `value` is empty. The version of a missing record is 0.
+
+        Raises CallFailed with the codes of WriteRecord.
+        """
+        ...
+
+
+async def read_record(records: Records, name: str) -> Record:
+    """Return one record. A missing one is empty and has version 0."""
+    return (await records.read_records(name)).get(name, Record())
+
+
+async def update_record(records: Records, name: str, change: Callable[[bytes], bytes]) -> bytes:
+    """Replace the value of a record by `change(value)` atomically, and return the new value.
+
+    `change` may be called several times, and may raise to change nothing. Raises as `write_record`.
+    """
+    for _ in range(MAX_ATTEMPTS):
+        present = await read_record(records, name)
+        value = change(present.value)
+        try:
+            if value != present.value:
+                await records.write_record(name, value, present.version)
+        except CallFailed as error:
+            if error.code != "STALE":
+                raise
+        else:
+            return value
+    raise CallFailed("STALE", f"others keep changing the record {name}: try again")

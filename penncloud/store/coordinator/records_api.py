@@ -1,0 +1,85 @@
+"""The coordinator's side of `records`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from penncloud.platform.environment import Environment
+from penncloud.rpc.errors import CallFailed, RpcError
+from penncloud.rpc.protocol import Calls, RpcProtocol
+from penncloud.store.coordinator.commands import SetRecord
+from penncloud.store.coordinator.messages import CoordinatorStatus, GetStatus
+from penncloud.store.coordinator.peers import STATUS_TIMEOUT_S, Peers
+from penncloud.store.coordinator.raft_driver import RaftDriver, accepted
+from penncloud.store.coordinator.records import (
+    PUBLIC,
+    ReadRecords,
+    RecordsRead,
+    RecordWritten,
+    WriteRecord,
+)
+from penncloud.store.coordinator.state import RECORDS_FORMAT, Record
+from penncloud.store.coordinator.state_machine import MAX_RECORD_BYTES
+
+WRITERS: Final = ("admin", "coordinator")
+
+
+class CoordinatorRecords:
+    """The records inside a coordinator, and the handlers of their calls.
+
+    The methods also raise the errors of `RaftDriver.propose`.
+    """
+
+    def __init__(self, environment: Environment, raft: RaftDriver, peers: Peers) -> None:
+        self._environment = environment
+        self._raft = raft
+        self._peers = peers
+
+    def serve(self, calls: Calls) -> None:
+        calls.on_call(ReadRecords, self._read)
+        calls.on_call(WriteRecord, self._write, WRITERS)
+
+    async def read_records(self, prefix: str) -> dict[str, Record]:
+        await self._raft.read_barrier()
+        records = self._raft.state.records
+        return {name: records[name] for name in sorted(records) if name.startswith(prefix)}
+
+    async def write_record(
+        self, name: str, value: bytes, expected_version: int, request: str = ""
+    ) -> None:
+        if len(name) + len(value) > MAX_RECORD_BYTES:
+            text = f"the record {name} would have more than {MAX_RECORD_BYTES} bytes"
+            raise CallFailed("TOO_LARGE", text)
+        await self._check_members()
+        command = SetRecord(self._environment.now(), name, value, expected_version, request)
+        accepted(await self._raft.propose(command))
+
+    async def _check_members(self) -> None:
+        """Raise CallFailed unless all members of the group can apply SetRecord."""
+        await self._raft.read_barrier()
+        if self._raft.state.records_version:
+            return
+        for member in sorted(self._raft.membership.everyone - {self._raft.id}):
+            try:
+                status = await self._peers.call(
+                    member, GetStatus(), CoordinatorStatus, STATUS_TIMEOUT_S
+                )
+            except RpcError as error:
+                raise CallFailed(
+                    "OLD_COORDINATOR",
+                    f"{member} does not answer, so it may run an earlier version: start it, or"
+                    f" remove it with `penncloud coordinator remove {member}`",
+                ) from error
+            if status.format < RECORDS_FORMAT:
+                text = f"{member} runs an earlier version: upgrade all coordinators first"
+                raise CallFailed("OLD_COORDINATOR", text)
+
+    async def _read(self, connection: RpcProtocol, call: ReadRecords) -> RecordsRead:
+        caller = connection.peer_name
+        if caller is not None and caller.role not in WRITERS and not call.prefix.startswith(PUBLIC):
+            raise CallFailed("FORBIDDEN", f"{caller} may read only public records")
+        return RecordsRead(await self.read_records(call.prefix))
+
+    async def _write(self, connection: RpcProtocol, call: WriteRecord) -> RecordWritten:
+        await self.write_record(call.name, call.value, call.expected_version, call.request)
+        return RecordWritten()
