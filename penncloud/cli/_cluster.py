@@ -81,9 +81,12 @@ def get_cluster(arguments: argparse.Namespace) -> Cluster:
     if document is None:
         # Not a usage error, because a script may wait for a cluster that is starting.
         raise Unavailable(f"no cluster in {layout.root}; use --data or --coordinators")
+    cluster = read_cluster(layout)
+    addresses = [address_text(entry.host, entry.port) for entry in document.coordinators]
     return msgspec.structs.replace(
-        read_cluster(layout),
-        coordinators=[address_text(entry.host, entry.port) for entry in document.coordinators],
+        cluster,
+        # A machine that has just joined knows the others from its configuration only.
+        coordinators=addresses or cluster.coordinators,
         domain=document.domain,
         tls_dir=str(layout.tls) if document.tls is not None else "",
     )

@@ -276,7 +276,7 @@ def smtp_section(arguments: argparse.Namespace) -> Smtp:
     """Return this machine's [smtp] section, or the defaults."""
     if arguments.coordinators:
         return Smtp()
-    path = arguments.config or str(Layout.at(arguments.data).configuration("smtp-1"))
+    path = arguments.config or str(Layout.at(arguments.data).first_configuration("smtp"))
     document = read_file(path) if Path(path).exists() else {}
     return section(Smtp, document.get("smtp", {}), f"{path}: [smtp]")
 
@@ -296,7 +296,7 @@ def web_url(arguments: argparse.Namespace) -> str:
 def _http_section(arguments: argparse.Namespace) -> Http | None:
     if arguments.coordinators:
         return None
-    path = arguments.config or str(Layout.at(arguments.data).configuration("http-1"))
+    path = arguments.config or str(Layout.at(arguments.data).first_configuration("http"))
     document = read_file(path) if Path(path).exists() else {}
     return section(Http, document["http"], f"{path}: [http]") if "http" in document else None
 

@@ -58,7 +58,7 @@ def http_section(arguments: argparse.Namespace) -> Http:
     """Return this machine's [http] section, or the defaults."""
     if arguments.coordinators:
         return Http()
-    path = arguments.config or str(Layout.at(arguments.data).configuration("http-1"))
+    path = arguments.config or str(Layout.at(arguments.data).first_configuration("http"))
     document = read_file(path) if Path(path).exists() else {}
     return section(Http, document.get("http", {}), f"{path}: [http]")
 

@@ -107,7 +107,7 @@ def run(arguments: argparse.Namespace) -> int:
     layout = Layout.at(arguments.data)
     domain = _check_dns_name(arguments.domain, "example.org")
     before = read_cluster(layout)
-    is_new = not layout.configuration("http-1").exists()
+    is_new = not layout.first_configuration("http").exists()
     if not is_new:
         _check_domain(layout, before, domain)
     needs_service = (

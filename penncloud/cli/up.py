@@ -1,6 +1,6 @@
 """`penncloud up`: start a local cluster and supervise it.
 
-The process of this command is the agent of the cluster, so its log is that of `agent-1`.
+The process of this command is the agent of the cluster, so its log is that of the agent.
 """
 
 from __future__ import annotations
@@ -205,7 +205,7 @@ def admin_password(arguments: argparse.Namespace, layout: Layout) -> str | None:
 
 
 def _is_new(layout: Layout) -> bool:
-    return not layout.configuration("http-1").exists()
+    return not layout.first_configuration("http").exists()
 
 
 # -- in the foreground -------------------------------------------------------------------------------
@@ -256,7 +256,7 @@ def _create_launcher(environment: Environment, layout: Layout, is_single: bool) 
 
 
 def _log_path(arguments: argparse.Namespace, layout: Layout) -> Path:
-    return layout.log("penncloud" if arguments.single else "agent-1")
+    return layout.log("penncloud" if arguments.single else layout.agent_id)
 
 
 def _print(line: str) -> None:

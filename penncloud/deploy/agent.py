@@ -8,10 +8,10 @@ systemd runs the servers, the agent is `systemd_agent.SystemdAgent`.
 from __future__ import annotations
 
 import os
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, Protocol
 
-from attrs import frozen
+from attrs import evolve, frozen
 from twisted.internet.defer import gatherResults, maybeDeferred
 from twisted.internet.interfaces import IListeningPort
 from twisted.logger import Logger
@@ -29,8 +29,8 @@ from penncloud.deploy.agent_client import (
     SupervisedServer,
 )
 from penncloud.deploy.certificates import admin_certificate, issue_certificates
-from penncloud.deploy.cluster_file import ClusterFile
-from penncloud.deploy.configuration import has_workers, write_configuration
+from penncloud.deploy.cluster_file import ClusterFile, ServerEntry
+from penncloud.deploy.configuration import Setting, has_workers, write_configuration
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import (
     Server,
@@ -46,18 +46,22 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.listening import listen_internal, port_of
 from penncloud.platform.supervisor import Launch, RestartPolicy, SupervisedProcess
+from penncloud.rpc.endpoints import address_text
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.protocol import Calls, RpcProtocol
 from penncloud.rpc.registration import Identity, Registration
 from penncloud.rpc.server import RpcServerFactory
+from penncloud.store.client.directory import CoordinatorClient, NodeInfo
 
 # The roles whose certificates may start and stop servers: the command line and the web frontends' admin
 # console.
 CLIENT_ROLES: Final = frozenset(("admin", "http"))
 # Only the command line moves data before it removes a server.
 SCALING_ROLES: Final = frozenset(("admin",))
-# The coordinators rebalance tablets to new servers of these roles.
-SCALABLE: Final = frozenset(("storage",))
+# Servers of these roles can be added and removed while the others run.
+SCALABLE: Final = frozenset(("storage", "coordinator"))
+# The coordinators send changes at once. Renewals only replace one that has stopped to answer.
+_RENEW_S: Final = 30.0
 
 
 class ManagedServer(Protocol):
@@ -198,8 +202,10 @@ class _ChildServer:
 
 
 class SupervisingAgent:
-    """Runs the servers of `topology` as child processes and keeps cluster.json up to date.
+    """Runs the servers of `topology` as child processes and keeps the machine's files up to date.
 
+    These are cluster.json, and the coordinators in the configuration, by which the servers find the cloud at
+    their next start. `directory` is connected between `start` and `stop`, if the cloud has coordinators.
     `launch` returns the function that starts a server's process. `on_change` is called after each change of a
     process's state.
     """
@@ -224,6 +230,8 @@ class SupervisingAgent:
         self._launch = launch
         self._on_change = on_change
         self._written: ClusterFile | None = None
+        self._others = cluster_file.other_servers(layout)
+        self.directory = CoordinatorClient(environment, cluster, renew_s=_RENEW_S)
         self.processes: dict[str, SupervisedProcess] = {}
         self._servers: dict[str, _ChildServer] = {}
         self._with_workers: set[str] = set()
@@ -246,9 +254,13 @@ class SupervisingAgent:
         await self._agent.start()
         for process in self.processes.values():
             process.start()
+        if self.topology.coordinators:
+            self.directory.start()
+            self.directory.subscribe(self._nodes_changed)
 
     async def stop(self) -> None:
         """Stop all servers, each before the servers that it depends on."""
+        await self.directory.stop()
         await self._agent.stop()
         for group in in_stop_order(self.topology.servers):
             # A server that is being removed may already be missing from `processes`.
@@ -280,21 +292,26 @@ class SupervisingAgent:
     async def _add(self, connection: RpcProtocol, call: AddServer) -> Servers:
         if call.role not in SCALABLE:
             raise CallFailed("WRONG_ROLE", f"cannot add {call.role} servers to a running cluster")
-        if self.topology.single:
+        if self.topology.single and call.role == "storage":
             raise CallFailed(
                 "NOT_POSSIBLE",
                 "this cloud runs in one process; to add servers, start it with `penncloud up --no-single`",
             )
         try:
-            topology, server = add_server(self.topology, call.role, is_port_free)
-            write_configuration(self._layout, topology, ())
-            issue_certificates(self._layout, topology, self._environment.now)
+            server = await self.add_server(call.role)
         except ConfigurationError as error:
             raise CallFailed("NOT_POSSIBLE", str(error)) from error
         self.log.info("{id}: added by {peer}", id=server.id, peer=connection.peer)
+        return Servers([await self._servers[server.id].describe()])
+
+    async def add_server(self, role: str) -> Server:
+        """Configure and start another server of a role in SCALABLE. Raises ConfigurationError."""
+        topology, server = add_server(self.topology, role, is_port_free)
+        issue_certificates(self._layout, topology, self._environment.now)
+        write_configuration(self._layout, topology, ())
         self.topology = topology
         self._supervise(server).start()
-        return Servers([await self._servers[server.id].describe()])
+        return server
 
     async def _remove(self, connection: RpcProtocol, call: RemoveServer) -> Servers:
         server = await self._agent.find(call.id).describe()
@@ -304,23 +321,49 @@ class SupervisingAgent:
                 f"{call.id}: cannot remove {server.role} servers from a running cluster",
             )
         self.log.info("{id}: removed by {peer}", id=call.id, peer=connection.peer)
-        await self.remove(call.id)
         try:
-            write_configuration(self._layout, self.topology, ())
+            await self.remove_server(call.id)
         except ConfigurationError as error:
             raise CallFailed("NOT_POSSIBLE", str(error)) from error
         return Servers([server])
 
-    async def remove(self, node_id: str) -> None:
-        """Stop a server and no longer supervise it."""
+    async def remove_server(self, node_id: str) -> None:
+        """Stop a server and delete its configuration, but not its data. Raises ConfigurationError."""
         # First, so that a start request during the stop cannot leave an unsupervised process running.
         self._servers.pop(node_id, None)
         await self.processes[node_id].stop()
         self.processes.pop(node_id, None)
         self.topology = remove_server(self.topology, node_id)
         self._write_cluster_file()
+        self.configure(())
 
-    # -- cluster.json ----------------------------------------------------------------------------
+    # -- configuration and cluster.json ----------------------------------------------------------
+
+    def configure(self, settings: Sequence[Setting]) -> None:
+        """Write the servers' files, which they read at their next start. Raises ConfigurationError."""
+        write_configuration(self._layout, self.topology, settings)
+
+    def _nodes_changed(self, nodes: Sequence[NodeInfo]) -> None:
+        if not any(node.role == "coordinator" for node in nodes):
+            return  # The coordinator has no group yet.
+        # Servers without a machine are configured by hand, or run an earlier release.
+        others = [node for node in nodes if node.machine not in ("", self.topology.machine)]
+        others.sort(key=lambda node: (len(node.id), node.id))
+        self._others = [
+            ServerEntry(node.id, node.host, node.port, None, node.metrics_port) for node in others
+        ]
+        addresses = tuple(
+            address_text(node.host, node.port) for node in others if node.role == "coordinator"
+        )
+        topology = evolve(self.topology, other_coordinators=addresses)
+        if topology != self.topology and topology.coordinators:
+            try:
+                write_configuration(self._layout, topology, ())
+            except ConfigurationError as error:
+                self.log.error("{error}", error=str(error))
+            else:
+                self.topology = topology
+        self._write_cluster_file()
 
     def _process_changed(self, process: SupervisedProcess) -> None:
         if process.state == "running":
@@ -336,7 +379,7 @@ class SupervisingAgent:
         pids = {node_id: process.pid for node_id, process in self.processes.items()}
         certificate = admin_certificate(self._layout, self.topology)
         document = cluster_file.from_topology(
-            self.topology, self._config.id, os.getpid(), pids, certificate
+            self.topology, self._config.id, os.getpid(), pids, certificate, others=self._others
         )
         if document == self._written:
             return

@@ -1,21 +1,22 @@
 """DIR/cluster.json: addresses and pids of a local cluster's servers, for `penncloud` commands and scripts.
 
-The agent replaces the file atomically at every change. All users can read it.
+The agent replaces the file atomically at every change. All users can read it. Each list has the servers of
+this machine, and then those of the cloud's other machines.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
 from penncloud.deploy.layout import Layout, replace_file
-from penncloud.deploy.topology import Server, Topology
+from penncloud.deploy.topology import Server, Topology, machine_number
 from penncloud.platform.errors import ConfigurationError
 
 
 class ServerEntry(msgspec.Struct, frozen=True):
-    """A server. `pid` is that of the last process that was started, or None."""
+    """A server. `pid` is that of the last process that was started, or None, also on another machine."""
 
     id: str
     host: str
@@ -64,11 +65,14 @@ def from_topology(
     agent_pid: int | None,
     pids: Mapping[str, int | None],
     tls: ClientCertificate | None = None,
+    *,
+    others: Sequence[ServerEntry] = (),
 ) -> ClusterFile:
-    """Return the file's content for a topology. `pids` are by server id."""
+    """Return the file's content for a topology. `pids` are by server id. `others` are on other machines."""
 
     def entries(role: str) -> list[ServerEntry]:
-        return [entry(server) for server in topology.of(role)]
+        own = [entry(server) for server in topology.of(role)]
+        return own + [each for each in others if each.id.rpartition("-")[0] == role]
 
     def entry(server: Server) -> ServerEntry:
         return ServerEntry(
@@ -85,8 +89,8 @@ def from_topology(
         smtp=entries("smtp"),
         imap=entries("imap"),
         submission=[
-            msgspec.structs.replace(each, port=server.submission_port)
-            for each, server in zip(entries("lb"), topology.of("lb"), strict=True)
+            msgspec.structs.replace(entry(server), port=server.submission_port)
+            for server in topology.of("lb")
         ],
         coordinators=entries("coordinator"),
         storage=entries("storage"),
@@ -94,6 +98,18 @@ def from_topology(
         domain=topology.domain,
         tls=tls,
     )
+
+
+def other_servers(layout: Layout) -> list[ServerEntry]:
+    """Return the servers of other machines in the file; none if it is missing or damaged."""
+    try:
+        document = read(layout)
+    except ConfigurationError:
+        return []
+    if document is None:
+        return []
+    own = machine_number(document.agent.id)
+    return [each for each in document.servers if machine_number(each.id) != own]
 
 
 def write(layout: Layout, document: ClusterFile) -> None:

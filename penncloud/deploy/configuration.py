@@ -14,10 +14,10 @@ from typing import Any, Final
 from urllib.parse import parse_qs, urlsplit
 
 import msgspec
-from attrs import frozen
+from attrs import evolve, frozen
 
 from penncloud.deploy.layout import Layout, replace_file
-from penncloud.deploy.topology import ROLES, Server, Topology
+from penncloud.deploy.topology import ROLES, Server, Topology, machine_number
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import (
     SECRET_KEYS,
@@ -203,15 +203,16 @@ def is_single(layout: Layout) -> bool:
 
     This also reads files of earlier versions.
     """
-    path = layout.configuration("agent-1")
+    path = layout.first_configuration("agent")
     return path.exists() and bool(read_toml(str(path)).get("agent", {}).get("single", False))
 
 
 def read_topology(layout: Layout) -> Topology | None:
     """Return the topology of the previous start, or None for a new cluster. Raises ConfigurationError."""
-    if not layout.configuration("agent-1").exists():
+    agent_file = layout.first_configuration("agent")
+    if not agent_file.exists():
         return None
-    document = read_file(str(layout.configuration("agent-1")))
+    document = read_file(str(agent_file))
     agent = section(Agent, document.get("agent", {}), "[agent]")
     cluster = section(Cluster, document.get("cluster", {}), "[cluster]")
     servers = []
@@ -222,17 +223,23 @@ def read_topology(layout: Layout) -> Topology | None:
                 SECTIONS[role], read_file(str(path)).get(role, {}), f"{path}: [{role}]"
             )
             mail_ports = (values.imap_port, values.submission_port) if role == "lb" else ()
-            servers.append(Server(role, path.stem, values.port, values.metrics_port, *mail_ports))
+            server = Server(role, path.stem, values.port, values.metrics_port, *mail_ports)
+            servers.append(evolve(server, proxy_port=getattr(values, "proxy_port", 0)))
+    servers.sort(key=lambda server: (ROLES.index(server.role), len(server.id), server.id))
     # `--tls off` writes an empty string.
     tls = bool(document.get("cluster", {}).get("tls_dir", True))
-    return Topology(
+    own = Topology(
         cluster.domain, agent.host, agent.advertise, agent.port, tuple(servers), tls, agent.single
     )
+    # Earlier releases name no machine, and only its own coordinators.
+    listed = cluster.coordinators if cluster.machine else []
+    others = tuple(address for address in listed if address not in own.coordinators)
+    return evolve(own, number=machine_number(agent_file.stem), other_coordinators=others)
 
 
 def read_cluster(layout: Layout) -> Cluster:
     """Return the sections [cluster] and [store] of a local cluster. Raises ConfigurationError."""
-    path = layout.configuration("agent-1")
+    path = layout.first_configuration("agent")
     try:
         is_new = not path.exists()
     except PermissionError as error:
@@ -246,7 +253,7 @@ def write_configuration(layout: Layout, topology: Topology, settings: Sequence[S
     Raises ConfigurationError if a setting is invalid or follows from the topology.
     """
     settings = _current_settings(settings, topology)
-    derived = {"agent-1": ("agent", _agent_keys(topology))}
+    derived = {topology.agent_id: ("agent", _agent_keys(topology))}
     # Mail servers come first, because frontends on standby have a copy of their settings.
     for server in sorted(topology.servers, key=lambda server: server.role != "smtp"):
         derived[server.id] = (server.role, _server_keys(layout, topology, settings, server))
@@ -258,16 +265,19 @@ def write_configuration(layout: Layout, topology: Topology, settings: Sequence[S
                     f"--set {name}.{setting.key}: set by other options of `penncloud up`"
                 )
     smtp_standby = current_value(layout, settings, "http", "smtp_standby") and topology.of("smtp")
+    proxy_ports = {server.id: server.proxy_port for server in topology.servers}
     for node_id, (role, keys) in derived.items():
         defaults = {"workers": _worker_count(topology)} if role == "http" else {}
+        # Unlike the other ports, a setting may replace this one.
+        proxy = {"proxy_port": proxy_ports[node_id]} if proxy_ports.get(node_id) else {}
         others: Document = {}
         if smtp_standby and role == "smtp":
             others["http"] = {"smtp_standby": True}
         elif smtp_standby and role == "http":
-            others["smtp"] = read_file(str(layout.configuration("smtp-1")))["smtp"]
+            others["smtp"] = read_file(str(layout.first_configuration("smtp")))["smtp"]
         elif role == "http" and (resolver := current_value(layout, settings, "smtp", "resolver")):
             others["smtp"] = {"resolver": resolver}  # for the check of recipients' domains
-        sections = {"cluster": cluster_keys, "store": {}, role: keys}
+        sections = {"cluster": cluster_keys, "store": {}, role: keys | proxy}
         _write(
             layout.configuration(node_id),
             role,
@@ -332,9 +342,9 @@ def _similar_file(path: Path, role: str) -> Document:
 
 
 def _cluster_keys(layout: Layout, topology: Topology) -> dict[str, Any]:
-    host = topology.public_host
     return {
-        "coordinators": [address_text(host, server.port) for server in topology.of("coordinator")],
+        "coordinators": topology.coordinators,
+        "machine": topology.machine,
         "domain": topology.domain,
         "tls_dir": str(layout.tls) if topology.tls else "",
     }
@@ -342,7 +352,7 @@ def _cluster_keys(layout: Layout, topology: Topology) -> dict[str, Any]:
 
 def _agent_keys(topology: Topology) -> dict[str, Any]:
     return {
-        "id": "agent-1",
+        "id": topology.agent_id,
         "host": topology.host,
         "advertise": topology.advertise,
         "port": topology.agent_port,
@@ -390,7 +400,7 @@ def current_value(layout: Layout, settings: Sequence[Setting], role: str, key: s
     for setting in reversed(settings):
         if (setting.section, setting.key) == (role, key):
             return setting.value
-    path = layout.configuration("agent-1" if role == "cluster" else f"{role}-1")
+    path = layout.first_configuration("agent" if role == "cluster" else role)
     return _read_current_keys(path).get(role, {}).get(key) if path.exists() else None
 
 

@@ -58,6 +58,16 @@ class Layout:
     def configuration(self, node_id: str) -> Path:
         return self.etc / f"{node_id}.toml"
 
+    def first_configuration(self, role: str) -> Path:
+        """Return the file of the first server of a role, or of the agent. It is missing in a new cluster."""
+        numbers = [path.stem.rpartition("-")[2] for path in self.etc.glob(f"{role}-*.toml")]
+        first = min((int(number) for number in numbers if number.isdecimal()), default=1)
+        return self.configuration(f"{role}-{first}")
+
+    @property
+    def agent_id(self) -> str:
+        return self.first_configuration("agent").stem
+
     def log(self, node_id: str) -> Path:
         return self.logs / f"{node_id}.log"
 

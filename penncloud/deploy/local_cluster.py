@@ -114,6 +114,14 @@ class Launcher(Protocol):
         ...
 
 
+class Duty(Protocol):
+    """Work that an agent does in the background while its servers run."""
+
+    def start(self) -> None: ...
+
+    async def stop(self) -> None: ...
+
+
 class LocalCluster:
     """The cluster in a locked data directory. `report` is called with progress messages for the user."""
 
@@ -137,6 +145,7 @@ class LocalCluster:
         self._settings: Sequence[Setting] = ()
         self._previous_files: dict[Path, Document] = {}
         self._previous_topology = NEW_CLUSTER
+        self._duties: list[Duty] = []
         self._renewal = LoopingCall(self._renew_certificates)
         self._renewal.clock = environment.reactor
 
@@ -169,17 +178,24 @@ class LocalCluster:
         self._previous_topology = present or NEW_CLUSTER
         try:
             write_configuration(layout, topology, settings)
-            await self._start_agent(topology, starting)
+            # A setting may have changed a port.
+            await self._start_agent(read_topology(layout) or topology, starting)
         except ConfigurationError:
             restore_configuration(layout, self._previous_files)  # No server has run with them.
             raise
         self._renewal.start(CHECK_INTERVAL_S, now=False).addErrback(self._renewal_failed)
+        self._duties = self._create_duties()
+        for duty in self._duties:
+            duty.start()
+
+    def _create_duties(self) -> list[Duty]:
+        return []
 
     async def _start_agent(self, topology: Topology, starting: Deferred[None]) -> None:
         """Start the servers when the launcher is no longer `starting`. Raises ConfigurationError."""
         layout, environment = self._layout, self._environment
         issue_certificates(layout, topology, environment.now)
-        path = str(layout.configuration("agent-1"))
+        path = str(layout.configuration(topology.agent_id))
         document = read_file(path)
         self._agent = SupervisingAgent(
             evolve(environment, credentials=agent_credentials(layout, topology)),
@@ -197,6 +213,8 @@ class LocalCluster:
         """Stop the servers in order."""
         if self._renewal.running:
             self._renewal.stop()
+        for duty in self._duties:
+            await duty.stop()
         if self._agent is not None:
             await self._agent.stop()
         await self._launcher.stop()

@@ -3,6 +3,9 @@
 The load balancer has the base port, and the web frontends the ports after it. The SMTP port is set
 separately. All other ports are the first free ones above an offset from the base port, unless an option sets
 them. They stay the same after a restart.
+
+A machine is one data directory. The first has the servers `ROLE-1`, `ROLE-2`..., and the machine with the
+number K has `ROLE-K01`, `ROLE-K02`..., so that each chooses new ids without asking the others.
 """
 
 from __future__ import annotations
@@ -17,6 +20,7 @@ from attrs import evolve, frozen
 
 from penncloud.platform.addresses import internal_host, is_loopback
 from penncloud.platform.errors import ConfigurationError
+from penncloud.rpc.endpoints import address_text
 
 # Servers are stopped in this order, so that each stops before the servers that it depends on.
 STOP_ORDER: Final = ("lb", "smtp", "imap", "http", "storage", "coordinator")
@@ -38,9 +42,11 @@ DEFAULT_COUNTS: Final[Mapping[str, int]] = {
 # Offsets from the base port at which the search for a free port starts.
 _OFFSETS: Final = {"lb": 320, "imap": 63, "agent": 420, "coordinator": 520, "storage": 620}
 _MAIL_OFFSETS: Final = {"imap": 63, "submission": 507}
+_PROXY_OFFSET: Final = 720
 _METRICS_OFFSET: Final = 1000
 _MAX_PORTS_TRIED: Final = 500
 _MAX_SERVERS: Final = 100
+_IDS_PER_MACHINE: Final = 100
 _HOST: Final = re.compile(r"[A-Za-z0-9._-]*|[0-9A-Fa-f:.\[\]]+")
 _REMOVAL_HINTS: Final = {
     "storage": "use `penncloud node remove`",
@@ -52,7 +58,8 @@ _REMOVAL_HINTS: Final = {
 class Server:
     """One server process. `metrics_port` is 0 if it exports no metrics.
 
-    Load balancers have two ports for mail programs: `imap_port` and `submission_port`.
+    Load balancers have two ports for mail programs: `imap_port` and `submission_port`. They forward these
+    connections to the `proxy_port` of a mail server, which is fixed so that a firewall can allow it.
     """
 
     role: str
@@ -61,6 +68,7 @@ class Server:
     metrics_port: int = 0
     imap_port: int = 0
     submission_port: int = 0
+    proxy_port: int = 0
 
 
 @frozen
@@ -76,6 +84,29 @@ class Topology:
     tls: bool = True
     # Whether all servers run in one process.
     single: bool = False
+    # The machine that `penncloud up` creates has the number 1. The coordinators number those that join.
+    number: int = 1
+    # Addresses of the coordinators on other machines.
+    other_coordinators: tuple[str, ...] = ()
+
+    @property
+    def machine(self) -> str:
+        return f"machine-{self.number}"
+
+    @property
+    def agent_id(self) -> str:
+        return f"agent-{_id_numbers(self.number)[0]}"
+
+    @property
+    def is_alone(self) -> bool:
+        """Whether this is the first machine, and no other has a coordinator."""
+        return self.number == 1 and not self.other_coordinators
+
+    @property
+    def coordinators(self) -> list[str]:
+        """The addresses of all coordinators, those of this machine first."""
+        own = [address_text(self.public_host, server.port) for server in self.of("coordinator")]
+        return list(dict.fromkeys([*own, *self.other_coordinators]))
 
     @property
     def public_host(self) -> str:
@@ -138,6 +169,8 @@ def plan_topology(options: Options, present: Topology | None, is_free: IsFree) -
         raise ConfigurationError(
             f"--tls off is possible on loopback addresses only, and {advertise or host} is not one"
         )
+    if not tls and not before.is_alone:
+        raise ConfigurationError("--tls off: the other machines of this cloud use TLS")
     ports = _Ports(host, is_free, _assigned_ports(before))
     known = {server.id: server for server in before.servers}
     servers = _public_servers(options, counts, before, ports)
@@ -158,24 +191,40 @@ def plan_topology(options: Options, present: Topology | None, is_free: IsFree) -
     servers.sort(key=lambda server: ROLES.index(server.role))
     complete = []
     for server in servers:
-        port = known[server.id].metrics_port if server.id in known else 0
-        port = ports.choose(port, base + _METRICS_OFFSET)
-        complete.append(evolve(server, metrics_port=port))
-    return Topology(
-        options.domain or before.domain,
-        host,
-        advertise,
-        agent_port,
-        tuple(complete),
-        tls,
-        single,
+        previous = known.get(server.id, server)
+        metrics_port = ports.choose(previous.metrics_port, base + _METRICS_OFFSET)
+        has_proxy = server.role in ("smtp", "imap")
+        proxy_port = ports.choose(previous.proxy_port, base + _PROXY_OFFSET) if has_proxy else 0
+        complete.append(evolve(server, metrics_port=metrics_port, proxy_port=proxy_port))
+    return evolve(
+        before,
+        domain=options.domain or before.domain,
+        host=host,
+        advertise=advertise,
+        agent_port=agent_port,
+        servers=tuple(complete),
+        tls=tls,
+        single=single,
     )
+
+
+def machine_number(node_id: str) -> int:
+    """Return the number of the machine that has the server or agent with this id."""
+    number = node_id.rpartition("-")[2]
+    return max(1, int(number) // _IDS_PER_MACHINE) if number.isdecimal() else 1
+
+
+def _id_numbers(machine: int) -> range:
+    """Return the numbers in the ids of a machine's servers."""
+    first = 0 if machine == 1 else machine * _IDS_PER_MACHINE
+    return range(first + 1, (machine + 1) * _IDS_PER_MACHINE)
 
 
 def _assigned_ports(topology: Topology) -> frozenset[int]:
     """Return the automatically assigned ports of existing servers."""
     ports = [topology.agent_port, *(server.metrics_port for server in topology.servers)]
     ports += [server.port for server in topology.servers if server.role in _OFFSETS]
+    ports += [server.proxy_port for server in topology.servers]
     ports += [port for one in topology.of("lb") for port in (one.imap_port, one.submission_port)]
     return frozenset(ports)
 
@@ -183,8 +232,12 @@ def _assigned_ports(topology: Topology) -> frozenset[int]:
 def _ids(role: str, count: int, before: Topology) -> list[str]:
     """Return `count` ids: the existing ones, then new ones. The ids of removed servers are not reused."""
     numbers = sorted(int(server.id.rpartition("-")[2]) for server in before.of(role))[:count]
-    first = numbers[-1] + 1 if numbers else 1
-    numbers += range(first, first + count - len(numbers))
+    allowed = _id_numbers(before.number)
+    first = numbers[-1] + 1 if numbers else allowed[0]
+    new = range(first, first + count - len(numbers))
+    if new and new[-1] not in allowed:
+        raise ConfigurationError(f"{before.machine} has no more ids for {role} servers")
+    numbers += new
     return [f"{role}-{number}" for number in numbers]
 
 
@@ -196,7 +249,15 @@ def _counts(options: Options, before: Topology, single: bool) -> dict[str, int]:
             continue
         present = len(before.of(role))
         requested = options.counts.get(role)
-        count = (present or (1 if single else default)) if requested is None else requested
+        if role == "coordinator" and not before.is_alone:
+            if requested not in (None, present):
+                raise ConfigurationError(
+                    f"--coordinators {requested}: a cloud of several machines places them by itself"
+                )
+            counts[role] = present
+            continue
+        initial = 1 if single or before.number > 1 else default
+        count = (present or initial) if requested is None else requested
         option = f"--{'coordinators' if role == 'coordinator' else role}"
         if not 1 <= count <= _MAX_SERVERS:
             raise ConfigurationError(f"{option} {count}: must be between 1 and {_MAX_SERVERS}")
@@ -212,7 +273,12 @@ def _counts(options: Options, before: Topology, single: bool) -> dict[str, int]:
                 f"{option} {count}: the cluster has {present}; to remove one, {_REMOVAL_HINTS[role]}"
             )
         counts[role] = count
-    if counts["coordinator"] not in COORDINATOR_COUNTS and not options.external_store:
+    is_changed = counts["coordinator"] != len(before.of("coordinator"))
+    if (
+        is_changed
+        and counts["coordinator"] not in COORDINATOR_COUNTS
+        and not options.external_store
+    ):
         raise ConfigurationError(f"--coordinators {counts['coordinator']}: must be 1, 3, 5 or 7")
     return counts
 
@@ -221,12 +287,12 @@ def _public_servers(
     options: Options, counts: Mapping[str, int], before: Topology, ports: _Ports
 ) -> list[Server]:
     """Return the servers with fixed ports: first load balancer, web frontends and mail servers."""
-    known = {server.id: server for server in before.servers}
-    base = DEFAULT_BASE_PORT if "lb-1" not in known else known["lb-1"].port
+    base = next((server.port for server in before.of("lb")), DEFAULT_BASE_PORT)
     base = base if options.base_port is None else options.base_port
-    smtp = DEFAULT_SMTP_PORT if "smtp-1" not in known else known["smtp-1"].port
+    smtp = next((server.port for server in before.of("smtp")), DEFAULT_SMTP_PORT)
     smtp = smtp if options.smtp_port is None else options.smtp_port
-    servers = [Server("lb", "lb-1", ports.take("lb-1", base, "--base-port"))]
+    [balancer] = _ids("lb", 1, before)
+    servers = [Server("lb", balancer, ports.take(balancer, base, "--base-port"))]
     for role, first, option in (("http", base + 1, "--base-port"), ("smtp", smtp, "--smtp-port")):
         for number, node_id in enumerate(_ids(role, counts[role], before)):
             servers.append(Server(role, node_id, ports.take(node_id, first + number, option)))

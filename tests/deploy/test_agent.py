@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 
 import msgspec
+from attrs import evolve
 from twisted.internet import reactor
 from twisted.internet.defer import Deferred
 from twisted.internet.task import deferLater
@@ -13,7 +14,7 @@ from twisted.trial.unittest import TestCase
 from penncloud.deploy import cluster_file
 from penncloud.deploy.agent import SupervisingAgent
 from penncloud.deploy.agent_client import AgentControl, AgentUnreachable
-from penncloud.deploy.configuration import read_topology
+from penncloud.deploy.configuration import read_cluster, read_topology
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import Server, Topology, is_port_free
 from penncloud.platform.config import Agent, Cluster
@@ -179,12 +180,22 @@ class AgentTests(TestCase):
             await control.remove("lb-1")
         await self.agent.stop()
 
+    async def test_single_process_adds_and_removes_a_coordinator(self) -> None:
+        self.agent.topology = evolve(self.agent.topology, single=True)
+        self.launchers["coordinator-2"] = FakeLauncher()
+        control = self.control(self.address)
+        await control.add("coordinator")
+        self.assertEqual(len(read_cluster(self.layout).coordinators), 2)
+        await control.remove("coordinator-1")
+        self.assertEqual(self.state("coordinator-2"), "running")
+        self.assertEqual(len(read_cluster(self.layout).coordinators), 1)
+
     async def test_start_while_removing(self) -> None:
         """A server cannot be started while it is being removed: it would run unsupervised."""
         launcher = self.launchers["storage-2"] = FakeLauncher(stubborn=True)
         await self.control(self.address).add("storage")
         self.directory.set()
-        removing = Deferred.fromCoroutine(self.agent.remove("storage-2"))
+        removing = Deferred.fromCoroutine(self.agent.remove_server("storage-2"))
         with self.assertRaises(NoSuchNode):
             await self.control(self.address).start("storage-2")
         launcher.last.end(ProcessExit(0, None))
@@ -196,7 +207,7 @@ class AgentTests(TestCase):
         launcher = self.launchers["storage-2"] = FakeLauncher(stubborn=True)
         await self.control(self.address).add("storage")
         self.launchers["lb-1"].last.stubborn = True
-        removing = Deferred.fromCoroutine(self.agent.remove("storage-2"))
+        removing = Deferred.fromCoroutine(self.agent.remove_server("storage-2"))
         stopping = Deferred.fromCoroutine(self.agent.stop())
         while self.state("lb-1") != "stopping":
             await deferLater(reactor, 0.01)

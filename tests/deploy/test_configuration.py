@@ -4,6 +4,7 @@ import stat
 import tomllib
 from typing import Any
 
+from attrs import evolve
 from hypothesis import given
 from hypothesis import strategies as st
 from twisted.trial.unittest import SynchronousTestCase
@@ -18,7 +19,7 @@ from penncloud.deploy.configuration import (
     write_configuration,
 )
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.topology import Options, plan_topology
+from penncloud.deploy.topology import NEW_CLUSTER, Options, add_server, plan_topology
 from penncloud.platform.config import Cluster, Http, Storage, read_file, section
 from penncloud.platform.errors import ConfigurationError
 from tests.deploy.test_topology import all_free
@@ -48,6 +49,31 @@ class ConfigurationTests(SynchronousTestCase):
         self.assertEqual(http.agent, "127.0.0.1:8500")
         self.assertEqual(http.imap_url, "imap://localhost:8143")
         self.assertEqual(http.submission_url, "submission://localhost:8587")
+
+    def test_joined_machine(self) -> None:
+        """It has ids of its own, starts without a coordinator, and keeps both after a restart."""
+        empty = evolve(NEW_CLUSTER, number=12, other_coordinators=("192.0.2.1:8600",))
+        planned = plan_topology(Options(host="192.0.2.2"), empty, all_free)
+        write_configuration(self.layout, planned, [])
+        self.assertEqual(
+            sorted(path.stem for path in self.layout.etc.iterdir()),
+            [f"{role}-1201" for role in ("agent", "http", "imap", "lb", "smtp", "storage")],
+        )
+        self.assertEqual(plan_topology(Options(), read_topology(self.layout), all_free), planned)
+        grown, coordinator = add_server(planned, "coordinator", all_free)
+        write_configuration(self.layout, grown, [])
+        self.assertEqual(coordinator.id, "coordinator-1201")
+        self.assertEqual(read_topology(self.layout), grown)
+        cluster = configuration.read_cluster(self.layout)
+        self.assertEqual(cluster.machine, "machine-12")
+        self.assertEqual(cluster.coordinators, ["192.0.2.2:8600", "192.0.2.1:8600"])
+        with self.assertRaisesRegex(ConfigurationError, "places them by itself"):
+            plan_topology(Options(counts={"coordinator": 3}), grown, all_free)
+
+    def test_setting_replaces_proxy_port(self) -> None:
+        write_configuration(self.layout, self.topology, [Setting("imap", "proxy_port", 7000)])
+        again = plan_topology(Options(), read_topology(self.layout), all_free)
+        self.assertEqual([again.of(role)[0].proxy_port for role in ("smtp", "imap")], [8801, 7000])
 
     def test_mail_programs_use_tls(self) -> None:
         """Frontends publish the load balancer's port for IMAP over TLS if there is one."""

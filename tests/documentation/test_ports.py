@@ -15,6 +15,7 @@ class PortTests(SynchronousTestCase):
         ports = [
             *(first.imap_port, first.submission_port, second.port, topology.agent_port),
             *(topology.of(role)[0].port for role in ("coordinator", "storage")),
+            topology.of("imap")[0].proxy_port,
             min(each.metrics_port for each in topology.servers),
         ]
         manual = (Path(__file__).parents[2] / "docs/running/install.md").read_text()

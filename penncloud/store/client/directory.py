@@ -177,12 +177,18 @@ class CoordinatorClient:
     log = Logger()
 
     def __init__(
-        self, environment: Environment, cluster: Cluster, deadline_s: float = DEADLINE_S
+        self,
+        environment: Environment,
+        cluster: Cluster,
+        deadline_s: float = DEADLINE_S,
+        *,
+        renew_s: float = RENEW_S,
     ) -> None:
         self._environment = environment
         self._clock = environment.reactor
         self._cluster = cluster
         self._deadline_s = deadline_s
+        self._renew_s = renew_s
         calls = Calls()
         calls.on_notification(NodesChanged, self._nodes_changed)
         hooks = Hooks(opened=self._connection_changed, closed=self._connection_changed)
@@ -197,7 +203,7 @@ class CoordinatorClient:
     def start(self) -> None:
         """Connect to the coordinators. Raises ConfigurationError if TLS is needed and not configured."""
         self._coordinators.start()
-        self._renewal.start(RENEW_S, now=False)
+        self._renewal.start(self._renew_s, now=False)
 
     async def stop(self) -> None:
         """Close the connections. Calls in progress raise Unavailable."""
