@@ -25,6 +25,7 @@ _MAIL_URL: Final = explained(
     r"^({0}s?://(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+)(:[0-9]{{1,5}})?/?)?$",
     "an address such as {0}s://HOST or {0}://HOST:PORT",
 )
+_DOMAIN_KEYS: Final = ("domain", "other_domains", "mta_sts_mx", "mta_sts_ignored")
 _MAX_PORT: Final = 65535
 _TYPES_IN_WORDS: Final[Mapping[Any, str]] = {
     int: "a whole number, without quotes",
@@ -58,6 +59,8 @@ class Cluster(Section, frozen=True, kw_only=True):
     acme_names: list[str] = msgspec.field(default_factory=list)
     acme_url: str = "https://acme-v02.api.letsencrypt.org/directory"
     acme_email: str = ""
+    mta_sts: Literal["auto", "enforce", "testing", "none"] = "auto"
+    mta_sts_mx: list[str] = msgspec.field(default_factory=list)
     replication_factor: int = 3
     replication: Literal["2pc", "async"] = "2pc"
     log_format: Literal["text", "json"] = "text"
@@ -190,6 +193,7 @@ class Smtp(Role, frozen=True, kw_only=True):
     address_literals: bool = False
     private_mx_networks: list[str] = msgspec.field(default_factory=list)
     relay_tls: Literal["opportunistic", "off"] = "opportunistic"
+    mta_sts_ignored: list[str] = msgspec.field(default_factory=list)
     rspamd: str = ""
     rspamd_controller: str = ""
     hostname: str = ""
@@ -329,7 +333,7 @@ def _check_meaning(key: str, value: Any) -> str:
     if key == "quota_gb" and isinstance(value, int | float) and value < 0:
         return "quota_gb must be a number of GB, or 0 for no limit"
     for each in value if isinstance(value, list) else [value]:
-        if key in ("domain", "other_domains") and re.search(r"[\s,;@/]", each):
+        if key in _DOMAIN_KEYS and re.search(r"[\s,;@/]", each):
             return f"{key}: “{each}” is not one domain such as example.org"
         if isinstance(each, int | float) and each < 0 and key != "log_slower_ms":
             return f"{key} must not be negative"

@@ -106,8 +106,7 @@ class OutsideHttp:
             kind = TCP4ClientEndpoint if address.version == 4 else TCP6ClientEndpoint
             endpoint: Any = kind(self._reactor, str(address), port, _CONNECT_TIMEOUT_S)
             if is_encrypted:
-                tls = ClientTLSOptions(self._tls_options._makeTLSConnection, host)
-                endpoint = wrapClientTLS(tls, endpoint)
+                endpoint = wrapClientTLS(self.verified_tls(host), endpoint)
             route = _Route(endpoint)
             agent: Any = Agent.usingEndpointFactory(self._reactor, route)
             method, producer = (
@@ -128,6 +127,10 @@ class OutsideHttp:
             finally:
                 route.disconnect()
         raise RequestFailed(f"the cloud cannot connect to {host}")
+
+    def verified_tls(self, host: str) -> Any:
+        """Return the options for a connection that requires a valid public certificate of `host`."""
+        return ClientTLSOptions(self._tls_options._makeTLSConnection, host)
 
     @cached_property
     def _tls_options(self) -> Any:

@@ -142,7 +142,8 @@ class ClientSession(smtp.ESMTPClient):
     """Connection to a server. Call `send` once, as soon as it is connected.
 
     `tls` (IOpenSSLClientConnectionCreator) is used if the server offers STARTTLS. `login` has a username
-    and a password, which are sent only over TLS. Without `uses_ehlo`, the client greets with HELO.
+    and a password, which are sent only over TLS. With `requires_tls`, so is the message. Without `uses_ehlo`,
+    the client greets with HELO.
     """
 
     delimiter = b"\n"  # Some servers leave out the CR.
@@ -165,12 +166,13 @@ class ClientSession(smtp.ESMTPClient):
         *,
         login: tuple[str, str] | None = None,
         uses_ehlo: bool = True,
+        requires_tls: bool = False,
     ) -> None:
         super().__init__(login[1].encode() if login else None, tls, hostname)
         self.callLater = environment.reactor.callLater
         self.timeout = timeouts.greeting
+        self.requireTransportSecurity = requires_tls or login is not None
         if login is not None:
-            self.requireTransportSecurity = True
             self.authenticators = [kind(login[0].encode()) for kind in _AUTHENTICATORS]
         self._timeouts = timeouts
         self._uses_ehlo = uses_ehlo
@@ -222,7 +224,8 @@ class ClientSession(smtp.ESMTPClient):
 
     def esmtpTLSRequired(self, code: int = -1, resp: Any = None) -> None:
         self._step = "AUTH"
-        text = "The server does not offer STARTTLS, so the password is not sent"
+        withheld = "message" if self.secret is None else "password"
+        text = f"The server does not offer STARTTLS, so the {withheld} is not sent"
         self._end(Reply(0, "4.7.5", text))
 
     def esmtpAUTHRequired(self, code: int = -1, resp: Any = None) -> None:

@@ -120,7 +120,7 @@ class SmtpNode:
         )
         self._other_ports: list[StandbyPort] = []
         self._proxy_port: IListeningPort | None = None
-        self._relay = Relay(environment, config, self._dns)
+        self._relay = Relay(environment, config, self._dns, table)
         self._runner = QueueRunner(
             environment,
             mail.queue,

@@ -18,9 +18,13 @@ from twisted.logger import Logger
 from penncloud.platform.config import Smtp, parse_address
 from penncloud.platform.dns import DnsClient, LookupFailed, host_addresses
 from penncloud.platform.environment import Environment
+from penncloud.platform.outside_http import OutsideHttp
 from penncloud.platform.tls import UnverifiedTls
+from penncloud.services.mail.sts_policies import Policy
 from penncloud.smtp.client import ClientSession, Outcome, Reply, Timeouts, Transaction
+from penncloud.smtp.mta_sts import PolicyFinder
 from penncloud.smtp.mx import MailRouter, NoRoute, dns_name
+from penncloud.store.table import Table
 
 # Sessions for one message in one attempt, whatever the domain's DNS records say.
 MAX_SESSIONS = 12
@@ -33,21 +37,27 @@ _TIMEOUTS = Timeouts()
 class Relay:
     log = Logger()
 
-    def __init__(self, environment: Environment, config: Smtp, dns: DnsClient) -> None:
+    def __init__(
+        self, environment: Environment, config: Smtp, dns: DnsClient, table: Table
+    ) -> None:
         """`config` must have a hostname. Raises ConfigurationError."""
         self._environment = environment
+        self._policies = PolicyFinder(environment, table, dns)
         self._dns = dns
         self.configure(config)
 
     def configure(self, config: Smtp) -> None:
         self._router = MailRouter(self._environment, config, self._dns)
         self._config = config
+        reactor = self._environment.reactor
+        self.http = OutsideHttp(reactor, config.private_mx_networks, "private_mx_networks")
+        self.http.dns = self._dns
 
     async def send(self, domain: str, transaction: Transaction) -> dict[str, Reply]:
         """Return the last reply for each recipient. Network errors become replies with code 0.
 
         Hosts are tried in order of preference. A recipient that one host accepts or permanently
-        rejects is not sent to the next host.
+        rejects is not sent to the next host. Raises Unavailable.
         """
         replies: dict[str, Reply] = {}
         pending = list(transaction.recipients)
@@ -57,9 +67,12 @@ class Relay:
         if self._config.smart_host:
             smart_host, port = parse_address(self._config.smart_host)
         try:
-            hosts = [dns_name(smart_host)] if smart_host else await self._router.hosts(domain)
+            hosts, requires_tls = (
+                ([dns_name(smart_host)], False) if smart_host else await self._allowed_hosts(domain)
+            )
         except NoRoute as error:
             return dict.fromkeys(pending, _routing_reply([error], is_smart_host=bool(smart_host)))
+        send_to = self._send_verified if requires_tls else self._send_to
         for host in hosts:
             if not pending:
                 break
@@ -72,7 +85,7 @@ class Relay:
                 if sessions == MAX_SESSIONS:
                     break
                 sessions += 1
-                outcome = await self._send_to(
+                outcome = await send_to(
                     host, address, port, evolve(transaction, recipients=pending)
                 )
                 for recipient, reply in outcome.replies.items():
@@ -109,6 +122,40 @@ class Relay:
                 raise NoRoute("4.4.3", str(error)) from error
         return await self._router.addresses(host, allow_private=True)
 
+    async def _allowed_hosts(self, domain: str) -> tuple[list[str], bool]:
+        """Return the mail servers that a domain's policy allows, and whether it has one. Raises NoRoute."""
+        hosts = await self._router.hosts(domain)
+        policy = await self._enforced_policy(domain)
+        if policy is None:
+            return hosts, False
+        if allowed := [host for host in hosts if policy.allows(host)]:
+            return allowed, True
+        # RFC 8461, 5.1: the mail waits, because the domain may correct its policy.
+        raise NoRoute("4.7.5", f"The MTA-STS policy of {domain} allows none of its mail servers")
+
+    async def _enforced_policy(self, domain: str) -> Policy | None:
+        if self._config.relay_tls == "off" or domain.startswith("["):
+            return None
+        name = dns_name(domain).lower().removesuffix(".")
+        if {domain.lower(), name} & {each.lower() for each in self._config.mta_sts_ignored}:
+            return None
+        policy = await self._policies.find(name, self.http)
+        return policy if policy is not None and policy.mode == "enforce" else None
+
+    async def _send_verified(
+        self, host: str, address: str, port: int, transaction: Transaction
+    ) -> Outcome:
+        """Send only with TLS and a valid certificate of the host (RFC 8461, 4.2)."""
+        tls = self.http.verified_tls(host)
+        outcome = await self._connect_and_send(address, port, transaction, tls, requires_tls=True)
+        replies = {
+            recipient: evolve(reply, text=f"MTA-STS: {reply.text}")
+            if (reply.code, reply.status) == (0, "4.7.5")
+            else reply
+            for recipient, reply in outcome.replies.items()
+        }
+        return evolve(outcome, replies=replies)
+
     async def _send_to(
         self, host: str, address: str, port: int, transaction: Transaction
     ) -> Outcome:
@@ -136,7 +183,14 @@ class Relay:
         return outcome
 
     async def _connect_and_send(
-        self, address: str, port: int, transaction: Transaction, tls: Any, *, uses_ehlo: bool = True
+        self,
+        address: str,
+        port: int,
+        transaction: Transaction,
+        tls: Any,
+        *,
+        uses_ehlo: bool = True,
+        requires_tls: bool = False,
     ) -> Outcome:
         config = self._config
         kind = TCP6ClientEndpoint if ":" in address else TCP4ClientEndpoint
@@ -147,7 +201,13 @@ class Relay:
         if port == _SUBMISSIONS_PORT:
             endpoint = wrapClientTLS(tls, endpoint)
         session = ClientSession(
-            self._environment, config.hostname, _TIMEOUTS, tls, login=login, uses_ehlo=uses_ehlo
+            self._environment,
+            config.hostname,
+            _TIMEOUTS,
+            tls,
+            login=login,
+            uses_ehlo=uses_ehlo,
+            requires_tls=requires_tls,
         )
         try:
             await connectProtocol(endpoint, session)

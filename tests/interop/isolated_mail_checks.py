@@ -22,17 +22,22 @@ from twisted.internet.defer import Deferred
 from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import TestCase
 
-from penncloud.platform.dns import configured_resolver
+from penncloud.platform.config import Smtp
+from penncloud.platform.dns import DnsClient, configured_resolver
 from penncloud.services.base.addresses import NamedAddress, parse_address
 from penncloud.services.mail.compose import OutgoingMessage, compose
 from penncloud.services.mail.dkim import BodyHash, SigningKey, split_fields
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.smtp.inbound_delivery import Envelope
+from penncloud.smtp.relay import Relay
 from penncloud.smtp.signer import Signer
+from tests.certificates import TestAuthority
 from tests.platform.name_server import NameServer
 from tests.processes.cluster import RunningCluster
+from tests.services.mail_world import MailWorld
 from tests.smtp import test_rspamd
 from tests.smtp.fake_servers import ScriptedMailServer
+from tests.smtp.test_relay import transaction_to
 from tests.waiting import PATIENCE_S, wait_until
 from tests.web.frontend import Browser
 from tests.web.test_mail import multipart
@@ -281,3 +286,43 @@ class ForwardingTests(CloudCase):
         self.assertIn("R_SPF_FAIL", await self.symbols("Kim@author.org", forwarded))
         returned = await self.relay("", sender.lower(), b"Subject: Undelivered\r\n\r\nx\r\n")
         self.assertEqual(returned[:2], ("", "kim@author.org"))
+
+
+class MtaStsTests(CloudCase):
+    async def test_resolver_of_postfix_and_our_relay_read_our_policy(self):
+        authority = TestAuthority(self.mktemp())
+        authority.issue("lb", "public", "cloud.example.org", "mta-sts.example.org")
+        os.environ["SSL_CERT_FILE"] = str(authority.out / "ca.pem")
+        names = serve(self, 53, RECORDS[0], "cloud.example.org A 127.0.0.1")
+        names.lines += [
+            "mta-sts.example.org A 127.0.0.1",
+            '_mta-sts.example.org TXT "v=STSv1; id=1"',
+        ]
+        files = {"tls_cert": authority.out / "public.pem", "tls_key": authority.out / "public.key"}
+        await self.start(
+            "--base-port=443",
+            "--smtp-port=25",
+            "--set=cluster.mta_sts_mx=cloud.example.org",
+            *(
+                f"--set={role}.{key}={path}"
+                for role in ("lb", "smtp")
+                for key, path in files.items()
+            ),
+        )
+        printed = await deferToThread(subprocess.check_output, ["mta-sts-query", "example.org"])
+        self.assertRegex(
+            printed.decode(), r"VALID.*'mx': \['cloud.example.org'\].*'mode': 'enforce'"
+        )
+
+        world = MailWorld(reactor)
+        config = Smtp(hostname="other.org", private_mx_networks=["127.0.0.0/8"])
+        dns = DnsClient(configured_resolver(reactor))
+        relay = Relay(world.environment, config, dns, world.table)
+
+        async def send():
+            mail = transaction_to("ann@example.org", sender="", content=b"Subject: s\r\n\r\nx\r\n")
+            return (await relay.send("example.org", mail))["ann@example.org"]
+
+        self.assertEqual((await send()).code, 250)
+        names.lines[:] = ["example.org MX 1 thief.org.", "thief.org A 127.0.0.1"]
+        self.assertIn("allows none of its mail servers", (await send()).text)

@@ -49,3 +49,6 @@ class MailCheckTests(SynchronousTestCase):
 
     def test_cloud_with_hosts_file_and_search_domain(self):
         self.run_isolated("SystemNamesTests", hosts="127.0.1.1 cloud.example.org")
+
+    def test_mta_sts(self):
+        self.run_isolated("MtaStsTests", "mta-sts-query")

@@ -15,14 +15,16 @@ from twisted.trial.unittest import TestCase
 
 from penncloud.lb.node import LbNode
 from penncloud.platform.config import Cluster, Lb
+from penncloud.platform.dns import DnsClient
 from penncloud.platform.process import real_environment
 from penncloud.services.base.concurrency import gather
 from penncloud.services.cluster.certificate_orders import OrderFailed
 from penncloud.services.cluster.certificate_renewal import CertificateRenewal
-from penncloud.services.cluster.certificates import read_renewal_state
+from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
 from tests.harness.memory_directory import MemoryDirectory
 from tests.lb.test_frontends import http
 from tests.processes.cluster import free_ports
+from tests.services.dns_zone import Zone
 from tests.services.pebble import MISSING, Pebble
 from tests.waiting import PATIENCE_S, wait_until
 from tests.web.frontend import start_frontend
@@ -79,6 +81,21 @@ class PublicCertificateTests(PebbleTestCase):
         results = await gather([self.renewal.renew(), other_server.renew()])
         self.assertEqual(sorted(results), [False, True])
         await deferToThread(wait_until, is_trusted, "the old certificate is used", PATIENCE_S)
+
+    async def test_name_for_mta_sts_is_added_once_it_leads_to_the_cloud(self):
+        zone = Zone({NAMES[0]: [{"A": "192.0.2.1"}], "mta-sts.example.org": [{"A": "192.0.2.2"}]})
+        cluster = msgspec.structs.replace(self.cluster, domain="example.org")
+        renewal = CertificateRenewal(self.environment, self.frontend.table, cluster)
+        renewal.dns = DnsClient(zone)
+        await self.start_balancer()
+        await renewal.renew()
+        self.assertEqual((await read_certificate(self.frontend.table)).names, NAMES)
+        zone.records["mta-sts.example.org"] = [("CNAME", NAMES[0])]
+        await renewal.renew(ignore_pause=True)
+        extended = await read_certificate(self.frontend.table)
+        self.assertEqual(extended.names, [*NAMES, "mta-sts.example.org"])
+        await renewal.renew(ignore_pause=True)
+        self.assertEqual(await read_certificate(self.frontend.table), extended)
 
     async def test_unreachable_authority(self) -> None:
         self.pebble.stop()

@@ -6,6 +6,7 @@ from typing import Any
 
 from twisted.trial.unittest import TestCase
 
+from penncloud.platform.config import Cluster
 from penncloud.platform.dns import DnsClient
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.dns_records import RecordCheck, RecordChecker
@@ -156,3 +157,27 @@ class RecordCheckerTests(TestCase):
         parts = values[0].strip('"').split('" "')
         self.assertEqual("".join(parts), self.key.dns_record)
         self.assertLessEqual(max(map(len, parts)), 255)
+
+    async def mta_sts(self, web_url="https://cloud.x.org/", **keys):
+        cluster = Cluster(domain="x.org", acme_names=["cloud.x.org", "mail.x.org"], **keys)
+        return await self.checker.check_mta_sts(cluster, web_url)
+
+    async def test_mta_sts_record_follows_the_policy(self):
+        self.publish()
+        self.assertEqual(await self.mta_sts("https://cloud.x.org:8443/"), [])
+        alias, text = await self.mta_sts()
+        self.assertEqual((alias.name, alias.value), ("mta-sts.x.org", "cloud.x.org."))
+        self.assertEqual((alias.status, text.status), ("missing", "missing"))
+        self.zone.records["cloud.x.org"] = [("A", "8.8.8.8")]
+        self.zone.records[alias.name] = [("CNAME", "cloud.x.org")]
+        self.zone.records[text.name] = [("TXT", text.value.strip('"'))]
+        self.assertEqual([each.status for each in await self.mta_sts()], ["ok", "ok"])
+        changed = await self.mta_sts(mta_sts="none")
+        self.assertEqual([each.status for each in changed], ["ok", "wrong"])
+
+    async def test_mta_sts_policy_that_leaves_out_a_mail_server(self):
+        self.publish(mx=(20, "backup.provider.org"))
+        _, text = await self.mta_sts()
+        self.assertIn("forbids mail to backup.provider.org", text.found)
+        _, text = await self.mta_sts(mta_sts_mx=["mail.x.org", "*.provider.org"])
+        self.assertEqual(text.status, "missing")

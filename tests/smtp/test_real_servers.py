@@ -66,7 +66,9 @@ class SendingCase(TestCase):
         )
         smtp = Smtp(hostname="mx.test", smart_host=f"127.0.0.1:{port}", **config)
         transaction = Transaction(sender, recipients, content.prepare)
-        replies = await relay.Relay(world.environment, smtp, self.dns).send("", transaction)
+        replies = await relay.Relay(world.environment, smtp, self.dns, world.table).send(
+            "", transaction
+        )
         return list(replies.values())
 
     def check_received(self, received: bytes, message: bytes) -> None:

@@ -65,7 +65,9 @@ class RelayCase(TestCase):
 
     async def send(self, domain: str, transaction: Transaction, **config: Any) -> dict[str, Reply]:
         used = replace(self.config, relay_port=self.port, **config)
-        return await Relay(self.world.environment, used, self.dns).send(domain, transaction)
+        return await Relay(self.world.environment, used, self.dns, self.world.table).send(
+            domain, transaction
+        )
 
     def codes(self, replies: dict[str, Reply]) -> dict[str, tuple[int, str]]:
         return {recipient: (reply.code, reply.status) for recipient, reply in replies.items()}

@@ -146,7 +146,7 @@ class SubmissionTests(TestCase):
                 smart_host_user="alice",
                 smart_host_password=password,
             )
-            relay = Relay(self.world.environment, config, DnsClient(Zone({})))
+            relay = Relay(self.world.environment, config, DnsClient(Zone({})), self.world.table)
             content = MESSAGE.replace("\n", "\r\n").encode()
             transaction = transaction_to("bob@penncloud", content=content)
             replies = await relay.send("penncloud", transaction)

@@ -236,7 +236,12 @@ class UnreachableHostTests(RelayCase):
         second = self.serve("127.0.0.3")
         self.zone.mx["x.org"] = [(1, "a.org"), (2, "b.org")]
         self.zone.a.update({"a.org": ["127.0.0.2"], "b.org": ["127.0.0.3"]})
-        relay = Relay(self.world.environment, replace(self.config, relay_port=self.port), self.dns)
+        relay = Relay(
+            self.world.environment,
+            replace(self.config, relay_port=self.port),
+            self.dns,
+            self.world.table,
+        )
 
         async def receiver():
             return (await relay.send("x.org", transaction_to("b@x.org")))["b@x.org"].host

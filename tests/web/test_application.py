@@ -130,6 +130,7 @@ class AdmissionTests(FrontendTests):
                 "/balancer/certificate",  # requires the token of the load balancers
                 "/.well-known/autoconfig/mail/config-v1.1.xml",
                 "/mail/config-v1.1.xml",
+                "/.well-known/mta-sts.txt",
                 "/autodiscover/autodiscover.xml",
                 "/Autodiscover/Autodiscover.xml",
                 # For sync clients, before their login.

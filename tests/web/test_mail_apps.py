@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from xml.etree import ElementTree
 
-from penncloud.platform.config import Http, section
+from penncloud.platform.config import Cluster, Http, section
 from penncloud.platform.errors import ConfigurationError
 from tests.web.test_application import FrontendTests
 
@@ -49,6 +49,20 @@ class MailAppsTests(FrontendTests):
         path = "/mail/config-v1.1.xml?emailaddress=ada%40penncloud"
         same = await browser.get(path, host="autoconfig.penncloud")
         self.assertEqual((same.status, same.text), (200, answer.text))
+
+    async def test_mta_sts_policy(self):
+        path, names = "/.well-known/mta-sts.txt", ["Mail.x.org.", "mta-sts.x.org"]
+        cluster = Cluster(domain="x.org", other_domains=["y.org"], acme_names=names)
+        answer = await self.start(cluster=cluster).browser().get(path, host="mta-sts.y.org")
+        self.assertEqual(
+            (answer.header("content-type"), answer.text.split("\r\n")),
+            (
+                "text/plain; charset=utf-8",
+                ["version: STSv1", "mode: enforce", "mx: mail.x.org", "max_age: 604800", ""],
+            ),
+        )
+        without_certificate = await self.start().browser().get(path)
+        self.assertIn("mode: testing", without_certificate.text)
 
     async def test_autodiscover(self) -> None:
         """Outlook gets the same servers, and the name to log in with."""

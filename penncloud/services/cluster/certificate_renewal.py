@@ -6,7 +6,8 @@ the one that changes `RenewalState` first orders the certificate.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 import msgspec
@@ -14,6 +15,7 @@ from cryptography import x509
 from twisted.logger import Logger
 
 from penncloud.platform.config import Cluster
+from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.cluster.certificate_schedule import is_due, update_schedule
@@ -28,6 +30,7 @@ from penncloud.services.cluster.certificates import (
     public_names,
     read_certificate,
 )
+from penncloud.services.mail.sts_policies import leads_to, policy_host
 from penncloud.store.table import Conflict, Table
 
 # Time after which another server orders a certificate if the first one has died.
@@ -52,12 +55,15 @@ def _pause_s(failures: int, certificate: PublicCertificate | None) -> float:
 
 
 class CertificateRenewal:
+    """With `dns`, the certificate also gets the names for MTA-STS once they lead to the cloud."""
+
     log = Logger()
 
     def __init__(self, environment: Environment, table: Table, cluster: Cluster) -> None:
         self._environment = environment
         self._table = table
         self._cluster = cluster
+        self.dns: DnsClient | None = None
 
     async def renew(self, *, ignore_pause: bool = False) -> bool:
         """Order a certificate if it is due. Return whether the certificate in use is up to date.
@@ -69,7 +75,8 @@ class CertificateRenewal:
         present, schedule = await read_certificate(table), None
         if present is not None and present.authority == self._cluster.acme_url:
             schedule = await update_schedule(environment, table, present)
-        if not is_due(present, self._cluster, environment.now(), schedule):
+        is_needed = is_due(present, self._cluster, environment.now(), schedule)
+        if present is not None and not is_needed and not await self._policy_hosts(present.names):
             return True
         cell = await table.get(ROW, RENEWAL)
         before = (
@@ -85,8 +92,10 @@ class CertificateRenewal:
             )
         except Conflict:
             return False
+        # Every other attempt leaves the optional names out, so that they cannot prevent a renewal.
+        optional = [] if is_needed and before.failures % 2 else await self._policy_hosts([])
         try:
-            certificate = await self._order(present)
+            certificate = await self._order(present, optional)
         except PennCloudError as error:
             failures = before.failures + 1
             # Only OrderFailed has these attributes.
@@ -100,11 +109,24 @@ class CertificateRenewal:
         self.log.info("got a certificate for {names}", names=", ".join(certificate.names))
         return True
 
-    async def _order(self, present: PublicCertificate | None) -> PublicCertificate:
+    async def _policy_hosts(self, known: Sequence[str]) -> list[str]:
+        """Return the names for MTA-STS that lead to the cloud, except the configured and `known` ones."""
+        names, found = public_names(self._cluster), []
+        for name in map(policy_host, self._cluster.domains):
+            if self.dns is not None and name not in (*names, *known):
+                with suppress(LookupFailed):
+                    if await leads_to(self.dns, name, names[0]):
+                        found.append(name)
+        return found
+
+    async def _order(
+        self, present: PublicCertificate | None, optional: Sequence[str]
+    ) -> PublicCertificate:
         # Other servers and most frontends never need this code.
         from penncloud.services.cluster.certificate_orders import generate_key, order_certificate
 
-        cluster, names, key = self._cluster, public_names(self._cluster), generate_key()
+        cluster, key = self._cluster, generate_key()
+        names = [*public_names(cluster), *optional]
         replaced_chain = ""
         # RFC 9773, 5: a certificate replaces one with which it has a name in common.
         if present and present.authority == cluster.acme_url and set(names) & set(present.names):

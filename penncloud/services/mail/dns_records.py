@@ -11,12 +11,20 @@ from urllib.parse import urlsplit
 from attrs import frozen
 
 from penncloud.platform.addresses import is_loopback
+from penncloud.platform.config import Cluster
 from penncloud.platform.dns import DnsClient, LookupFailed
 from penncloud.services.base.addresses import ascii_domain
 from penncloud.services.mail.dkim import SigningKey
 from penncloud.services.mail.dkim_keys import DkimKeys
 from penncloud.services.mail.dmarc import find_policy
 from penncloud.services.mail.spf import check_sender
+from penncloud.services.mail.sts_policies import (
+    Policy,
+    leads_to,
+    own_policy,
+    parse_record,
+    policy_host,
+)
 
 # Services that mail programs look up (RFC 6186, RFC 8314), and their usual ports.
 SERVICE_PORTS: Final = {"imap": 143, "imaps": 993, "submission": 587, "submissions": 465}
@@ -117,6 +125,38 @@ class RecordChecker:
             checks.append(await _check("SRV", name, f"0 1 {port} {host}.", service))
             checks.append(await _check("TXT", name, _quoted(_DAV_PATH), self._find_path(name)))
         return checks
+
+    async def check_mta_sts(self, cluster: Cluster, web_url: str) -> list[RecordCheck]:
+        """Check the records with which other servers find our policy (RFC 8461).
+
+        They fetch it only with HTTPS from port 443. Mail works without these records.
+        """
+        parts = urlsplit(web_url)
+        host = parts.hostname or ""
+        if parts.scheme != "https" or parts.port not in (None, 443) or is_loopback(host):
+            return []
+        policy = await own_policy(cluster, self._domain, self._dns)
+        web, name = policy_host(self._domain), f"_mta-sts.{self._domain}"
+        value = _quoted(f"v=STSv1; id={policy.id}")
+        return [
+            await _check("CNAME", web, f"{host}.", self._find_policy_host(web, host)),
+            await _check("TXT", name, value, self._find_policy_record(name, policy)),
+        ]
+
+    async def _find_policy_host(self, name: str, host: str) -> _Finding:
+        if await leads_to(self._dns, name, host):
+            return "ok", ""
+        return _compare(host, [str(each) for each in await self._addresses(name)])
+
+    async def _find_policy_record(self, name: str, policy: Policy) -> _Finding:
+        servers = await self._dns.mail_servers(self._domain)
+        excluded = ", ".join(host for _, host in servers if not policy.allows(host))
+        if excluded and policy.mode == "enforce":
+            return "wrong", (
+                f"the policy forbids mail to {excluded}: list all servers in mta_sts_mx in [cluster]"
+            )
+        texts = await self._dns.texts(name)
+        return ("ok", "") if parse_record(texts) == policy.id else _compare("", texts)
 
     async def advice(self) -> list[str]:
         """Return further reasons why Gmail, Yahoo or Microsoft may refuse mail, each with its remedy."""

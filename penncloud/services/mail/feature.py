@@ -53,6 +53,7 @@ from penncloud.services.mail.search.searcher import MailSearch
 from penncloud.services.mail.sending import Sending
 from penncloud.services.mail.shared_mailboxes import SharedMailboxes
 from penncloud.services.mail.srs import SRS_ROW
+from penncloud.services.mail.sts_policies import POLICIES_ROW
 from penncloud.services.mail.training import TRAINING, TRAINING_JOB
 from penncloud.services.mail.transfer import MailTransfer
 
@@ -168,6 +169,7 @@ _ROWS: Final = (
         {"ADDRESS": "JSON list of these. ADDRESS is the local part, a zero byte, the domain"},
     ),
     SRS_ROW,
+    POLICIES_ROW,
     RowKind(
         "dkim/{domain}",
         "The keys with which the mail of a domain is signed.",

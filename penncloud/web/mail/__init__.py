@@ -15,7 +15,14 @@ from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 from penncloud.web.core.topics import RowHint
-from penncloud.web.mail import _apps, _conversations_api, _invitations, _mailbox_api, _rules_api
+from penncloud.web.mail import (
+    _apps,
+    _conversations_api,
+    _invitations,
+    _mailbox_api,
+    _mta_sts,
+    _rules_api,
+)
 from penncloud.web.mail._api import api
 from penncloud.web.mail._apps import mail_servers as mail_servers
 from penncloud.web.mail._attachments import AttachmentPages
@@ -42,6 +49,7 @@ def mount(app: Application, context: WebContext) -> None:
     context.events.add("mailbox", MailboxTopic(context.cloud))
     add_filters(context)
     _apps.mount(app, context)
+    _mta_sts.mount(app, context)
     api.mount(app, context)
     for each in (_mailbox_api.api, _rules_api.api, _rules_api.changes_api, _conversations_api.api):
         each.mount(app, context)

@@ -49,6 +49,7 @@ from penncloud.services.mail import (
     plain_text,
     smime,
     srs,
+    sts_policies,
     summary,
     tnef,
     typed_addresses,
@@ -86,6 +87,13 @@ def _text(given):
 
 def _pieces(given, size):
     return [given[at : at + size] for at in range(0, len(given), size)]
+
+
+def sts_policy(given):
+    sts_policies.parse_record([_text(given)])
+    if policy := sts_policies.parse_policy(given):
+        assert 0 <= policy.max_age_s <= sts_policies.MAX_AGE_S
+        policy.allows("mx.example.org")
 
 
 def imap_command(given):
@@ -451,6 +459,14 @@ TARGETS = {
         Target(bulk_upload, samples.BULK_UPLOADS, 256 * _KIB),
         Target(text_file, samples.TEXT_FILES, 64 * _KIB),
         Target(document, samples.DOCUMENTS, 32 * _KIB),
+        Target(
+            sts_policy,
+            [
+                b"v=STSv1; id=20a;",
+                b"version: STSv1\r\nmode: enforce\r\nmx: *.a.org\r\nmax_age: 60\r\n",
+            ],
+            64 * _KIB,
+        ),
         Target(push_endpoint, samples.PUSH_ENDPOINTS, 4 * _KIB),
         Target(mbox, samples.MBOXES, 64 * _KIB),
     )
