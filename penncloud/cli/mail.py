@@ -231,6 +231,7 @@ def _run_dns(arguments: argparse.Namespace) -> int:
         checks = await checker.check()
         has_all_for_mail = all(each.status == "ok" for each in checks)
         checks += await checker.check_calendar_records(web_url(arguments))
+        checks += await checker.check_mta_sts(cluster, web_url(arguments))
         advice = await checker.advice()
         if arguments.json:
             print(format_json(records=checks, advice=advice))
