@@ -7,7 +7,7 @@ with `penncloud_` and end in their unit or `_total`. Labels never contain user n
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 from attrs import frozen
@@ -26,12 +26,17 @@ from twisted.web.server import Request, Site
 
 from penncloud.platform.resources import version
 
+# The buckets of `penncloud_http_wait_seconds`. The stored history of the graphs has them, too.
+WAIT_BOUNDS_MS: Final = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000)
+
 
 def process_registry(now: Callable[[], float]) -> CollectorRegistry:
     """Return a registry with general metrics of the process, its version and clock."""
     registry = CollectorRegistry()
     clock = Gauge("penncloud_clock_seconds", "Wall clock, in Unix time.", registry=registry)
     clock.set_function(now)
+    start = Gauge("penncloud_start_seconds", "When the counters were 0.", registry=registry)
+    start.set(now())
     info = Info("penncloud_build", "The running program.", registry=registry)
     info.info({"version": version()})
     ProcessCollector(registry=registry)

@@ -291,6 +291,26 @@ class ConnectionTests(SynchronousTestCase):
         labels = {"method": "other", "status": "404"}
         self.assertEqual(count("penncloud_http_requests_total", labels), 1.0)
 
+    def test_wait_is_from_the_end_of_the_request_to_the_beginning_of_the_response(self):
+        @self.site.application.route("/stream", access="open")
+        async def stream(request):
+            await deferLater(self.clock, 0.5)
+            request.write(b"first")
+            await deferLater(self.clock, 5)
+            request.write(b"last")
+
+        channel, transport = self.connect()
+        channel.dataReceived(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        channel.dataReceived(
+            b"GET /stream HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n"
+        )
+        self.clock.advance(0.25)
+        channel.dataReceived(b"x")
+        self.clock.pump([0.5, 5])
+        self.assertIn(b"last", transport.value())
+        self.assertEqual(self.registry.get_sample_value("penncloud_http_wait_seconds_count"), 1)
+        self.assertEqual(self.registry.get_sample_value("penncloud_http_wait_seconds_sum"), 0.5)
+
     def ids(self, request_head: bytes) -> tuple[str, str]:
         """Trace id during the request, and in the response."""
         seen: list[str] = []

@@ -9,6 +9,7 @@ from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.cluster.certificate_renewal import CertificateRenewal
 from penncloud.services.cluster.certificate_warnings import CertificateWarnings
+from penncloud.services.cluster.history import HISTORY, History
 from penncloud.services.common import Common
 from penncloud.services.mail.feature import MailFeature
 
@@ -22,7 +23,7 @@ CERTIFICATE: Final = JobKind(
 
 
 class ClusterFeature(Feature):
-    """The state of servers, and the public certificate."""
+    """The state of servers, the history of their work, and the public certificate."""
 
     name = "cluster"
     rows = (
@@ -38,6 +39,7 @@ class ClusterFeature(Feature):
                 "account": "PEM: the key of the account at the authority",
             },
         ),
+        HISTORY,
         RowKind(
             "stopped-servers",
             "The servers that an administrator has stopped.",
@@ -70,6 +72,7 @@ class ClusterFeature(Feature):
     def __init__(self, common: Common) -> None:
         super().__init__(common.table)
         notices = common.feature(MailFeature).notices
+        self.history = History(common.table, common.environment.now)
         self._now = common.environment.now
         self._has_certificate = bool(common.cluster.acme_names)
         self._renewal = CertificateRenewal(common.environment, common.table, common.cluster)

@@ -44,6 +44,13 @@ class StorageCollector(Collector):
                 "Size of the mutations that are not committed yet",
                 sum(tablet.in_flight_bytes for tablet in served),
             ),
+            (
+                "data_bytes",
+                "Size of the tablets of which this server is primary",
+                sum(driver.size_bytes for driver in drivers if driver.tablet.is_serving),
+            ),
+            ("disk_free_bytes", "Free space on the disk", self.space.disk.free_bytes()),
+            ("disk_capacity_bytes", "Size of the disk", self.space.disk.capacity_bytes),
             ("connections", "Connections of clients", len(self.connections.connections)),
             ("watched_rows", "Watched rows", self.router.watched_rows),
             ("replicas", "Replicas of tablets on this server", len(drivers)),

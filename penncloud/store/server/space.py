@@ -47,7 +47,7 @@ class DiskSpace:
 
     def __init__(self, server_id: str, disk: Disk, reserve_bytes: int) -> None:
         self._server_id = server_id
-        self._disk = disk
+        self.disk = disk
         self._reserve_bytes = reserve_bytes
         self._levels = {server_id: SpaceLevel.NORMAL}
         self._is_normal_everywhere = True
@@ -59,7 +59,7 @@ class DiskSpace:
 
     def measure(self) -> bool:
         """Measure the free space. Return whether the level of this server has changed."""
-        before, free = self.level, self._disk.free_bytes()
+        before, free = self.level, self.disk.free_bytes()
         level = self._level_of(free)
         if level < before:
             # Leaving a level needs an eighth more space than entering it, so that it does not oscillate.

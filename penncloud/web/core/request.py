@@ -81,6 +81,8 @@ class WebRequest(Request):
         self.data = b""
         self.visitor_token = ""
         self.started_at_s = 0.0
+        # When the latest part of the request arrived.
+        self.heard_at_s = 0.0
         self.trace_id = ""
         # Option of the route: returns the body of error responses.
         self.error_body: Callable[[WebRequest, WebError], bytes] | None = None
@@ -104,7 +106,7 @@ class WebRequest(Request):
         self.method, self.uri, self.clientproto = method, uri, version
         self.path, _, query = uri.partition(b"?")
         self.args = parse_qs(query, True)
-        self.started_at_s = float(self._clock.seconds())
+        self.started_at_s = self.heard_at_s = float(self._clock.seconds())
         self.content = BytesIO()
         self.body = Body(self._clock, length, 0, _do_nothing, _do_nothing)
         if length == 0:
@@ -142,6 +144,7 @@ class WebRequest(Request):
             self._send_continue()
 
     def handleContentChunk(self, data: bytes) -> None:
+        self.heard_at_s = self._clock.seconds()
         self.body.data_received(data)
         if self._is_finish_pending:
             discarding_s = self._clock.seconds() - self._finished_at_s

@@ -18,8 +18,9 @@ from penncloud.platform import tracing
 from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
 from penncloud.platform.http_server import ClientChannel, ClientSite
+from penncloud.platform.metrics import WAIT_BOUNDS_MS
 from penncloud.platform.supervisor import GRACE_S
-from penncloud.rpc.registration import PROXY_TOKEN_HEADER
+from penncloud.rpc.registration import CERTIFICATE_PATH, PROXY_TOKEN_HEADER
 from penncloud.web.core.application import Application
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -33,6 +34,8 @@ _METHODS: Final = frozenset(
     | {b"PROPFIND", b"PROPPATCH", b"MKCOL", b"COPY", b"MOVE", b"LOCK", b"UNLOCK"}
     | {b"REPORT", b"MKCALENDAR"}
 )
+# Programs ask for these all the time, also if nobody uses the cloud.
+_POLLED_PATHS: Final = (b"/healthz", CERTIFICATE_PATH.encode())
 
 
 class WebChannel(ClientChannel):
@@ -71,6 +74,8 @@ class WebChannel(ClientChannel):
         self.site.check_head(request)
 
     def writeHeaders(self, version: bytes, code: bytes, reason: bytes, headers: Headers) -> None:
+        if self.requests:
+            self.site.response_begins(self.requests[0])
         headers.setRawHeaders(b"server", [b"PennCloud"])
         for name, value in SECURITY_HEADERS:
             if not headers.hasHeader(name):
@@ -157,6 +162,13 @@ class WebSite(ClientSite):
             "Time from the end of the headers to the end of the response.",
             registry=registry,
         )
+        # Unlike the duration, this does not grow with live updates, large files or slow clients.
+        self._wait = Histogram(
+            "penncloud_http_wait_seconds",
+            "Time from the end of a request to the beginning of its response.",
+            buckets=[bound_ms / 1000 for bound_ms in WAIT_BOUNDS_MS],
+            registry=registry,
+        )
 
     def protocol(self) -> WebChannel:  # type: ignore[override]
         return WebChannel()
@@ -192,6 +204,10 @@ class WebSite(ClientSite):
         ):
             request.is_proxied = True
             request.channel.trust_balancer()
+
+    def response_begins(self, request: WebRequest) -> None:
+        if request.path not in _POLLED_PATHS:
+            self._wait.observe(self.reactor.seconds() - request.heard_at_s)
 
     def log(self, request: WebRequest) -> None:  # type: ignore[override]
         """Update the metrics, and log slow requests. Called by Twisted after each request."""

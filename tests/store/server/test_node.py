@@ -154,6 +154,7 @@ class NodeTests(TestCase):
         for line in (
             "penncloud_storage_tablets 1.0",
             "penncloud_storage_replicas 1.0",
+            "penncloud_storage_disk_capacity_bytes ",
             "penncloud_storage_uninitialized_replicas 0.0",
             "penncloud_storage_frozen_tablets 0.0",
             "penncloud_storage_transfers 0.0",
