@@ -9,6 +9,7 @@ from typing import Final, Literal
 
 import msgspec
 
+from penncloud.rpc.registration import Identity
 from penncloud.store.coordinator.messages import ClusterView, NodeInfo, TabletInfo
 
 MachineState = Literal["live", "degraded", "dead"]
@@ -43,7 +44,7 @@ class Survival(msgspec.Struct, frozen=True):
     needed: tuple[str, ...] = ()
 
 
-def machine_of(node: NodeInfo) -> str:
+def machine_of(node: NodeInfo | Identity) -> str:
     """Return the name of a server's machine. Where none is configured, the host stands for it."""
     return node.machine or node.host
 

@@ -31,6 +31,7 @@ from penncloud.store.coordinator.failover import (
     initial_tablets,
     next_configuration,
 )
+from penncloud.store.coordinator.machines import machine_of
 from penncloud.store.coordinator.raft_driver import RaftDriver
 from penncloud.store.coordinator.servers import Servers
 from penncloud.store.placement.planner import (
@@ -254,8 +255,13 @@ class TabletManager:
             if record.node.role == "storage":
                 session = self._servers.sessions.get(node_id)
                 is_live = self._servers.detector.liveness(node_id) != "dead"
-                is_stable = session is not None and now - session.live_since >= STABLE_AFTER_S
-                found.append(Server(node_id, is_live, record.draining, is_live and is_stable))
+                if not is_live:
+                    since_s = self._servers.detector.seen_s(node_id, now)
+                else:
+                    since_s = now - session.live_since if session is not None else 0.0
+                is_stable = is_live and since_s >= STABLE_AFTER_S
+                machine = machine_of(record.node)
+                found.append(Server(node_id, is_live, record.draining, is_stable, machine, since_s))
         return found
 
     def _placement_tablets(self, observed: Observations) -> list[Replicas]:

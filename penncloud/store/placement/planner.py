@@ -11,7 +11,11 @@ A tablet with too few members gets a new one:
 
 - immediately, if a live server still has a copy, even an old one: it copies only what is missing;
 - immediately, if a member is being drained or all servers are live;
+- immediately, on a server that has come since the last failure, if there are several machines;
 - otherwise after `repair_after_s`, because it is cheaper to wait until the missing server returns.
+
+The members of a tablet are on as many machines as possible. If there are at least as many machines as
+copies, live or not, no machine gets a second copy: while one of three is dead, tablets have two members.
 
 Load is balanced only when no tablet needs repair and no server is being drained. A replica moves only if
 the target's load stays clearly below the source's, so that it does not move back. Then primaries move
@@ -21,7 +25,8 @@ recently and servers that have returned recently are left alone.
 
 from __future__ import annotations
 
-from collections import deque
+import math
+from collections import Counter, deque
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import Final
@@ -42,12 +47,17 @@ MAX_CHAIN: Final = 4
 
 @frozen
 class Server:
-    """A storage server. `is_stable`: it has been live for a while."""
+    """A storage server. `is_stable`: it has been live for a while.
+
+    `since_s` is the time for which it has been live or dead.
+    """
 
     id: str
     is_live: bool = True
     is_draining: bool = False
     is_stable: bool = True
+    machine: str = ""
+    since_s: float = math.inf
 
 
 @frozen
@@ -108,7 +118,10 @@ Step = SetReplicas | MovePrimary
 
 def wanted_copies(servers: Iterable[Server], copies: int) -> int:
     """Return how many members a tablet can have at present."""
-    return min(copies, sum(server.is_live and not server.is_draining for server in servers))
+    staying = [server for server in servers if not server.is_draining]
+    live = [server.machine for server in staying if server.is_live]
+    has_enough_machines = len({server.machine for server in staying}) >= copies
+    return min(copies, len(set(live) if has_enough_machines else live))
 
 
 def plan(servers: Sequence[Server], tablets: Sequence[Replicas], limits: Limits) -> list[Step]:
@@ -129,6 +142,8 @@ def is_balanced(servers: Sequence[Server], tablets: Sequence[Replicas], limits: 
 class _Planner:
     """Computes one plan.
 
+    `wanted` is the number of members that a tablet can have now, and `spread` the number of their machines.
+    `complete` is the number of members when all servers are live.
     `load`, `primaries`, `copying` and `rejoining` are by server and include the steps planned so far.
     """
 
@@ -136,6 +151,8 @@ class _Planner:
     tablets: list[Replicas]
     limits: Limits
     wanted: int
+    spread: int
+    complete: int
     load: dict[str, int] = field(factory=dict)
     primaries: dict[str, int] = field(factory=dict)
     copying: dict[str, int] = field(factory=dict)
@@ -147,7 +164,10 @@ class _Planner:
     ) -> _Planner:
         by_id = {server.id: server for server in sorted(servers, key=lambda server: server.id)}
         ordered = sorted(tablets, key=lambda tablet: tablet.id)
-        planner = cls(by_id, ordered, limits, wanted_copies(servers, limits.copies))
+        staying = [server for server in servers if not server.is_draining]
+        wanted = wanted_copies(servers, limits.copies)
+        spread = min(wanted, len({server.machine for server in staying if server.is_live}))
+        planner = cls(by_id, ordered, limits, wanted, spread, min(limits.copies, len(staying)))
         for counts in (planner.load, planner.primaries, planner.copying, planner.rejoining):
             counts.update(dict.fromkeys(by_id, 0))
         for tablet in ordered:
@@ -183,13 +203,22 @@ class _Planner:
         )
 
     def _is_complete(self) -> bool:
-        """Whether every tablet has enough members, and all of them are usable and not drained."""
+        """Whether every tablet has enough members on enough machines, all usable and not drained."""
         return all(
             len(tablet.members) - len(tablet.leaving) >= self.wanted
+            and len(self._machines(tablet.members)) >= self.spread
             and set(tablet.members) <= tablet.usable
             and not any(self._is_draining(member) for member in tablet.members)
             for tablet in self.tablets
         )
+
+    def _machine(self, server_id: str) -> str:
+        server = self.servers.get(server_id)
+        return "" if server is None else server.machine
+
+    def _machines(self, server_ids: Iterable[str]) -> Counter[str]:
+        """Return how many of these servers each machine has."""
+        return Counter(map(self._machine, server_ids))
 
     def _is_draining(self, server_id: str) -> bool:
         server = self.servers.get(server_id)
@@ -203,14 +232,15 @@ class _Planner:
     # -- repair ----------------------------------------------------------------------------------
 
     def _repair(self, tablet: Replicas) -> Step | None:
-        """Give the tablet the right number of members, none of them on a drained server."""
+        """Give the tablet the right number of members on enough machines, and none on a drained server."""
         if tablet.primary not in tablet.usable:
             return None  # only a primary can add and remove members
         learners = [one for one in tablet.learners if self._is_available(one)]
         staying = [one for one in tablet.members if not self._is_draining(one)]
-        # While a replica is moved, there is one member more than wanted.
-        learners = learners[: max(0, self.wanted + 1 - len(staying))]
-        learners += self._new_learners(tablet, learners, self.wanted - len(staying) - len(learners))
+        # While a replica is moved, there is one member more than usual.
+        learners = learners[: max(0, self.complete + 1 - len(staying))]
+        while learner := self._new_learner(tablet, [*staying, *learners]):
+            learners.append(learner)
         leaving = self._leaving(tablet)
         if leaving is None:
             return self._replace_primary(tablet)
@@ -218,65 +248,90 @@ class _Planner:
         is_changed = (step.learners, step.leaving) != (tablet.learners, tablet.leaving)
         return step if is_changed else None
 
-    def _new_learners(self, tablet: Replicas, learners: list[str], missing: int) -> list[str]:
-        """Choose up to `missing` servers: those with a copy first, then the least loaded."""
-        if missing <= 0:
-            return []
-        is_due = self._is_new_copy_due(tablet)
+    def _new_learner(self, tablet: Replicas, planned: Sequence[str]) -> str:
+        """Choose a server in addition to the `planned` members, or "" if none is needed or possible now.
+
+        Servers with a copy are preferred, then machines with few copies, then the least loaded server.
+        """
+        missing = self.wanted - len(planned)
+        machines = self._machines(planned)
+        missing_machines = max(0, self.spread - len(machines))
+        if (missing <= 0 and not missing_machines) or len(planned) > self.complete:
+            return ""
         candidates = [
             one
             for one in self.servers
-            if self._is_available(one) and one not in (*tablet.members, *learners)
+            if self._is_available(one)
+            and one not in (*tablet.members, *planned)
+            and (self._machine(one) not in machines or missing > missing_machines)
         ]
-        candidates.sort(key=lambda one: (one not in tablet.holders, self.load[one], one))
-        chosen: list[str] = []
+        candidates.sort(
+            key=lambda one: (
+                one not in tablet.holders,
+                machines[self._machine(one)],
+                self.load[one],
+                one,
+            )
+        )
         for one in candidates:
-            if len(chosen) >= missing:
-                break
             has_copy = one in tablet.holders
             in_progress = self.rejoining if has_copy else self.copying
             limit = MAX_REJOINING if has_copy else MAX_COPYING
-            if (has_copy or is_due) and in_progress[one] < limit:
+            if in_progress[one] < limit and (has_copy or self._is_new_copy_due(tablet, one)):
                 in_progress[one] += 1
                 self.load[one] += tablet.weight
-                chosen.append(one)
-        return chosen
+                return one
+        return ""
 
-    def _is_new_copy_due(self, tablet: Replicas) -> bool:
+    def _is_new_copy_due(self, tablet: Replicas, server_id: str) -> bool:
+        dead = [server for server in self.servers.values() if not server.is_live]
+        # Whoever adds a machine while another one is dead does not expect that one to return.
+        has_come_since = all(self.servers[server_id].since_s < server.since_s for server in dead)
         return (
-            any(self._is_draining(member) for member in tablet.members)
-            or all(server.is_live for server in self.servers.values())
+            not dead
+            or (has_come_since and self.spread > 1)
+            or len(tablet.members) >= self.complete
+            or any(self._is_draining(member) for member in tablet.members)
             or tablet.short_for_s >= self.limits.repair_after_s
         )
 
     def _leaving(self, tablet: Replicas) -> tuple[str, ...] | None:
         """Choose the members to remove. None: the primary has to be replaced first."""
-        order = sorted(
-            tablet.members,
+        remaining = set(tablet.members)
+        while len(remaining) > self.wanted:
+            one = self._most_dispensable(tablet, remaining)
+            if not self._can_leave(one, remaining & tablet.usable):
+                break
+            if one == tablet.primary:
+                if len(remaining) == len(tablet.members):
+                    return None
+                break
+            remaining.discard(one)
+        return tuple(one for one in tablet.members if one not in remaining)
+
+    def _most_dispensable(self, tablet: Replicas, members: set[str]) -> str:
+        machines = self._machines(members)
+        return min(
+            members,
             key=lambda one: (
                 not self._is_draining(one),
                 one in tablet.usable,
+                -machines[self._machine(one)],
                 one not in tablet.leaving,
                 -self.load.get(one, 0),
                 one == tablet.primary,
                 one,
             ),
         )
-        remaining = set(tablet.members)
-        leaving: list[str] = []
-        for one in order:
-            usable = len((remaining - {one}) & tablet.usable)
-            # A usable copy is removed only if `copies` others remain, even while fewer servers are live.
-            needed = self.limits.copies if one in tablet.usable else self.wanted
-            if usable < needed:
-                break
-            if one == tablet.primary:
-                if not leaving:
-                    return None
-                break
-            remaining.discard(one)
-            leaving.append(one)
-        return tuple(one for one in tablet.members if one in leaving)
+
+    def _can_leave(self, member: str, usable: set[str]) -> bool:
+        """Whether enough of the `usable` copies remain without a member."""
+        if member not in usable:
+            return len(usable) >= self.wanted
+        others = usable - {member}
+        spread = min(self.spread, len(self._machines(usable)))
+        # Also while fewer servers are live, a usable copy is removed only if it is one too many.
+        return len(others) >= self.complete and len(self._machines(others)) >= spread
 
     def _replace_primary(self, tablet: Replicas) -> Step | None:
         candidates = [
@@ -330,6 +385,7 @@ class _Planner:
                     if source in tablet.members
                     and target not in tablet.members
                     and 4 * tablet.weight <= 3 * difference
+                    and self._keeps_spread(tablet, source, target)
                 ]
                 if candidates and self.copying[target] < MAX_COPYING:
                     # A primary would have to be replaced before it can leave.
@@ -343,6 +399,14 @@ class _Planner:
                     )
                     return best, source, target
         return None
+
+    def _keeps_spread(self, tablet: Replicas, source: str, target: str) -> bool:
+        """Whether the members are spread at least as evenly over the machines after a move."""
+        old, new = self._machine(source), self._machine(target)
+        if old == new:
+            return True
+        machines = self._machines(tablet.members)
+        return machines[new] < machines[old]
 
     def _balance_primaries(self) -> list[Step]:
         """Move primaries so that one server has one less and another, with two less before, has one more.

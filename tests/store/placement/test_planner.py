@@ -175,6 +175,62 @@ class BalancingTests(SynchronousTestCase):
         self.assertEqual(steps, [MovePrimary(1, B), MovePrimary(4, C)])
 
 
+def on_machines(names: str, **more: str) -> list[Server]:
+    """Return servers like `servers`. Spaces separate the machines."""
+    return [
+        evolve(server, machine=group)
+        for group in names.split()
+        for server in servers(*group, **more)
+    ]
+
+
+class MachineTests(SynchronousTestCase):
+    def _plan(self, available: list[Server], *tablets: Replicas) -> list[Step]:
+        return plan(available, tablets, Limits())
+
+    def test_second_machine_gets_a_copy_and_the_first_gives_one_up(self) -> None:
+        available = on_machines("abc d", unstable=D)
+        self.assertEqual(self._plan(available, tablet()), [SetReplicas(1, (D,), ())])
+        self.assertEqual(
+            self._plan(available, tablet(members=(A, D, B, C))), [SetReplicas(1, (), (B,))]
+        )
+        self.assertEqual(self._plan(available, tablet(members=(A, C, D))), [])
+
+    def test_copies_spread_although_some_other_server_is_dead(self) -> None:
+        self.assertEqual(
+            self._plan(on_machines("abc d e", dead=E), tablet()), [SetReplicas(1, (D,), ())]
+        )
+
+    def test_no_second_copy_on_a_machine_while_one_of_three_is_dead(self) -> None:
+        short = tablet(members=(A, D), short_for_s=999.0, holders=frozenset({A, B, D}))
+        self.assertEqual(self._plan(on_machines("abc d e", dead=E), short), [])
+
+    def test_dead_server_is_replaced_on_its_own_machine(self) -> None:
+        short = tablet(members=(C, E), short_for_s=60.0)
+        self.assertEqual(
+            self._plan(on_machines("cd ab e", dead=A), short), [SetReplicas(1, (B,), ())]
+        )
+
+    def test_machine_that_joins_after_a_loss_gets_the_copy_at_once(self) -> None:
+        short = tablet(members=(A, B), short_for_s=5.0)
+        *three, fourth = on_machines("a b c d", dead=C)
+        self.assertEqual(self._plan([*three, fourth], short), [])
+        self.assertEqual(
+            self._plan([*three, evolve(fourth, since_s=1.0)], short), [SetReplicas(1, (D,), ())]
+        )
+
+    def test_one_of_three_machines_can_leave(self) -> None:
+        self.assertEqual(
+            self._plan(on_machines("a b c", draining=C), tablet()), [SetReplicas(1, (), (C,))]
+        )
+
+    def test_drained_copy_on_another_machine_stays_until_it_is_replaced_there(self) -> None:
+        self.assertEqual(
+            self._plan(on_machines("abc de", draining=D), tablet(members=(A, B, C, D))),
+            [SetReplicas(1, (E,), ())],
+        )
+
+
 # -- sequences of plans ------------------------------------------------------------------------------------
 
 
@@ -190,6 +246,9 @@ class _Simulation:
 
     def live(self, name: str) -> bool:
         return self.servers[name].is_live
+
+    def machines(self, names) -> int:
+        return len({self.servers[name].machine for name in names})
 
     def run_second(self) -> list[Step]:
         """Apply the previous plan, and make the next one."""
@@ -210,6 +269,8 @@ class _Simulation:
                 wanted = wanted_copies(self.servers.values(), self.limits.copies)
                 if step.leaving:
                     assert len(stay & one.usable) >= min(wanted, len(one.usable)), (step, one)
+                    spread = min(wanted, self.machines(self.able()), self.machines(one.usable))
+                    assert self.machines(stay & one.usable) >= spread, (step, one)
                 self.tablets[one.id] = evolve(one, learners=step.learners, leaving=step.leaving)
         return steps
 
@@ -351,6 +412,39 @@ class HistoryTests(SynchronousTestCase):
                 simulation.run_second()
         simulation.until_stable()
         self._in_order(simulation)
+
+    @given(st.integers(0, 2**32), st.sampled_from((1, 3)), st.integers(1, 10))
+    @settings(max_examples=1000 if IS_LONG else 15, deadline=None)
+    def test_copies_follow_the_machines(self, seed: int, count: int, number: int) -> None:
+        """Machines and servers come, fail and are drained, and tablets split, at any stage of a move."""
+        simulation = _simulation(seed, count, number, sizes=True)
+        chance, known, tablets = simulation.chance, simulation.servers, simulation.tablets
+        for event in range(8):
+            kind = chance.choice(
+                ("machine", "machine", "server", "kill", "return", "drain", "split")
+            )
+            name, victim = f"storage-{10 + event}", known[chance.choice(simulation.able())]
+            neighbours = {one for one in known if known[one].machine == victim.machine}
+            if kind in ("machine", "server"):
+                known[name] = Server(name, machine=name if kind == "machine" else victim.machine)
+            elif kind == "kill" and set(simulation.able()) - neighbours:
+                if all(one.usable - neighbours for one in tablets.values()):
+                    known.update({one: evolve(known[one], is_live=False) for one in neighbours})
+            elif kind == "return":
+                known.update({one: evolve(known[one], is_live=True) for one in known})
+            elif kind == "drain" and len(simulation.able()) > 3:
+                known[victim.id] = evolve(victim, is_draining=True)
+            elif kind == "split":
+                tablets[100 + event] = evolve(chance.choice(list(tablets.values())), id=100 + event)
+            for _ in range(chance.randrange(1, 12)):
+                simulation.run_second()
+        simulation.until_stable()
+        able = simulation.able()
+        for one in tablets.values():
+            staying = set(one.members) & set(able)
+            self.assertEqual(simulation.machines(staying), min(3, simulation.machines(able)), one)
+            if simulation.machines(able) >= 3:
+                self.assertEqual(len(one.members), 3, one)
 
     @given(st.integers(0, 2**32), st.integers(1, 6), st.integers(1, 12))
     @settings(max_examples=30, deadline=None)
