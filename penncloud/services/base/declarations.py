@@ -22,7 +22,7 @@ import base64
 import re
 from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import cached_property
-from typing import ClassVar, Final
+from typing import ClassVar, Final, Self
 
 import msgspec
 from attrs import field, frozen
@@ -33,6 +33,7 @@ from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
 from penncloud.services.base.read_ahead import view_of
 from penncloud.services.base.references import ReferenceFinder
+from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.store.table import Table, delete_all, scan_all
@@ -222,6 +223,9 @@ class Feature:
         for kind in self.rows:
             if kind.is_owned:
                 await delete_all(self._table, kind.row(owner), b"", b"")
+
+    async def restore(self, saved: Self, restoration: Restoration) -> None:
+        """Add what an owner lacks of the data in `saved`, which reads a backup. By default, nothing."""
 
     def has_owned_row(self, row: bytes) -> bool:
         return any(kind.matches(row) and kind.is_owned for kind in self.rows)

@@ -75,7 +75,7 @@ class ClusterFeature(Feature):
         self.history = History(common.table, common.environment.now)
         self._now = common.environment.now
         self._has_certificate = bool(common.cluster.acme_names)
-        self._renewal = CertificateRenewal(common.environment, common.table, common.cluster)
+        self.renewal = CertificateRenewal(common.environment, common.table, common.cluster)
         self._warnings = CertificateWarnings(
             common.environment,
             common.table,
@@ -90,7 +90,7 @@ class ClusterFeature(Feature):
 
     async def _check_certificate(self, _: str) -> float:
         try:
-            await self._renewal.renew()
+            await self.renewal.renew()
         finally:
             await self._warnings.check()
         return self._now() + CERTIFICATE.delay_s

@@ -33,5 +33,6 @@ The whole
 - `public_forms`: shares, trash and activity as the API and the commands show them
 - `migrations`, `references`: conversions of old data; the blobs that a backup needs
 - `export`, `inheritance`, `deletion`: what happens to the files of an owner who leaves
+- `restoring`: bringing an owner's files back from a backup
 - `feature`: the declaration of rows and jobs
 """

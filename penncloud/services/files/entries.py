@@ -262,7 +262,7 @@ def clean_name(text: str) -> str:
     return name
 
 
-def numbered_name(name: str, number: int, kind: Kind = "file") -> str:
+def numbered_name(name: str, number: int | str, kind: Kind = "file") -> str:
     """Return `report (2).pdf` for `report.pdf` and 2. Shorten the stem if the result is too long."""
     stem, dot, extension = name.rpartition(".")
     if kind == "folder" or not stem or len(extension) > 16:

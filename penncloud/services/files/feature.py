@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
-from typing import Final
+from typing import Final, Self
 
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, RowKind
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
+from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.text_index.index import INDEX_COLUMNS
 from penncloud.services.base.text_index.query import SearchQuery
@@ -20,6 +21,7 @@ from penncloud.services.files.links import INDEX_LINKS, LINK_INDEX
 from penncloud.services.files.migrations import build_index, count_folder_sizes, count_used
 from penncloud.services.files.notifications import ShareNotifications
 from penncloud.services.files.references import FileReferences
+from penncloud.services.files.restoring import FileRestore
 from penncloud.services.files.service import Files
 from penncloud.services.files.sharing import NOTICE_LIMIT
 from penncloud.services.files.tree import CLEANUP, INDEXING
@@ -171,6 +173,10 @@ class FilesFeature(Feature):
 
     def export(self, owner: str) -> AsyncIterator[ExportedFile]:
         return export_files(self.files, owner)
+
+    async def restore(self, saved: Self, restoration: Restoration) -> None:
+        owner = restoration.owner
+        await FileRestore(saved.files.tree(owner), self.files.tree(owner), restoration).run()
 
     def inheritance(self) -> Inheritance:
         return Inheritance(

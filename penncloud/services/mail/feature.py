@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
 from contextlib import suppress
-from typing import Final
+from typing import Final, Self
 
 from msgspec.structs import replace
 
@@ -14,6 +14,7 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.base.declarations import ExportedFile, Feature, Inheritance, RowKind
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.base.migrations import Conversion, Migration
+from penncloud.services.base.restoration import Restoration
 from penncloud.services.base.search_results import Found, ResultKind
 from penncloud.services.base.text_index.query import SearchQuery
 from penncloud.services.common import Common
@@ -45,6 +46,7 @@ from penncloud.services.mail.queue import Queue
 from penncloud.services.mail.queue_list import INDEX_QUEUE, QueueList
 from penncloud.services.mail.recipients import RecipientSuggestions
 from penncloud.services.mail.references import MailReferences
+from penncloud.services.mail.restoring import MailRestore
 from penncloud.services.mail.rules import Rules
 from penncloud.services.mail.search.bursts import QUIET_S, is_in_burst
 from penncloud.services.mail.search.index import MailIndex
@@ -350,6 +352,9 @@ class MailFeature(Feature):
         recent = await self.suggestions.recent(owner)
         async for each in export_mailbox(self.mailbox(owner), self.bodies, addresses, recent):
             yield each
+
+    async def restore(self, saved: Self, restoration: Restoration) -> None:
+        await MailRestore(saved.delivery, self.delivery, restoration).run()
 
     def inheritance(self) -> Inheritance:
         return Inheritance(given=("mail", "mail addresses"), deleted=("mail settings and filters",))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.mail.sts_policies import POLICY_PATH, own_policy, policy_host
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
@@ -9,6 +10,7 @@ from penncloud.web.core.request import WebRequest
 
 
 def mount(app: Application, context: WebContext) -> None:
+    context.cloud.feature(ClusterFeature).renewal.dns = context.dns
     cluster = context.cluster
     domains = {policy_host(each): each for each in cluster.domains}
 

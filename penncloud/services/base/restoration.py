@@ -1,0 +1,43 @@
+"""The restore of one owner's data from a backup into a running cloud, see `Feature.restore`."""
+
+from __future__ import annotations
+
+import unicodedata
+from collections.abc import Callable, Sequence
+
+from attrs import define, field
+
+
+@define
+class Restoration:
+    """What is wanted, and what one feature has done so far.
+
+    day: the date of the backup, for names. folder: only this one, with all below it; levels as a tuple.
+    replaces: the saved content of a changed file becomes the current one. Otherwise it is put beside that.
+    report: called with each restored item and the empty text, or with an item and its problem.
+    """
+
+    owner: str
+    day: str
+    report: Callable[[str, str], None]
+    folder: Sequence[str] = ()
+    replaces: bool = False
+    restored: int = field(init=False, default=0)
+    present: int = field(init=False, default=0)
+    failed: int = field(init=False, default=0)
+
+    def includes(self, path: Sequence[str]) -> bool:
+        """Return whether a path is the wanted folder, or below it."""
+        return _folded(path[: len(self.folder)]) == _folded(self.folder)
+
+    def leads_to_folder(self, path: Sequence[str]) -> bool:
+        return _folded(self.folder[: len(path)]) == _folded(path)
+
+    def add(self, item: str, problem: str = "") -> None:
+        self.restored += not problem
+        self.failed += bool(problem)
+        self.report(item, problem)
+
+
+def _folded(names: Sequence[str]) -> list[str]:
+    return [unicodedata.normalize("NFC", each).casefold() for each in names]
