@@ -349,6 +349,7 @@ class SupervisingAgent:
         # Servers without a machine are configured by hand, or run an earlier release.
         others = [node for node in nodes if node.machine not in ("", self.topology.machine)]
         others.sort(key=lambda node: (len(node.id), node.id))
+        was_alone = not self._others
         self._others = [
             ServerEntry(node.id, node.host, node.port, None, node.metrics_port) for node in others
         ]
@@ -364,6 +365,11 @@ class SupervisingAgent:
             else:
                 self.topology = topology
         self._write_cluster_file()
+        if was_alone and others and self.topology.single:
+            # The coordinator of a single process starts with slow heartbeats if there is no other machine.
+            for server in self.topology.of("coordinator"):
+                if self.processes[server.id].state == "running":
+                    self.processes[server.id].restart()
 
     def _process_changed(self, process: SupervisedProcess) -> None:
         if process.state == "running":

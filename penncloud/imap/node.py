@@ -17,6 +17,7 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.listening import listen, port_of
 from penncloud.platform.proxy_protocol import ForwardedConnections
 from penncloud.platform.tls import over_tls
+from penncloud.platform.tls.tunnels import with_tunnels
 from penncloud.rpc.registration import identity, new_incarnation
 from penncloud.services.cloud import Cloud
 from penncloud.services.cluster.certificates import (
@@ -88,6 +89,7 @@ class ImapNode:
             await self._listen(role.host, role.tls_port, services["imaps"])
         token = self._environment.entropy(16).hex()
         forwarded = ForwardedConnections(reactor, token, services)
+        forwarded = with_tunnels(reactor, self._environment.credentials, forwarded)
         proxy_port = await self._listen(role.internal_host, role.proxy_port, forwarded)
         self._table.start()
         self._deletions_watch = self.cloud.deletions.watch(self._connections.check_logins)

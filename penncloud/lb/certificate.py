@@ -24,10 +24,10 @@ class CertificateUnavailable(PennCloudError):
 
 
 class CertificateClient:
-    def __init__(self, environment: Environment, frontends: Frontends) -> None:
+    def __init__(self, environment: Environment, frontends: Frontends, machine: str = "") -> None:
         self._clock = environment.reactor
         self._frontends = frontends
-        self._connections = FrontendConnections(environment)
+        self._connections = FrontendConnections(environment, machine)
 
     async def fetch(self) -> PublicCertificate | None:
         """Return the certificate of the cloud, if there is one. Raises CertificateUnavailable."""

@@ -23,7 +23,7 @@ from twisted.web.http import (
 )
 
 from penncloud.lb.headers import Header
-from penncloud.lb.rotation import CONNECT_TIMEOUT_S
+from penncloud.lb.rotation import CONNECT_TIMEOUT_S, endpoint_of
 from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
@@ -241,10 +241,12 @@ class FrontendConnection(Protocol):
 class FrontendConnections:
     """Pool of connections to the frontends.
 
-    A frontend that uses HTTPS has to present the certificate of a frontend of this cluster.
+    A frontend that uses HTTPS has to present the certificate of a frontend of this cluster. `machine` is that
+    of the balancer.
     """
 
-    def __init__(self, environment: Environment) -> None:
+    def __init__(self, environment: Environment, machine: str = "") -> None:
+        self._machine = machine
         self._environment = environment
         # By frontend, in the order in which they became idle.
         self._idle: dict[tuple[object, ...], list[FrontendConnection]] = {}
@@ -296,11 +298,11 @@ class FrontendConnections:
 
     def _endpoint(self, frontend: NodeInfo) -> IStreamClientEndpoint:
         environment = self._environment
+        if frontend.scheme != "https":
+            return endpoint_of(environment, self._machine, frontend, frontend.port)
         endpoint = client_endpoint(
             environment.reactor, frontend.host, frontend.port, CONNECT_TIMEOUT_S
         )
-        if frontend.scheme != "https":
-            return endpoint
         if environment.credentials is None:
             raise ConfigurationError(
                 f"{frontend.id} uses HTTPS; set tls_dir in [cluster] so that its certificate can be verified"

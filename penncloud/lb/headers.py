@@ -16,7 +16,7 @@ from attrs import frozen
 from twisted.web.http_headers import Headers
 
 from penncloud.platform.errors import ConfigurationError
-from penncloud.rpc.registration import PROXY_TOKEN_HEADER
+from penncloud.rpc.registration import BALANCER_HOST_HEADER, PROXY_TOKEN_HEADER
 
 _HOP_BY_HOP: Final = frozenset(
     (
@@ -41,6 +41,7 @@ _REPLACED: Final = frozenset(
         b"x-real-ip",
         b"x-request-id",
         PROXY_TOKEN_HEADER,
+        BALANCER_HOST_HEADER,
         # The balancer sends its own framing and its own "100 Continue".
         b"content-length",
         b"expect",

@@ -19,17 +19,18 @@ from twisted.internet.defer import CancelledError, Deferred, maybeDeferred
 from twisted.internet.interfaces import IDelayedCall, IHalfCloseableProtocol, IListeningPort
 from twisted.internet.protocol import Protocol, ServerFactory, connectionDone
 from twisted.logger import Logger
+from twisted.protocols.policies import ProtocolWrapper
 from twisted.python.failure import Failure
 from zope.interface import implementer
 
-from penncloud.lb.rotation import CONNECT_TIMEOUT_S, ServerRotation
+from penncloud.lb.rotation import ServerRotation, endpoint_of
 from penncloud.platform.config import Lb
 from penncloud.platform.connection_table import MAX_CONNECTIONS, ConnectionTable
 from penncloud.platform.environment import Environment
 from penncloud.platform.listening import listen
 from penncloud.platform.proxy_protocol import ProxyHeader
 from penncloud.platform.rejection_log import RejectionLog
-from penncloud.rpc.endpoints import client_endpoint, connect
+from penncloud.rpc.endpoints import connect
 from penncloud.store.client.directory import NodeInfo
 
 # The role whose servers offer each service. The balancer's port is in the key `SERVICE_port`.
@@ -49,7 +50,10 @@ class MailBalancer:
 
     log = Logger()
 
-    def __init__(self, environment: Environment, role: Lb, registry: CollectorRegistry) -> None:
+    def __init__(
+        self, environment: Environment, role: Lb, registry: CollectorRegistry, machine: str
+    ) -> None:
+        self._machine = machine
         self.environment = environment
         self.connections: ConnectionTable[_Client] = ConnectionTable(
             min(environment.max_clients // 2, MAX_CONNECTIONS), role.max_mail_connections_per_client
@@ -110,9 +114,7 @@ class MailBalancer:
         )
         failed: list[str] = []
         while node := rotation.next([*failed, *rotation.backing_off()]) or rotation.next(failed):
-            endpoint = client_endpoint(
-                self.environment.reactor, node.host, node.proxy_port, CONNECT_TIMEOUT_S
-            )
+            endpoint = endpoint_of(self.environment, self._machine, node, node.proxy_port)
             try:
                 server = await connect(endpoint, lambda: _Server(client))
             except CancelledError:
@@ -207,8 +209,12 @@ class _Client(_Side):
     def readConnectionLost(self) -> None:
         """The client sends nothing more, but may still wait for responses."""
         assert self._server is not None
-        self._server.transport.unregisterProducer()
-        self._server.transport.loseWriteConnection()
+        if self._server.is_tunnel:
+            # The end of TLS closes one direction only (RFC 8446, 6.1).
+            self._server.close()
+        else:
+            self._server.transport.unregisterProducer()
+            self._server.transport.loseWriteConnection()
 
     def writeConnectionLost(self) -> None:
         pass
@@ -229,10 +235,15 @@ class _Server(_Side):
         super().__init__(client.reactor)
         self._client = client
 
+    @property
+    def is_tunnel(self) -> bool:
+        return isinstance(self.transport, ProtocolWrapper)
+
     def connectionMade(self) -> None:
-        self.transport.setTcpKeepAlive(True)
+        tcp = self.transport.transport if self.is_tunnel else self.transport
+        tcp.setTcpKeepAlive(True)
         for option, value in _KEEPALIVE:
-            self.transport.getHandle().setsockopt(socket.IPPROTO_TCP, option, value)
+            tcp.getHandle().setsockopt(socket.IPPROTO_TCP, option, value)
 
     def dataReceived(self, data: bytes) -> None:
         self._client.transport.write(data)

@@ -47,7 +47,7 @@ class LbNode:
         self._role = role
         self._directory = directory
         self._frontends = Frontends(environment.reactor)
-        self._mail = MailBalancer(environment, role, registry)
+        self._mail = MailBalancer(environment, role, registry, cluster.machine)
         self._connections = ConnectionTable[ClientChannel](
             min(environment.max_clients // (2 if self._mail.is_enabled else 1), MAX_CONNECTIONS)
         )
@@ -59,6 +59,8 @@ class LbNode:
                 registry,
                 TrustedProxies(role.trusted_proxies),
                 self._connections,
+                host=role.public_host,
+                machine=cluster.machine,
             )
         else:
             self._site = redirecting_site(
@@ -113,7 +115,7 @@ class LbNode:
         me = identity("lb", self._role, self.port, self._environment.pid)
         self._registration = self._directory.register(me)
         self._registration.start()
-        client = CertificateClient(environment, self._frontends)
+        client = CertificateClient(environment, self._frontends, cluster.machine)
         self._certificate_updates = CertificateUpdates(environment, certificate, client.fetch)
         self._certificate_updates.start([self._listening])
 

@@ -37,6 +37,7 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.flow_control import use_large_buffers
 from penncloud.platform.http_server import ClientChannel, ClientSite
+from penncloud.rpc.registration import BALANCER_HOST_HEADER
 from penncloud.store.client.directory import NodeInfo
 
 # Id of the client's frontend. It is not a secret and not trusted.
@@ -264,6 +265,8 @@ class ProxyRequest(Request):
             self._request_id,
             frontend.proxy_token,
         )
+        if frontend.host != self.site.host:
+            headers.append((BALANCER_HOST_HEADER, self.site.host.encode()))
         body = self._body
         length = 0 if body is None else body.length
         responding = connection.request(self.method, self.uri, headers, length, self._write_body)
@@ -396,7 +399,7 @@ class _ResponseTimeout:
 
 
 class ProxySite(ClientSite):
-    """Site that forwards all requests to `frontends`."""
+    """Site that forwards all requests to `frontends`. The balancer is at `host`, on `machine`."""
 
     def __init__(
         self,
@@ -405,7 +408,11 @@ class ProxySite(ClientSite):
         registry: CollectorRegistry,
         trusted_proxies: TrustedProxies,
         connections: ConnectionTable[ClientChannel],
+        *,
+        host: str,
+        machine: str,
     ) -> None:
+        self.host = host
         self.balancer = Balancer(frontends, registry, redirects=False)
         super().__init__(
             self.balancer,
@@ -416,4 +423,4 @@ class ProxySite(ClientSite):
         self.environment = environment
         self.frontends = frontends
         self.trusted_proxies = trusted_proxies
-        self.connections_to_frontends = FrontendConnections(environment)
+        self.connections_to_frontends = FrontendConnections(environment, machine)

@@ -6,13 +6,31 @@ from collections.abc import Collection, Sequence
 from typing import Any, Final
 
 from attrs import frozen
+from twisted.internet.interfaces import IStreamClientEndpoint
 
+from penncloud.platform.environment import Environment
+from penncloud.platform.tls import TlsEndpoint
+from penncloud.rpc.endpoints import client_endpoint
 from penncloud.store.client.directory import NodeInfo
 
 # A server that failed gets no clients for this time, which doubles with each further failure.
 FIRST_BACKOFF_S: Final = 0.5
 MAX_BACKOFF_S: Final = 8.0
 CONNECT_TIMEOUT_S: Final = 2.0
+
+
+def endpoint_of(
+    environment: Environment, machine: str, node: NodeInfo, port: int
+) -> IStreamClientEndpoint:
+    """Return the endpoint of a server's port. It is a tunnel, unless the server is on `machine`, too.
+
+    A server without the name of a machine may run an earlier release, which accepts no tunnels.
+    """
+    reactor, credentials = environment.reactor, environment.credentials
+    endpoint = client_endpoint(reactor, node.host, port, CONNECT_TIMEOUT_S)
+    if credentials is None or node.machine in ("", machine):
+        return endpoint
+    return TlsEndpoint(reactor, credentials, (node.role,), endpoint)
 
 
 class ServerRotation:

@@ -36,6 +36,8 @@ REGISTER_TIMEOUT_S: Final = 5.0
 LEAVE_TIMEOUT_S: Final = 1.0
 # Header of requests that a balancer forwards. Its value is the frontend's `Identity.proxy_token`.
 PROXY_TOKEN_HEADER: Final = b"x-penncloud-proxy-token"
+# Header with the name or address of a balancer on another host, which the frontend accepts as a host name.
+BALANCER_HOST_HEADER: Final = b"x-penncloud-balancer-host"
 # Address at which balancers get the public certificate, with that token as the bearer token.
 CERTIFICATE_PATH: Final = "/balancer/certificate"
 _RANDOM_BITS: Final = 10

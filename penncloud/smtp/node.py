@@ -22,6 +22,7 @@ from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.listening import PortTaken, listen, port_of
 from penncloud.platform.proxy_protocol import ForwardedConnections
 from penncloud.platform.tls import over_tls
+from penncloud.platform.tls.tunnels import with_tunnels
 from penncloud.rpc.registration import MailStatus, identity
 from penncloud.services.base.addresses import BadAddress, ascii_domain
 from penncloud.services.base.job_runner import JobRunner
@@ -221,6 +222,7 @@ class SmtpNode:
         role, environment = self._role, self._environment
         token = environment.entropy(16).hex()
         forwarded = ForwardedConnections(environment.reactor, token, services)
+        forwarded = with_tunnels(environment.reactor, environment.credentials, forwarded)
         self._proxy_port = await listen(
             environment.reactor, role.internal_host, role.proxy_port, forwarded
         )

@@ -9,7 +9,7 @@ from __future__ import annotations
 import gc
 import os
 import signal
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from importlib import import_module
 from typing import Any, Final
 
@@ -19,6 +19,7 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 from twisted.python import usage
 
+from penncloud.deploy import cluster_file
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.local_cluster import LocalCluster, lock_directory
 from penncloud.deploy.topology import Options as ClusterOptions
@@ -33,15 +34,12 @@ from penncloud.platform.supervisor import ChildProcess, Launch, ProcessExit, Sig
 from penncloud.taps._service import RoleServer, start_failed
 
 _START_TIMEOUT_S: Final = 120.0
-# Options that differ from the configuration. Servers in one process fail together, so frequent heartbeats
-# would only cost processor time.
-_OPTIONS: Final[Mapping[str, Mapping[str, str]]] = {
-    "coordinator": {
-        "heartbeat-ms": "1000",
-        "raft-heartbeat-ms": "1000",
-        "election-timeout-ms": "4000",
-    },
-    "http": {"workers": "0"},
+# Servers in one process fail together. So while the cloud has no other machine, frequent heartbeats would
+# only cost processor time.
+_SLOW_HEARTBEATS: Final = {
+    "heartbeat-ms": "1000",
+    "raft-heartbeat-ms": "1000",
+    "election-timeout-ms": "4000",
 }
 
 _log = Logger()
@@ -70,7 +68,10 @@ class InProcessLauncher:
         tap: Any = import_module(f"penncloud.taps.{server.role}")
         options = tap.Options()
         options["config"] = str(self._layout.configuration(server.id))
-        options.update(_OPTIONS.get(server.role, {}))
+        if server.role == "http":
+            options["workers"] = "0"
+        elif server.role == "coordinator" and not cluster_file.other_servers(self._layout):
+            options.update(_SLOW_HEARTBEATS)
         options.load()
         created: RoleServer = tap.create_server(options)
         return created

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from penncloud.platform.tls.tunnels import Tunnel
 from penncloud.rpc.registration import CERTIFICATE_PATH
 from penncloud.services.cluster.certificates import find_challenge_response, read_certificate
 from penncloud.web.core.application import Application, json_response
@@ -33,7 +34,8 @@ def mount(app: Application, context: WebContext, proxy_token: str) -> None:
         given = request.getHeader("authorization") or ""
         if not proxy_token or not is_same_token(given, _BEARER + proxy_token):
             raise WebError(403, "Only load balancers can read the certificate.")
-        if not request.isSecure() and not _is_same_machine(request):
+        is_encrypted = request.isSecure() or isinstance(request.transport, Tunnel)
+        if not is_encrypted and not _is_same_machine(request):
             raise WebError(403, "Set tls_cert in [http]: this connection is not encrypted.")
         return json_response(request, await read_certificate(context.table))
 

@@ -21,6 +21,7 @@ from penncloud.platform.metrics import Family
 from penncloud.platform.resources import static_dir
 from penncloud.platform.supervisor import GRACE_S
 from penncloud.platform.tls import ServerCertificate, over_tls
+from penncloud.platform.tls.tunnels import with_tunnels
 from penncloud.rpc.registration import Worker
 from penncloud.services.cloud import FEATURES, Cloud
 from penncloud.services.cluster.admin import Administration, ServerControl, StoppedServers
@@ -118,6 +119,7 @@ class SiteServer:
         dns: DnsClient | None = None,
     ) -> None:
         self._reactor = environment.reactor
+        self._credentials = environment.credentials
         self._role = role
         statics = Statics(static_dir())
         cloud = Cloud(
@@ -191,6 +193,8 @@ class SiteServer:
         role = self._role
         certificate = ServerCertificate.configured(role.tls_cert, role.tls_key, "[http]")
         factory: Any = over_tls(self._reactor, certificate, self.site)
+        if certificate is None:
+            factory = with_tunnels(self._reactor, self._credentials, factory)
         if inherited_socket is None:
             self._listening = await listen(self._reactor, role.host, role.port, factory)
         else:

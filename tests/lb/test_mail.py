@@ -10,9 +10,10 @@ from prometheus_client import CollectorRegistry
 from twisted.internet import reactor as _reactor
 from twisted.internet.defer import Deferred, maybeDeferred
 from twisted.internet.endpoints import TCP4ClientEndpoint
-from twisted.internet.interfaces import IHalfCloseableProtocol
+from twisted.internet.interfaces import IHalfCloseableProtocol, ISSLTransport
 from twisted.internet.protocol import Factory, Protocol, connectionDone
 from twisted.internet.task import deferLater
+from twisted.internet.tcp import Connection
 from twisted.python.failure import Failure
 from twisted.trial.unittest import TestCase
 from zope.interface import implementer
@@ -22,8 +23,11 @@ from penncloud.platform.config import Cluster, Lb
 from penncloud.platform.listening import listen, port_of
 from penncloud.platform.process import real_environment
 from penncloud.platform.proxy_protocol import ForwardedConnections
+from penncloud.platform.tls import Credentials, ServerCertificate, UnverifiedTls, peer_of
+from penncloud.platform.tls.tunnels import with_tunnels
 from penncloud.rpc.endpoints import connect
 from penncloud.store.client.directory import NodeInfo
+from tests.certificates import TestAuthority
 from tests.harness.memory_directory import MemoryDirectory
 from tests.processes.cluster import free_ports
 
@@ -85,7 +89,9 @@ class MailServer:
     connections: list[End] = field(factory=list)
 
     @classmethod
-    async def start(cls, number: int) -> MailServer:
+    async def start(cls, number: int, credentials: Credentials | None = None) -> MailServer:
+        """With `credentials`, it is on another machine."""
+        host = "127.0.0.2" if credentials else "127.0.0.1"
         connections: list[End] = []
 
         def build() -> End:
@@ -94,16 +100,17 @@ class MailServer:
 
         token = f"token {number}"
         server = ForwardedConnections(reactor, token, {"imap": Factory.forProtocol(build)})
-        listening = await listen(reactor, "127.0.0.1", 0, server)
+        listening = await listen(reactor, host, 0, with_tunnels(reactor, credentials, server))
         node = NodeInfo(
             "imap",
             f"imap-{number}",
-            "127.0.0.1",
+            host,
             1,
             1,
             "live",
             proxy_token=token,
             proxy_port=port_of(listening),
+            machine="machine-2" if credentials else "",
         )
         return cls(node, listening, connections)
 
@@ -116,15 +123,25 @@ class MailServer:
 class MailBalancerTests(TestCase):
     timeout = 60
 
+    def credentials(self, role: str, node_id: str) -> Credentials | None:
+        return None
+
     async def setUp(self) -> None:  # type: ignore[override]
         self.directory = MemoryDirectory()
         self.port = free_ports(1)
         role = Lb(id="lb-1", port=0, imap_port=self.port, max_mail_connections_per_client=3)
         self.balancer = LbNode(
-            real_environment(reactor), Cluster(), role, self.directory, CollectorRegistry()
+            real_environment(reactor, self.credentials("lb", "lb-1")),
+            Cluster(),
+            role,
+            self.directory,
+            CollectorRegistry(),
         )
         await self.balancer.start()
-        self.servers = [await MailServer.start(number) for number in (1, 2)]
+        self.servers = [
+            await MailServer.start(number, self.credentials("imap", f"imap-{number}"))
+            for number in (1, 2)
+        ]
         self.directory.set(*(server.node for server in self.servers))
         self.clients: list[End] = []
 
@@ -211,3 +228,45 @@ class MailBalancerTests(TestCase):
         await self.greeting()
         await clients[1].lost
         self.assertFalse(clients[0].lost.called or clients[2].lost.called)
+
+
+class TunnelTests(MailBalancerTests):
+    """The same with servers on another machine."""
+
+    def setUp(self):
+        self.authority = TestAuthority(self.mktemp())
+        return Deferred.fromCoroutine(super().setUp())
+
+    async def tearDown(self):
+        await super().tearDown()
+        # The balancer's ends of the tunnels close a little later.
+        while any(isinstance(each, Connection) for each in reactor.getReaders()):
+            await deferLater(reactor, 0.001)
+
+    def credentials(self, role, node_id):
+        return self.authority.issue(role, node_id)
+
+    async def test_half_closed_connection(self):
+        client = await self.connect()
+        await client.read(6)
+        client.transport.write(b"LOGOUT")
+        client.transport.loseWriteConnection()
+        await client.lost
+        self.assertEqual(bytes(self.servers[0].connections[0].received), b"LOGOUT")
+
+    async def test_client_starts_tls_of_its_own(self):
+        """The server does not take the tunnel for an encryption that begins at the client."""
+        client = await self.connect()
+        await client.read(6)
+        [server] = self.servers[0].connections
+        self.assertEqual(peer_of(server.transport.transport).id, "lb-1")
+        self.assertFalse(ISSLTransport.providedBy(server.transport))
+        files = self.authority.issue("imap", "public")
+        server.transport.startTLS(ServerCertificate.configured(files.certificate, files.key, ""))
+        client.transport.startTLS(UnverifiedTls("public"))
+        client.transport.write(b"LOGIN")
+        self.assertEqual(await server.read(5), b"LOGIN")
+        server.transport.write(b"OK")
+        server.transport.loseConnection()
+        self.assertEqual(await client.read(2), b"OK")
+        self.assertEqual(client.transport.getPeerCertificate().get_subject().CN, "public")

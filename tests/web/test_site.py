@@ -156,6 +156,18 @@ class ConnectionTests(SynchronousTestCase):
         channel.dataReceived(b"GET / HTTP/1.1\r\nHost: elsewhere.example\r\n\r\n")
         self.assertIn(b"421 Misdirected Request", transport.value())
 
+    def test_host_name_of_a_balancer(self) -> None:
+        """Only a balancer of the cluster can name it."""
+        head = b"GET / HTTP/1.1\r\nHost: b.example:80\r\nX-PennCloud-Balancer-Host: %b\r\n%b\r\n"
+        for name, token, is_refused in (
+            (b"B.example", self.BALANCER, False),
+            (b"b.example", b"", True),
+            (b"c.example", self.BALANCER, True),
+        ):
+            channel, transport = self.connect()
+            channel.dataReceived(head % (name, token))
+            self.assertEqual(b" 421 " in transport.value(), is_refused)
+
     def test_timeout_ends_with_the_headers(self) -> None:
         """A slow response is not the fault of the client."""
         channel, transport = self.connect()

@@ -33,6 +33,7 @@ from penncloud.platform.http_server import ClientChannel
 from penncloud.platform.long_bytes import join_pieces, pieces_of
 from penncloud.platform.long_work import paced
 from penncloud.platform.patterns import in_words
+from penncloud.rpc.registration import BALANCER_HOST_HEADER
 from penncloud.services.identity.sessions import Session, csrf_token
 from penncloud.web.core.body import Body
 from penncloud.web.core.errors import ClientGone, WebError
@@ -434,8 +435,12 @@ class WebRequest(Request):
         if name is None:
             raise WebError(400, "Exactly one valid Host header is required.")
         own_address = str(getattr(self.getHost(), "host", ""))
-        if not host_names.accepts(name, own_address):
+        if not host_names.accepts(name, own_address) and not self._is_balancer_host(name):
             raise WebError(421, "This server does not use that host name.")
+
+    def _is_balancer_host(self, name: str) -> bool:
+        balancer = self.getHeader(BALANCER_HOST_HEADER.decode()) if self.is_proxied else None
+        return balancer is not None and name == balancer.lower().strip("[]").rstrip(".")
 
     def _send_continue(self) -> None:
         if self._expects_continue:
