@@ -25,7 +25,7 @@ LIBRARIES = {
         {
             "event-calendar.min.css": "dist/event-calendar.min.css",
             "event-calendar.min.js": "dist/event-calendar.min.js",
-            # The package has no other file that names its licence.
+            # The package lacks the text of its licence, which is in static/licenses.
             "LICENSE.txt": "package.json",
         },
     ),
