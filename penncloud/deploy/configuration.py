@@ -375,6 +375,7 @@ def _server_keys(
         keys["data_dir"] = str(layout.data(server.id))
     if server.role == "coordinator":
         keys["expect_storage"] = len(topology.of("storage"))
+        keys["follow_machines"] = True
     if server.role == "http":
         keys["lb_url"] = public_url(layout, topology, settings)
         for service in ("imap", "submission"):

@@ -95,7 +95,7 @@ class Topology:
 
     @property
     def agent_id(self) -> str:
-        return f"agent-{_id_numbers(self.number)[0]}"
+        return f"agent-{id_numbers(self.number)[0]}"
 
     @property
     def is_alone(self) -> bool:
@@ -214,7 +214,7 @@ def machine_number(node_id: str) -> int:
     return max(1, int(number) // _IDS_PER_MACHINE) if number.isdecimal() else 1
 
 
-def _id_numbers(machine: int) -> range:
+def id_numbers(machine: int) -> range:
     """Return the numbers in the ids of a machine's servers."""
     first = 0 if machine == 1 else machine * _IDS_PER_MACHINE
     return range(first + 1, (machine + 1) * _IDS_PER_MACHINE)
@@ -232,7 +232,7 @@ def _assigned_ports(topology: Topology) -> frozenset[int]:
 def _ids(role: str, count: int, before: Topology) -> list[str]:
     """Return `count` ids: the existing ones, then new ones. The ids of removed servers are not reused."""
     numbers = sorted(int(server.id.rpartition("-")[2]) for server in before.of(role))[:count]
-    allowed = _id_numbers(before.number)
+    allowed = id_numbers(before.number)
     first = numbers[-1] + 1 if numbers else allowed[0]
     new = range(first, first + count - len(numbers))
     if new and new[-1] not in allowed:
@@ -350,8 +350,10 @@ class _Ports:
         raise ConfigurationError(f"no free port on {self._host} from {start}; change --base-port")
 
 
-def add_server(topology: Topology, role: str, is_free: IsFree) -> tuple[Topology, Server]:
-    """Return the topology with one more server, and that server.
+def add_server(
+    topology: Topology, role: str, is_free: IsFree, node_id: str = ""
+) -> tuple[Topology, Server]:
+    """Return the topology with one more server, and that server. By default it gets the next id.
 
     Raises ConfigurationError if there is no free port or the limit of servers is reached.
     """
@@ -362,7 +364,7 @@ def add_server(topology: Topology, role: str, is_free: IsFree) -> tuple[Topology
     base = topology.agent_port - _OFFSETS["agent"]
     port = ports.choose(0, base + _OFFSETS[role])
     metrics_port = ports.choose(0, base + _METRICS_OFFSET)
-    server = Server(role, _ids(role, count, topology)[-1], port, metrics_port)
+    server = Server(role, node_id or _ids(role, count, topology)[-1], port, metrics_port)
     servers = sorted([*topology.servers, server], key=lambda one: ROLES.index(one.role))
     return evolve(topology, servers=tuple(servers)), server
 

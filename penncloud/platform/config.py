@@ -117,6 +117,7 @@ class Coordinator(Role, frozen=True, kw_only=True):
     initial_tablets: int = 1
     repair_after_s: float = 60.0
     moves_at_once: int = 4
+    follow_machines: bool = False
 
 
 class Storage(Role, frozen=True, kw_only=True):

@@ -198,6 +198,21 @@ class TransferLeadership(msgspec.Struct, tag="transfer-leadership", frozen=True)
     to: str = ""
 
 
+class GetSeats(msgspec.Struct, tag="get-seats", frozen=True):
+    """Call of an agent; the answer is Seats."""
+
+
+class Seats(msgspec.Struct, frozen=True):
+    """The machines that are to have a coordinator, and the ids of the group's members.
+
+    Both are empty if the group does not follow the machines.
+    """
+
+    is_managed: bool
+    machines: list[str] = []
+    members: list[str] = []
+
+
 class GroupChanged(msgspec.Struct, tag="group-changed", frozen=True):
     pass
 

@@ -32,7 +32,8 @@ class ViewBuilder:
     """Combines state and observations.
 
     `reports` are by id; only the leader has them. `group` is the status of this coordinator. `copies` is the
-    configured number of members of a tablet. `is_balanced` is called for `ClusterView.balanced`.
+    configured number of members of a tablet. `is_balanced` and `is_regrouping` are called for the fields
+    of `ClusterView` with these names.
     """
 
     state: State
@@ -41,6 +42,7 @@ class ViewBuilder:
     group: CoordinatorStatus = field(factory=lambda: CoordinatorStatus("", Phase.UNINITIALIZED))
     copies: int = 1
     is_balanced: Callable[[], bool] = lambda: False
+    is_regrouping: Callable[[], bool] = lambda: False
 
     def cluster(self, now: float) -> ClusterView:
         """Return the complete view. `now` is the time of the detector's clock."""
@@ -51,6 +53,7 @@ class ViewBuilder:
             self.is_balanced(),
             self.copies,
             self.group.voters,
+            self.is_regrouping(),
         )
 
     def nodes(self, now: float, *, proxy_tokens: bool = False) -> list[NodeInfo]:
