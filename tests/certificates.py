@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
-from penncloud.deploy.certificates import CertificateAuthority
 from penncloud.platform.tls import Credentials
+from penncloud.platform.tls.authority import CertificateAuthority
 
 
 class TestAuthority:

@@ -15,10 +15,10 @@ from penncloud.cli._command import (
     format_json,
     format_table,
 )
-from penncloud.deploy.certificates import SERVER_DAYS, CertificateAuthority, all_issued
 from penncloud.deploy.layout import Layout
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import ROLES
+from penncloud.platform.tls.authority import SERVER_DAYS, CertificateAuthority, all_issued
 
 _STEPS: Final = ("begin", "switch", "finish")
 

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, Protocol
 
 from attrs import evolve, frozen
-from twisted.internet.defer import gatherResults, maybeDeferred
+from twisted.internet.defer import DeferredLock, gatherResults, maybeDeferred
 from twisted.internet.interfaces import IListeningPort
 from twisted.logger import Logger
 
@@ -22,13 +22,14 @@ from penncloud.deploy.agent_client import (
     AddServer,
     ListServers,
     RemoveServer,
+    RenewCertificates,
     RestartServer,
     Servers,
     StartServer,
     StopServer,
     SupervisedServer,
 )
-from penncloud.deploy.certificates import admin_certificate, issue_certificates
+from penncloud.deploy.certificates import admin_certificate, ensure_certificates, renew_certificates
 from penncloud.deploy.cluster_file import ClusterFile, ServerEntry
 from penncloud.deploy.configuration import Setting, has_workers, write_configuration
 from penncloud.deploy.layout import Layout
@@ -235,6 +236,7 @@ class SupervisingAgent:
         self.processes: dict[str, SupervisedProcess] = {}
         self._servers: dict[str, _ChildServer] = {}
         self._with_workers: set[str] = set()
+        self._adding = DeferredLock()
         for server in topology.servers:
             self._supervise(server)
         self._agent = HostAgent(
@@ -248,6 +250,7 @@ class SupervisingAgent:
         )
         self._agent.calls.on_call(AddServer, self._add, SCALING_ROLES)
         self._agent.calls.on_call(RemoveServer, self._remove, SCALING_ROLES)
+        self._agent.calls.on_call(RenewCertificates, self._renew, SCALING_ROLES)
 
     async def start(self) -> None:
         """Start every server. Raises ConfigurationError if the agent cannot listen."""
@@ -287,6 +290,10 @@ class SupervisingAgent:
         )
         return process
 
+    async def _renew(self, connection: RpcProtocol, call: RenewCertificates) -> Servers:
+        await renew_certificates(self._environment, self._layout, self.topology, everything=True)
+        return Servers([])
+
     # -- adding and removing servers -------------------------------------------------------------
 
     async def _add(self, connection: RpcProtocol, call: AddServer) -> Servers:
@@ -306,10 +313,13 @@ class SupervisingAgent:
 
     async def add_server(self, role: str) -> Server:
         """Configure and start another server of a role in SCALABLE. Raises ConfigurationError."""
-        topology, server = add_server(self.topology, role, is_port_free)
-        issue_certificates(self._layout, topology, self._environment.now)
-        write_configuration(self._layout, topology, ())
-        self.topology = topology
+        async with self._adding:
+            planned, _ = add_server(self.topology, role, is_port_free)
+            await ensure_certificates(self._environment, self._layout, planned)
+            # The addresses of the coordinators may have changed meanwhile.
+            topology, server = add_server(self.topology, role, is_port_free)
+            write_configuration(self._layout, topology, ())
+            self.topology = topology
         self._supervise(server).start()
         return server
 
@@ -336,6 +346,8 @@ class SupervisingAgent:
         self.topology = remove_server(self.topology, node_id)
         self._write_cluster_file()
         self.configure(())
+        # The authority goes with the last coordinator.
+        await ensure_certificates(self._environment, self._layout, self.topology)
 
     # -- configuration and cluster.json ----------------------------------------------------------
 

@@ -48,6 +48,10 @@ class RestartServer(msgspec.Struct, tag="agent-restart", frozen=True):
     id: str
 
 
+class RenewCertificates(msgspec.Struct, tag="renew-certificates", frozen=True):
+    """Call: bring the machine's certificates up to date with the authority; the answer is Servers."""
+
+
 class AddServer(msgspec.Struct, tag="agent-add", frozen=True):
     """Call: configure and start another server of this role. Only storage servers can be added.
 

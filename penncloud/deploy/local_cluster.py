@@ -17,16 +17,15 @@ from twisted.internet.endpoints import wrapClientTLS
 from twisted.internet.error import ConnectError
 from twisted.internet.protocol import Factory
 from twisted.internet.protocol import Protocol as TwistedProtocol
-from twisted.internet.task import LoopingCall, deferLater
+from twisted.internet.task import deferLater
 from twisted.logger import Logger
-from twisted.python.failure import Failure
 from twisted.web.client import Agent as HttpAgent
 from twisted.web.client import ResponseFailed
 from twisted.web.iweb import IAgentEndpointFactory
 from zope.interface import implementer
 
 from penncloud.deploy.agent import SupervisingAgent
-from penncloud.deploy.certificates import CHECK_INTERVAL_S, agent_credentials, issue_certificates
+from penncloud.deploy.certificates import Renewal, agent_credentials, ensure_certificates
 from penncloud.deploy.configuration import (
     Document,
     Setting,
@@ -146,8 +145,6 @@ class LocalCluster:
         self._previous_files: dict[Path, Document] = {}
         self._previous_topology = NEW_CLUSTER
         self._duties: list[Duty] = []
-        self._renewal = LoopingCall(self._renew_certificates)
-        self._renewal.clock = environment.reactor
 
     @property
     def agent(self) -> SupervisingAgent:
@@ -183,18 +180,19 @@ class LocalCluster:
         except ConfigurationError:
             restore_configuration(layout, self._previous_files)  # No server has run with them.
             raise
-        self._renewal.start(CHECK_INTERVAL_S, now=False).addErrback(self._renewal_failed)
         self._duties = self._create_duties()
         for duty in self._duties:
             duty.start()
 
     def _create_duties(self) -> list[Duty]:
-        return []
+        return [
+            Renewal(self._environment, self._layout, lambda: self.agent.topology),
+        ]
 
     async def _start_agent(self, topology: Topology, starting: Deferred[None]) -> None:
         """Start the servers when the launcher is no longer `starting`. Raises ConfigurationError."""
         layout, environment = self._layout, self._environment
-        issue_certificates(layout, topology, environment.now)
+        await ensure_certificates(environment, layout, topology)
         path = str(layout.configuration(topology.agent_id))
         document = read_file(path)
         self._agent = SupervisingAgent(
@@ -211,8 +209,6 @@ class LocalCluster:
 
     async def stop(self) -> None:
         """Stop the servers in order."""
-        if self._renewal.running:
-            self._renewal.stop()
         for duty in self._duties:
             await duty.stop()
         if self._agent is not None:
@@ -357,18 +353,6 @@ class LocalCluster:
             lines += [f"{node_id}: {last_end}"] if last_end else []
             lines += [f"Last lines of {path}:", *last_lines(path)] if path.exists() else []
         return "\n".join(lines)
-
-    def _renew_certificates(self) -> None:
-        try:
-            count = issue_certificates(self._layout, self.agent.topology, self._environment.now)
-        except ConfigurationError as error:
-            self.log.error("cannot renew certificates: {error}", error=str(error))
-        else:
-            if count:
-                self.log.info("renewed {count} certificates", count=count)
-
-    def _renewal_failed(self, failure: Failure) -> None:
-        self.log.failure("certificate renewal stopped", failure)
 
 
 def _engines(store: Store) -> tuple[bool, bool]:

@@ -45,17 +45,23 @@ async def listen_internal(
     roles: Roles,
     *,
     any_version: bool = False,
+    guests: Any = None,
 ) -> IListeningPort:
     """Listen for servers of the cluster that have one of `roles`. Raises ConfigurationError.
 
     Servers of incompatible versions are rejected, except with `any_version`. Without credentials, connections
-    are not encrypted, and `host` must be a loopback address.
+    are not encrypted, and `host` must be a loopback address. For `guests`, see `tls.authenticated`.
     """
     if environment.credentials is None:
         require_loopback(host)
     else:
         factory = authenticated(
-            environment.reactor, environment.credentials, roles, factory, any_version=any_version
+            environment.reactor,
+            environment.credentials,
+            roles,
+            factory,
+            any_version=any_version,
+            guests=guests,
         )
     return await listen(environment.reactor, host, port, factory)
 

@@ -110,9 +110,13 @@ class _Handlers:
 
 
 class Calls:
-    """The calls and notifications that one side of a connection handles."""
+    """The calls and notifications that one side of a connection handles.
 
-    def __init__(self) -> None:
+    `check_caller` sees the certificate of each call first, and may raise CallFailed.
+    """
+
+    def __init__(self, check_caller: Callable[[PeerName], None] = lambda _: None) -> None:
+        self.check_caller = check_caller
         self.calls = _Handlers()
         self.notifications = _Handlers()
 
@@ -383,7 +387,9 @@ class RpcProtocol(Protocol):
             self._answer(Failed(call.id, "BUSY", f"{MAX_CALLS} calls are in progress"))
             return
         try:
-            handler, message = self._calls.calls.decode(call.body, self.peer_name)
+            if (caller := self.peer_name) is not None:
+                self._calls.check_caller(caller)
+            handler, message = self._calls.calls.decode(call.body, caller)
         except CallFailed as error:
             self._answer(Failed(call.id, error.code, error.text))
             return

@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from penncloud.deploy.certificates import CertificateAuthority
 from penncloud.deploy.configuration import to_toml
 from penncloud.platform.tls import ADMIN
+from penncloud.platform.tls.authority import CertificateAuthority
 from scripts.ec2.cloud import Instance
 from scripts.ec2.description import (
     AGENT_PORT,

@@ -3,22 +3,22 @@ from __future__ import annotations
 from pathlib import Path
 
 from cryptography import x509
+from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.certificates import (
-    SERVER_DAYS,
-    CertificateAuthority,
-    Step,
-    admin_certificate,
-    agent_credentials,
-    all_issued,
-    issue_certificates,
-    read_issued,
-)
+from penncloud.deploy.certificates import admin_certificate, agent_credentials, ensure_certificates
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import Server, Topology
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import PeerName
+from penncloud.platform.tls.authority import (
+    SERVER_DAYS,
+    CertificateAuthority,
+    Step,
+    all_issued,
+    read_issued,
+)
+from tests.harness.environment import environment
 
 _DAY = 86400.0
 
@@ -128,8 +128,12 @@ class LocalClusterTests(SynchronousTestCase):
         """Each server, the agent and the administrator have a certificate. A second call issues none."""
         layout = Layout.at(self.mktemp())
         topology = self.topology(tls=True)
-        self.assertEqual(issue_certificates(layout, topology, lambda: 1_800_000_000.0), 4)
-        self.assertEqual(issue_certificates(layout, topology, lambda: 1_800_000_000.0), 0)
+        self.assertEqual(
+            self.successResultOf(ensure_certificates(environment(Clock()), layout, topology)), 4
+        )
+        self.assertEqual(
+            self.successResultOf(ensure_certificates(environment(Clock()), layout, topology)), 0
+        )
         found = {each.name.id: each for each in all_issued(layout.tls)}
         self.assertEqual(sorted(found), ["admin", "agent-1", "lb-1", "storage-1"])
         self.assertEqual(found["lb-1"].hosts, ("lb-1", "127.0.0.1", "localhost"))
@@ -144,6 +148,8 @@ class LocalClusterTests(SynchronousTestCase):
     def test_without_tls(self) -> None:
         layout = Layout.at(self.mktemp())
         topology = self.topology(tls=False)
-        self.assertEqual(issue_certificates(layout, topology, lambda: 1_800_000_000.0), 0)
+        self.assertEqual(
+            self.successResultOf(ensure_certificates(environment(Clock()), layout, topology)), 0
+        )
         self.assertIsNone(admin_certificate(layout, topology))
         self.assertIsNone(agent_credentials(layout, topology))

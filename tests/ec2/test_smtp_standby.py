@@ -16,7 +16,7 @@ from twisted.internet.task import deferLater
 from twisted.internet.threads import deferToThread
 from twisted.trial.unittest import TestCase
 
-from penncloud.deploy.certificates import CertificateAuthority
+from penncloud.platform.tls.authority import CertificateAuthority
 from tests.processes.role_process import RoleProcess
 from tests.waiting import PATIENCE_S
 

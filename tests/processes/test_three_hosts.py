@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
-from penncloud.deploy.certificates import CertificateAuthority
+from penncloud.platform.tls.authority import CertificateAuthority
 from tests.harness.torture.network import NamespaceNetwork, NamespacesUnavailable
 from tests.long import long_test
 from tests.processes.cluster import RunningCluster

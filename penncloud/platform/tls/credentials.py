@@ -10,6 +10,9 @@ are not checked.
 
 They also negotiate an application protocol (ALPN, RFC 7301), which contains `PROTOCOL_VERSION`. So servers of
 incompatible versions recognize each other. Version 1, PennCloud 0.2, has no ALPN.
+
+A port may also accept *guests*: machines that want to join and have no certificate yet. They ask for
+`GUEST_PROTOCOL`, and never reach the protocols of the servers.
 """
 
 from __future__ import annotations
@@ -36,6 +39,8 @@ from penncloud.platform.tls.contexts import ReloadingContext, ssl_reason
 # Version of the protocols between servers, and of the data that frontends and mail servers share. Servers
 # with different versions do not exchange anything.
 PROTOCOL_VERSION: Final = 2
+
+GUEST_PROTOCOL: Final = b"penncloud-join-1"
 
 ORGANIZATION: Final = "PennCloud"
 ADMIN: Final = "admin"
@@ -185,6 +190,11 @@ class Credentials(ReloadingContext):
         return context
 
     def _choose_protocol(self, connection: SSL.Connection, offered: Sequence[bytes]) -> Any:
+        verification: Verification = connection.get_app_data().verification
+        if verification.accepts_guests and GUEST_PROTOCOL in offered:
+            verification.is_guest = True
+            connection.set_verify(SSL.VERIFY_NONE)  # No certificate is requested.
+            return GUEST_PROTOCOL
         if connection.get_app_data().is_local and self.local_protocol in offered:
             return self.local_protocol
         return self.protocol if self.protocol in offered else SSL.NO_OVERLAPPING_PROTOCOLS
@@ -195,6 +205,8 @@ class Verification:
     """Result of the check of a peer's certificate during the handshake."""
 
     roles: frozenset[str]
+    accepts_guests: bool = False
+    is_guest: bool = False
     name: PeerName | None = None
     error: str = ""
 
@@ -206,12 +218,15 @@ class ConnectionCreator:
     The TLS protocol's attribute `verification` has the result.
     """
 
-    def __init__(self, credentials: Credentials, roles: Roles) -> None:
+    def __init__(
+        self, credentials: Credentials, roles: Roles, accepts_guests: bool = False
+    ) -> None:
+        self._accepts_guests = accepts_guests
         self._credentials = credentials
         self._roles = frozenset(roles)
 
     def clientConnectionForTLS(self, tlsProtocol: Any) -> SSL.Connection:
-        tlsProtocol.verification = Verification(self._roles)
+        tlsProtocol.verification = Verification(self._roles, self._accepts_guests)
         connection = SSL.Connection(self._credentials.context(), None)
         connection.set_app_data(tlsProtocol)
         local = [self._credentials.local_protocol] if tlsProtocol.is_local else []

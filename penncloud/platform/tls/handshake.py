@@ -75,14 +75,17 @@ def authenticated(
     factory: Any,
     *,
     any_version: bool = False,
+    guests: Any = None,
 ) -> Any:
     """Return a factory for a listening port that accepts clients with one of `roles`.
 
-    Clients must have the same `PROTOCOL_VERSION`, except with `any_version`. Raises ConfigurationError.
+    Clients must have the same `PROTOCOL_VERSION`, except with `any_version`. `guests` is the factory for
+    clients without a certificate that ask for `GUEST_PROTOCOL`. Raises ConfigurationError.
     """
     credentials.context()
-    handshakes = _HandshakeFactory(reactor, credentials, factory, any_version)
-    return _TlsFactory(ConnectionCreator(credentials, roles), False, handshakes, clock=reactor)
+    handshakes = _HandshakeFactory(reactor, credentials, factory, any_version, guests)
+    creator = ConnectionCreator(credentials, roles, accepts_guests=guests is not None)
+    return _TlsFactory(creator, False, handshakes, clock=reactor)
 
 
 def peer_of(transport: Any) -> PeerName | None:
@@ -186,7 +189,8 @@ class _TlsTransport(BufferingTLSTransport):
             self._end_tls()
         else:
             self.is_local = False
-        self._check_later(reactor, credentials)
+        if not self.verification.is_guest:
+            self._check_later(reactor, credentials)
         protocol.makeConnection(self)
         return protocol
 
@@ -236,7 +240,8 @@ class _Handshake(Protocol):
 
     def handshakeCompleted(self) -> None:
         self._timer.cancel()
-        if self.transport.verification.name is None:
+        verification = self.transport.verification
+        if verification.name is None and not verification.is_guest:
             self.transport.abortConnection()  # cannot happen: OpenSSL requires a certificate
         else:
             self.done.callback(self.transport)
@@ -273,8 +278,9 @@ class _HandshakeFactory:
     noisy = False
 
     def __init__(
-        self, reactor: Any, credentials: Credentials, factory: Any, any_version: bool
+        self, reactor: Any, credentials: Credentials, factory: Any, any_version: bool, guests: Any
     ) -> None:
+        self._guests = guests
         self._reactor = reactor
         self._credentials = credentials
         self._factory = factory
@@ -289,7 +295,9 @@ class _HandshakeFactory:
 
     def buildProtocol(self, addr: Any) -> _Handshake:
         def completed(transport: _TlsTransport) -> None:
-            if not self._any_version and transport.version_error:
+            if transport.verification.is_guest:
+                transport.replace_protocol(self._reactor, self._credentials, self._guests)
+            elif not self._any_version and transport.version_error:
                 transport.abortConnection()
                 reject(transport.version_error)
             else:

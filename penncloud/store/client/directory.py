@@ -246,13 +246,13 @@ class CoordinatorClient:
     # -- calls -----------------------------------------------------------------------------------
 
     async def view(self) -> ClusterView:
-        view = await self._call(ViewCluster(), ClusterView)
+        view = await self.call(ViewCluster(), ClusterView)
         self._use_coordinators_of(view.nodes)
         return view
 
     async def set_enabled(self, node_id: str, enabled: bool) -> None:
         try:
-            await self._call(EnableNode(node_id, enabled, self._new_request_id()), Enabled)
+            await self.call(EnableNode(node_id, enabled, self._new_request_id()), Enabled)
         except CallFailed as error:
             if error.code == "NO_SUCH_NODE":
                 raise NoSuchNode(error.text) from error
@@ -260,46 +260,47 @@ class CoordinatorClient:
 
     async def add_coordinator(self, node_id: str, host: str, port: int) -> None:
         """Add a running coordinator to the group. It votes as soon as it has caught up."""
-        await self._call(AddCoordinator(node_id, host, port, by_administrator=True), GroupChanged)
+        await self.call(AddCoordinator(node_id, host, port, by_administrator=True), GroupChanged)
 
     async def remove_coordinator(self, node_id: str) -> None:
         """Remove a coordinator from the group."""
-        await self._call(RemoveCoordinator(node_id), GroupChanged)
+        await self.call(RemoveCoordinator(node_id), GroupChanged)
 
     async def transfer_leadership(self, node_id: str = "") -> None:
         """Start to transfer leadership to this coordinator, or to any other if the id is empty."""
-        await self._call(TransferLeadership(node_id), GroupChanged)
+        await self.call(TransferLeadership(node_id), GroupChanged)
 
     async def drain_server(self, node_id: str, draining: bool) -> None:
         """Start to move all tablets away from a storage server, or allow tablets on it again."""
-        await self._call(DrainServer(node_id, draining, self._new_request_id()), ServerChanged)
+        await self.call(DrainServer(node_id, draining, self._new_request_id()), ServerChanged)
 
     async def remove_server(self, node_id: str, accept_data_loss: bool = False) -> None:
         """Remove a stopped server from the cluster."""
         call = RemoveServer(node_id, accept_data_loss, self._new_request_id())
-        await self._call(call, ServerChanged)
+        await self.call(call, ServerChanged)
 
     async def force_primary(self, tablet: int, node_id: str) -> None:
         """Make a storage server the primary and only member of a tablet.
 
         Mutations that its copy does not have are lost.
         """
-        await self._call(ForceTablet(tablet, node_id, self._new_request_id()), ServerChanged)
+        await self.call(ForceTablet(tablet, node_id, self._new_request_id()), ServerChanged)
 
     async def read_records(self, prefix: str) -> dict[str, Record]:
         """See `store.coordinator.records.Records`."""
-        return (await self._call(ReadRecords(prefix), RecordsRead)).records
+        return (await self.call(ReadRecords(prefix), RecordsRead)).records
 
     async def write_record(self, name: str, value: bytes, expected_version: int) -> None:
         """See `store.coordinator.records.Records`."""
         call = WriteRecord(name, value, expected_version, self._new_request_id())
-        await self._call(call, RecordWritten)
+        await self.call(call, RecordWritten)
 
     def _new_request_id(self) -> str:
         """Return an id by which coordinators recognize repeated attempts of a change."""
         return self._environment.entropy(12).hex()
 
-    async def _call(self, message: msgspec.Struct, answer: type[_T]) -> _T:
+    async def call(self, message: msgspec.Struct, answer: type[_T]) -> _T:
+        """Repeat a call until a coordinator answers or rejects it."""
         deadline = self._clock.seconds() + self._deadline_s
         attempt_s = ATTEMPT_S
         reason = "all connections are closed"

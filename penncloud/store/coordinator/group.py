@@ -7,6 +7,7 @@ registers this coordinator's address; on the leader it also promotes learners th
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 import msgspec
@@ -67,7 +68,10 @@ LOG_INTERVAL_S: Final = 30.0
 
 
 class CoordinatorGroup:
-    """This coordinator's part in the group. `store` must be open."""
+    """This coordinator's part in the group. `store` must be open.
+
+    `prepare` fetches what a member needs besides the log, and returns whether it has succeeded.
+    """
 
     log = Logger()
 
@@ -78,7 +82,10 @@ class CoordinatorGroup:
         store: RaftStore,
         raft: RaftDriver,
         peers: Peers,
+        *,
+        prepare: Callable[[], Awaitable[bool]],
     ) -> None:
+        self._prepare = prepare
         self._environment = environment
         self._clock = environment.reactor
         self._cluster = cluster
@@ -336,8 +343,13 @@ class CoordinatorGroup:
             )
 
     async def _maintain(self) -> None:
+        is_prepared = await self._prepare()
         members = self._raft.membership
         if not members.everyone:
+            if not is_prepared:
+                self._retry_at = self._clock.seconds() + RETRY_S
+                self._log_once("waiting for the certificate authority of another coordinator")
+                return
             await self._ask_to_join()
             return
         if self._identity.id in members.everyone and self._raft.leader_id:

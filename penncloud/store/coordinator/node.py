@@ -20,6 +20,7 @@ from penncloud.platform.tls import ANY_ROLE
 from penncloud.rpc.protocol import Calls, Hooks, RpcProtocol
 from penncloud.rpc.registration import identity, new_incarnation
 from penncloud.rpc.server import RpcServerFactory
+from penncloud.store.coordinator.admission import Admissions
 from penncloud.store.coordinator.api import CoordinatorApi
 from penncloud.store.coordinator.assignments import Assignments
 from penncloud.store.coordinator.group import CoordinatorGroup
@@ -29,6 +30,7 @@ from penncloud.store.coordinator.raft_driver import RaftDriver, Timing
 from penncloud.store.coordinator.raft_store import RaftStore, RaftStoreDamaged
 from penncloud.store.coordinator.records_api import CoordinatorRecords
 from penncloud.store.coordinator.servers import Servers
+from penncloud.store.coordinator.shared_authority import SharedAuthority
 from penncloud.store.coordinator.tablet_manager import TabletManager
 from penncloud.store.coordinator.text_protocol import TextFactory, locate
 from penncloud.store.coordinator.view import ClusterMetrics, ViewBuilder
@@ -78,7 +80,15 @@ class CoordinatorNode:
             on_change=self._on_change,
             compact_bytes=role.raft_log_bytes,
         )
-        self.group = CoordinatorGroup(environment, cluster, self._store, self.raft, self._peers)
+        self._authority = SharedAuthority(environment, cluster.tls_dir, self._peers)
+        self.group = CoordinatorGroup(
+            environment,
+            cluster,
+            self._store,
+            self.raft,
+            self._peers,
+            prepare=self._authority.obtain,
+        )
         self.records = CoordinatorRecords(environment, self.raft, self._peers)
         self._servers = Servers(
             environment,
@@ -100,6 +110,13 @@ class CoordinatorNode:
         )
         self._api = CoordinatorApi(
             environment, copies, self.raft, self._servers, assignments, view=self.view_builder
+        )
+        self._admissions = Admissions(
+            environment,
+            self.raft,
+            self.records,
+            self._authority,
+            lambda: self.view_builder().nodes(environment.reactor.seconds()),
         )
         self._text = TextFactory(environment.reactor, self.raft.read_barrier, self._locate)
         self._rpc: RpcServerFactory | None = None
@@ -127,6 +144,8 @@ class CoordinatorNode:
         calls = Calls()
         for part in (self._servers, self.group, self._api, self.records):
             part.serve(calls)
+        self._authority.serve(calls)
+        self._admissions.serve(calls)
         self._rpc = RpcServerFactory(environment, calls, hooks=Hooks(closed=self._disconnected))
         switch = SharedPortFactory(
             environment.reactor,
@@ -136,7 +155,7 @@ class CoordinatorNode:
             key_value_roles=TEXT_ROLES,
         )
         self._listening = await listen_internal(
-            environment, role.host, role.port, switch, RPC_ROLES
+            environment, role.host, role.port, switch, RPC_ROLES, guests=self._admissions.guests
         )
         own = identity("coordinator", role, self.port, environment.pid)
         try:
@@ -175,6 +194,7 @@ class CoordinatorNode:
         if self._listening is not None:
             await maybeDeferred(self._listening.stopListening)
         self._api.stop()
+        self._admissions.guests.close_all()
         await self._peers.stop()
         await self._disk.close()
         self._text.close_all()

@@ -17,7 +17,6 @@ from typing import Any, Final, Literal
 from attrs import define, frozen
 from twisted.internet.defer import gatherResults
 
-from penncloud.deploy.certificates import CertificateAuthority
 from penncloud.deploy.configuration import to_toml
 from penncloud.deploy.layout import Layout, replace_file
 from penncloud.deploy.processes import CHILD_MODULE, server_launch
@@ -25,6 +24,7 @@ from penncloud.deploy.topology import Server, is_port_free
 from penncloud.platform import config
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.supervisor import Launch, RestartPolicy, SupervisedProcess
+from penncloud.platform.tls.authority import CertificateAuthority
 from tests.harness.torture import clock_skew
 from tests.harness.torture.network import LoopbackNetwork, Network
 from tests.harness.torture.tmpfs import TmpfsDisks, unmount

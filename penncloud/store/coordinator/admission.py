@@ -1,0 +1,285 @@
+"""A coordinator's side of inviting and admitting machines. The calls are in `admission_messages`.
+
+A frontend handles what anybody on the Internet sends, and can rewrite the whole table. So its certificate
+alone invites nobody: it has to pass on a password whose hash only an administrator's certificate can set.
+"""
+
+from __future__ import annotations
+
+import unicodedata
+from collections import Counter, deque
+from collections.abc import Callable
+from typing import Final
+
+from twisted.internet.defer import Deferred, gatherResults
+from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLookupError
+from twisted.internet.protocol import Protocol
+from twisted.logger import Logger
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.resources import version
+from penncloud.platform.tls import ADMIN, ANY_ROLE, PeerName
+from penncloud.platform.tls.authority import pin_of
+from penncloud.rpc.endpoints import address_text, client_endpoint, connect
+from penncloud.rpc.errors import CallFailed
+from penncloud.rpc.guests import GuestFactory
+from penncloud.rpc.protocol import Calls, RpcProtocol
+from penncloud.store.coordinator.admission_messages import (
+    Admit,
+    Admitted,
+    Certified,
+    Certify,
+    Check,
+    Checked,
+    Done,
+    InvitationList,
+    Invite,
+    Invited,
+    ListInvitations,
+    RevokeInvitation,
+    SetInvitePassword,
+    Withdraw,
+    number_in,
+    server_id,
+)
+from penncloud.store.coordinator.invitations import (
+    RECORD,
+    Invitation,
+    Invitations,
+    change_invitations,
+    read_invitations,
+)
+from penncloud.store.coordinator.messages import NodeInfo
+from penncloud.store.coordinator.raft_driver import RaftDriver
+from penncloud.store.coordinator.records import Records, read_record
+from penncloud.store.coordinator.shared_authority import SharedAuthority
+from penncloud.store.coordinator.state import Record
+
+# The record that a new machine gets with its certificates.
+CONFIGURATION: Final = "configuration"
+INVITERS: Final = (ADMIN, "http")
+# Wrong passwords that a coordinator accepts within the window, from all frontends together.
+MAX_WRONG_PASSWORDS: Final = 5
+PASSWORD_WINDOW_S: Final = 900.0
+_PROBE_TIMEOUT_S: Final = 3.0
+_MACHINE_ROLES: Final = ANY_ROLE - {"monitor"}
+
+
+class Admissions:
+    """Handlers of the calls. `nodes` returns all servers, without secrets."""
+
+    log = Logger()
+
+    def __init__(
+        self,
+        environment: Environment,
+        raft: RaftDriver,
+        records: Records,
+        authority: SharedAuthority,
+        nodes: Callable[[], list[NodeInfo]],
+    ) -> None:
+        self._environment = environment
+        self._raft = raft
+        self._records = records
+        self._authority = authority
+        self._nodes = nodes
+        self._password_attempts: deque[float] = deque()
+        self._barred: tuple[int, frozenset[int]] = (0, frozenset())
+        calls = Calls()
+        calls.on_call(Check, self._check)
+        calls.on_call(Admit, self._admit)
+        calls.on_call(Withdraw, self._withdraw)
+        self.guests = GuestFactory(environment.reactor, calls)
+
+    def serve(self, calls: Calls) -> None:
+        calls.check_caller = self._refuse_removed
+        calls.on_call(Invite, self._invite, INVITERS)
+        calls.on_call(ListInvitations, self._list, INVITERS)
+        calls.on_call(RevokeInvitation, self._revoke, INVITERS)
+        calls.on_call(SetInvitePassword, self._set_password, (ADMIN,))
+        calls.on_call(Certify, self._certify, (ADMIN,))
+
+    def _refuse_removed(self, caller: PeerName) -> None:
+        state = self._raft.state
+        record = state.records.get(RECORD, Record())
+        if record.version != self._barred[0]:
+            self._barred = (record.version, frozenset(Invitations.decode(record.value).barred))
+        if not self._barred[1] or (number := number_in(caller.id)) not in self._barred[1]:
+            return
+        # A server that was set up by hand on another host may have an id like those of the machine.
+        known = state.nodes.get(caller.id)
+        if known is None or known.node.machine == f"machine-{number}":
+            raise CallFailed(
+                "REMOVED",
+                f"machine-{number} was removed from the cloud; to use it again, run `penncloud join`"
+                " with a new token and an empty data directory",
+            )
+
+    def _coordinators(self) -> list[str]:
+        """Return the addresses of the members, those that answer first."""
+        members = [node for node in self._nodes() if node.id in self._raft.membership.everyone]
+        members.sort(key=lambda node: node.state == "dead")
+        return [address_text(node.host, node.port) for node in members]
+
+    # -- invitations -----------------------------------------------------------------------------
+
+    async def _invite(self, connection: RpcProtocol, call: Invite) -> Invited:
+        authority = self._authority.require()
+        caller = connection.peer_name
+        if caller is None or caller.role != ADMIN:
+            await self._check_password(call.password)
+        now = self._environment.now()
+        invitation = Invitation(call.by, now, now + call.valid_s)
+        after = await change_invitations(self._records, lambda it: it.add(call.digest, invitation))
+        made = after.describe(call.digest)
+        self.log.info("invitation {id} made by {caller}", id=made.id, caller=str(caller))
+        return Invited(made, self._coordinators(), pin_of(authority.certificate(authority.signing)))
+
+    async def _list(self, connection: RpcProtocol, call: ListInvitations) -> InvitationList:
+        found = await read_invitations(self._records)
+        now = self._environment.now()
+        listed = [found.describe(key) for key, one in found.by_digest.items() if now < one.expires]
+        return InvitationList(listed, bool(found.password_hash))
+
+    async def _revoke(self, connection: RpcProtocol, call: RevokeInvitation) -> Done:
+        await change_invitations(self._records, lambda it: it.revoke(call.id))
+        return Done()
+
+    async def _set_password(self, connection: RpcProtocol, call: SetInvitePassword) -> Done:
+        hashed = ""
+        if call.password:
+            hashed = await self._environment.hash_in_thread(_hash_password, call.password)
+        await change_invitations(self._records, lambda it: setattr(it, "password_hash", hashed))
+        self._password_attempts.clear()
+        return Done()
+
+    async def _check_password(self, password: str) -> None:
+        hashed = (await read_invitations(self._records)).password_hash
+        if not hashed:
+            raise CallFailed(
+                "NO_PASSWORD",
+                "no password for adding machines is set: run `penncloud node password` on a machine"
+                " of the cloud",
+            )
+        attempts, now = self._password_attempts, self._environment.reactor.seconds()
+        while attempts and attempts[0] <= now - PASSWORD_WINDOW_S:
+            attempts.popleft()
+        if len(attempts) >= MAX_WRONG_PASSWORDS:
+            raise CallFailed(
+                "THROTTLED",
+                f"too many wrong passwords: wait {PASSWORD_WINDOW_S / 60:g} minutes, or run"
+                " `penncloud node invite` on a machine of the cloud",
+            )
+        # The attempt counts from its start, so that parallel ones gain nothing.
+        attempts.append(now)
+        if not await self._environment.hash_in_thread(_is_password, hashed, password):
+            self.log.warn("a frontend has sent a wrong password for adding machines")
+            raise CallFailed("WRONG_PASSWORD", "this is not the password for adding machines")
+        if now in attempts:
+            attempts.remove(now)
+
+    # -- guests ----------------------------------------------------------------------------------
+
+    async def _check(self, connection: RpcProtocol, call: Check) -> Checked:
+        invitations = await read_invitations(self._records)
+        invitations.find(call.secret, call.attempt, self._environment.now())
+        self._authority.require()
+        seen_host = connection.peer.rpartition(":")[0].removeprefix("::ffff:")
+        probes = [self._can_connect(call.host or seen_host, port) for port in call.ports]
+        reached = await gatherResults([Deferred.fromCoroutine(probe) for probe in probes])
+        configuration = await read_record(self._records, CONFIGURATION)
+        return Checked(
+            now=self._environment.now(),
+            version=version(),
+            seen_host=seen_host,
+            coordinators=self._coordinators(),
+            nodes=self._nodes(),
+            unreachable=[port for port, ok in zip(call.ports, reached, strict=True) if not ok],
+            configuration=configuration.value,
+        )
+
+    async def _can_connect(self, host: str, port: int) -> bool:
+        endpoint = client_endpoint(self._environment.reactor, host, port, _PROBE_TIMEOUT_S)
+        try:
+            connection = await connect(endpoint, Protocol)
+        except (ConnectError, ConnectingCancelledError, DNSLookupError, ValueError):
+            return False
+        assert connection.transport is not None
+        connection.transport.loseConnection()
+        return True
+
+    async def _admit(self, connection: RpcProtocol, call: Admit) -> Admitted:
+        now = self._environment.now()
+        (await read_invitations(self._records)).find(call.secret, call.attempt, now)
+        # A request that cannot be signed must not use the token up.
+        self._sign_for(0, call)
+        # Servers that were set up by hand may have taken ids of later machines.
+        lowest = max(map(number_in, self._raft.state.nodes), default=1) + 1
+        after = await change_invitations(
+            self._records, lambda it: it.use(call.secret, call.attempt, now, lowest)
+        )
+        machine = after.find(call.secret, call.attempt, now).machine
+        configuration = await read_record(self._records, CONFIGURATION)
+        self.log.info("admitted machine-{number} at {peer}", number=machine, peer=connection.peer)
+        return Admitted(
+            machine,
+            self._coordinators(),
+            configuration.value,
+            self._authority.share().roots,
+            self._sign_for(machine, call),
+        )
+
+    def _sign_for(self, machine: int, call: Admit) -> list[bytes]:
+        counts: Counter[str] = Counter()
+        certificates = []
+        for role, key in call.keys:
+            counts[role] += 1
+            certificates.append(self._sign(server_id(role, machine, counts[role]), call.hosts, key))
+        return certificates
+
+    async def _withdraw(self, connection: RpcProtocol, call: Withdraw) -> Done:
+        await change_invitations(self._records, lambda it: it.withdraw(call.secret, call.attempt))
+        return Done()
+
+    # -- certificates ----------------------------------------------------------------------------
+
+    async def _certify(self, connection: RpcProtocol, call: Certify) -> Certified:
+        roots = self._authority.require().roots
+        caller = connection.peer_name
+        assert caller is not None
+        # This coordinator may not have heard of a removal yet.
+        await self._raft.read_barrier()
+        self._refuse_removed(caller)
+        own = number_in(caller.id)
+        for node_id in call.keys:
+            if not own or number_in(node_id) != own:
+                raise CallFailed("FORBIDDEN", f"{node_id} is not on the machine of {caller}")
+        signed = {one: self._sign(one, call.hosts, key) for one, key in call.keys.items()}
+        return Certified(roots, signed)
+
+    def _sign(self, node_id: str, hosts: list[str], key: bytes) -> bytes:
+        role = node_id.partition("-")[0]
+        if role not in _MACHINE_ROLES:
+            raise CallFailed("FORBIDDEN", f"{role!r} is not a role of a machine's servers")
+        return self._authority.require().certify(PeerName.checked(role, node_id), hosts, key)
+
+
+def _hash_password(password: str) -> str:
+    from argon2 import PasswordHasher
+
+    return PasswordHasher(time_cost=2, memory_cost=19 * 1024, parallelism=1).hash(_plain(password))
+
+
+def _is_password(hashed: str, password: str) -> bool:
+    from argon2 import PasswordHasher
+    from argon2.exceptions import VerificationError
+
+    try:
+        return PasswordHasher().verify(hashed, _plain(password))
+    except VerificationError:
+        return False
+
+
+def _plain(password: str) -> str:
+    """Return the form in which a terminal and a browser agree."""
+    return unicodedata.normalize("NFKC", password)

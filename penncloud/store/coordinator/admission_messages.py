@@ -1,0 +1,245 @@
+"""Calls by which machines are invited, admitted and given certificates, and the token of an invitation.
+
+Besides the errors of `messages`, a call can fail with NO_AUTHORITY: this coordinator does not have the key
+that signs certificates. All calls can be repeated.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import re
+import unicodedata
+from typing import Annotated, Final
+
+import msgspec
+
+from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.tls import ADMIN
+from penncloud.store.coordinator.messages import NodeInfo
+
+SECRET_BYTES: Final = 16
+DEFAULT_INVITATION_S: Final = 3600
+MAX_INVITATION_S: Final = 7 * 86400
+# Per call.
+MAX_CERTIFICATES: Final = 64
+MAX_PORTS: Final = 64
+
+_PREFIX: Final = "pcjoin1"
+_PIN_BYTES: Final = 32
+_CHECKSUM_BYTES: Final = 4
+# The servers of machine K have the numbers K01, K02 and so on.
+_IDS_PER_MACHINE: Final = 100
+
+Hosts = Annotated[list[Annotated[str, msgspec.Meta(max_length=253)]], msgspec.Meta(max_length=8)]
+
+
+def server_id(role: str, machine: int, number: int = 1) -> str:
+    """Return the id of a server of a machine that has joined."""
+    return f"{role}-{machine * _IDS_PER_MACHINE + number}"
+
+
+def number_in(node_id: str) -> int:
+    """Return the number of the machine in an id that `up` or `join` has chosen; 0 for other ids."""
+    found = re.fullmatch(r"[a-z]+-([0-9]{1,9})", node_id)
+    return max(1, int(found[1]) // _IDS_PER_MACHINE) if found else int(node_id == ADMIN)
+
+
+class Token(msgspec.Struct, frozen=True):
+    """What a new machine needs: addresses of coordinators, the hash of the cloud's root, and a secret."""
+
+    coordinators: tuple[str, ...]
+    pin: bytes
+    secret: bytes
+
+    def __repr__(self) -> str:
+        return f"Token({self.coordinators})"
+
+    @property
+    def text(self) -> str:
+        """One word of small letters and digits, which a double click selects and no shell changes."""
+        content = self.pin + self.secret + ",".join(self.coordinators).encode()
+        encoded = base64.b32encode(content + _checksum(content))
+        return _PREFIX + encoded.decode().rstrip("=").lower()
+
+
+def parse_token(text: str) -> Token:
+    """Return the token in pasted text, which may be wrapped, quoted or the whole command.
+
+    Raises ConfigurationError.
+    """
+    plain = unicodedata.normalize("NFKC", text).lower()
+    visible = "".join(one for one in plain if unicodedata.category(one)[0] not in "CZ")
+    found = re.search(rf"{_PREFIX}([a-z2-7]*)", re.sub(r"[\\>]", "", visible))
+    if found is None:
+        raise ConfigurationError(
+            f"this is not a token: it starts with {_PREFIX}, and is the last word that"
+            " `penncloud node invite` prints on a machine of the cloud"
+        )
+    try:
+        decoded = base64.b32decode(found[1].upper() + "=" * (-len(found[1]) % 8))
+        content, checksum = decoded[:-_CHECKSUM_BYTES], decoded[-_CHECKSUM_BYTES:]
+        end = _PIN_BYTES + SECRET_BYTES
+        addresses = content[end:].decode()
+    except ValueError:
+        addresses = ""
+    if not addresses or checksum != _checksum(content):
+        raise ConfigurationError("the token is incomplete or mistyped: copy the whole word again")
+    return Token(tuple(addresses.split(",")), content[:_PIN_BYTES], content[_PIN_BYTES:end])
+
+
+def _checksum(content: bytes) -> bytes:
+    return hashlib.sha256(content).digest()[:_CHECKSUM_BYTES]
+
+
+def digest_of(secret: bytes) -> str:
+    """Return what the coordinators store of a random secret."""
+    return hashlib.sha256(secret).hexdigest()
+
+
+# -- administrators and the admin console --------------------------------------------------------
+
+
+class InvitationInfo(msgspec.Struct, frozen=True):
+    """An invitation that has not expired. Times are Unix seconds. `machine`: who has used it, or empty."""
+
+    id: str
+    by: str
+    created: float
+    expires: float
+    machine: str = ""
+
+
+class Invite(msgspec.Struct, tag="invite", frozen=True):
+    """Call: let one machine join that knows the secret of `digest`; the answer is Invited.
+
+    A frontend has to pass on the `password` that the administrator has typed. Errors: TOO_MANY,
+    OLD_COORDINATOR, NO_PASSWORD, WRONG_PASSWORD, THROTTLED.
+    """
+
+    digest: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{64}\Z")]
+    valid_s: Annotated[float, msgspec.Meta(gt=0, le=MAX_INVITATION_S)]
+    by: Annotated[str, msgspec.Meta(max_length=100)]
+    password: Annotated[str, msgspec.Meta(max_length=1024)] = ""
+
+
+class Invited(msgspec.Struct, frozen=True):
+    invitation: InvitationInfo
+    coordinators: list[str]
+    pin: bytes
+
+
+class ListInvitations(msgspec.Struct, tag="list-invitations", frozen=True):
+    """Call; the answer is InvitationList."""
+
+
+class InvitationList(msgspec.Struct, frozen=True):
+    invitations: list[InvitationInfo]
+    has_password: bool
+
+
+class RevokeInvitation(msgspec.Struct, tag="revoke-invitation", frozen=True):
+    """Call; the answer is Done, also if there is no such invitation. Errors: USED."""
+
+    id: str
+
+
+class SetInvitePassword(msgspec.Struct, tag="set-invite-password", frozen=True):
+    """Call: set the password for `Invite`, or remove it if it is empty; the answer is Done."""
+
+    password: str
+
+
+class Done(msgspec.Struct, frozen=True):
+    pass
+
+
+# -- guests --------------------------------------------------------------------------------------
+
+
+class Check(msgspec.Struct, tag="check", frozen=True):
+    """Call: test a token without using it up, and connect to `ports` of `host`; the answer is Checked.
+
+    An empty `host` is the address from which the call comes. `attempt` is a secret of the guest, by which it
+    can repeat its calls after the token is used up. Errors: WRONG_TOKEN, USED, EXPIRED.
+    """
+
+    secret: bytes
+    attempt: bytes
+    host: Annotated[str, msgspec.Meta(max_length=253)]
+    ports: Annotated[
+        list[Annotated[int, msgspec.Meta(gt=0, lt=65536)]], msgspec.Meta(max_length=MAX_PORTS)
+    ]
+
+
+class Checked(msgspec.Struct, frozen=True):
+    """`seen_host`: the guest's address. `nodes`: all servers of the cloud."""
+
+    now: float
+    version: str
+    seen_host: str
+    coordinators: list[str]
+    nodes: list[NodeInfo]
+    unreachable: list[int]
+    configuration: bytes
+
+
+class Admit(msgspec.Struct, tag="admit", frozen=True):
+    """Call: use a token up; the answer is Admitted. `keys` are roles with public keys. Errors as Check."""
+
+    secret: bytes
+    attempt: bytes
+    keys: Annotated[list[tuple[str, bytes]], msgspec.Meta(max_length=MAX_CERTIFICATES)]
+    hosts: Hosts
+
+
+class Admitted(msgspec.Struct, frozen=True):
+    """`certificates` are in the order of the keys."""
+
+    machine: int
+    coordinators: list[str]
+    configuration: bytes
+    roots: bytes
+    certificates: list[bytes]
+
+
+class Withdraw(msgspec.Struct, tag="withdraw", frozen=True):
+    """Call: undo Admit, so that the token works again; the answer is Done."""
+
+    secret: bytes
+    attempt: bytes
+
+
+# -- machines of the cloud -----------------------------------------------------------------------
+
+
+class Certify(msgspec.Struct, tag="certify", frozen=True):
+    """Call, with a machine's admin certificate: sign keys of its servers; the answer is Certified.
+
+    `keys` are by id, and an id begins with its role. Errors: FORBIDDEN.
+    """
+
+    keys: Annotated[dict[str, bytes], msgspec.Meta(max_length=MAX_CERTIFICATES)]
+    hosts: Hosts
+
+
+class Certified(msgspec.Struct, frozen=True):
+    roots: bytes
+    certificates: dict[str, bytes]
+
+
+class FetchAuthority(msgspec.Struct, tag="fetch-authority", frozen=True):
+    """Call between coordinators; the answer is AuthorityFiles."""
+
+
+class AuthorityFiles(msgspec.Struct, frozen=True):
+    files: dict[str, bytes]
+
+
+class RefreshAuthority(msgspec.Struct, tag="refresh-authority", frozen=True):
+    """Call, during a rotation: copy the authority of the coordinator `source`; the answer is Done.
+
+    Errors: CONFLICT.
+    """
+
+    source: str

@@ -1,0 +1,125 @@
+"""The record of the coordinators that says which machines may join, and which are no longer welcome.
+
+It has only hashes of secrets. One record holds everything, so that using a token up and taking a machine
+number are one change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+
+from penncloud.rpc.errors import CallFailed
+from penncloud.store.coordinator.admission_messages import InvitationInfo, digest_of
+from penncloud.store.coordinator.records import Records, read_record, update_record
+
+RECORD: Final = "admission"
+MAX_INVITATIONS: Final = 100
+# After its expiry, an invitation is kept to explain the refusal, and for a machine that withdraws.
+_KEEP_S: Final = 86400.0
+_ID_LENGTH: Final = 8
+_NEW_TOKEN: Final = "get a new one with `penncloud node invite` on a machine of the cloud"
+
+
+class Invitation(msgspec.Struct):
+    """`machine` and `attempt`, the digest of the guest's own secret, are set when the token is used."""
+
+    by: str
+    created: float
+    expires: float
+    machine: int = 0
+    attempt: str = ""
+
+
+class Invitations(msgspec.Struct):
+    """The record. `by_digest` is in the order of creation. `barred`: numbers of removed machines."""
+
+    by_digest: dict[str, Invitation] = {}
+    next_machine: int = 2
+    barred: list[int] = []
+    password_hash: str = ""
+
+    @classmethod
+    def decode(cls, value: bytes) -> Invitations:
+        return msgspec.json.decode(value, type=cls) if value else cls()
+
+    def add(self, digest: str, invitation: Invitation) -> None:
+        """Add an invitation unless it exists. Raises CallFailed."""
+        now = invitation.created
+        keep_s = _KEEP_S if len(self.by_digest) < MAX_INVITATIONS else 0
+        self.by_digest = {k: one for k, one in self.by_digest.items() if now < one.expires + keep_s}
+        if digest not in self.by_digest and len(self.by_digest) >= MAX_INVITATIONS:
+            raise CallFailed(
+                "TOO_MANY",
+                f"there are {MAX_INVITATIONS} invitations: revoke some, or wait until they expire",
+            )
+        self.by_digest.setdefault(digest, invitation)
+
+    def revoke(self, invitation_id: str) -> None:
+        """Raises CallFailed."""
+        for digest, one in list(self.by_digest.items()):
+            if digest[:_ID_LENGTH] == invitation_id:
+                if one.machine:
+                    raise CallFailed("USED", f"machine-{one.machine} has already used this token")
+                del self.by_digest[digest]
+
+    def describe(self, digest: str) -> InvitationInfo:
+        one = self.by_digest[digest]
+        machine = f"machine-{one.machine}" if one.machine else ""
+        return InvitationInfo(digest[:_ID_LENGTH], one.by, one.created, one.expires, machine)
+
+    def find(self, secret: bytes, attempt: bytes, now: float) -> Invitation:
+        """Return the invitation that a guest may use, or has used itself. Raises CallFailed."""
+        found = self.by_digest.get(digest_of(secret))
+        if found is None:
+            text = "the cloud does not know this token; it was revoked, or expired long ago"
+            raise CallFailed("WRONG_TOKEN", f"{text}: {_NEW_TOKEN}")
+        if found.machine and (found.attempt != digest_of(attempt) or found.machine in self.barred):
+            text = f"this token works once, and machine-{found.machine} has already used it"
+            raise CallFailed("USED", f"{text}: {_NEW_TOKEN}")
+        if now >= found.expires:
+            raise CallFailed("EXPIRED", f"this token has expired: {_NEW_TOKEN}")
+        return found
+
+    def use(self, secret: bytes, attempt: bytes, now: float, lowest: int) -> None:
+        """Give the guest a machine number, at least `lowest`, unless it has one. Raises as `find`."""
+        found = self.find(secret, attempt, now)
+        if not found.machine:
+            found.machine, found.attempt = max(self.next_machine, lowest), digest_of(attempt)
+            self.next_machine = found.machine + 1
+
+    def withdraw(self, secret: bytes, attempt: bytes) -> None:
+        """Bar the guest's machine and free the token. A machine that was removed cannot free it."""
+        found = self.by_digest.get(digest_of(secret))
+        if found and found.attempt == digest_of(attempt) and found.machine not in self.barred:
+            self.bar(found.machine)
+            found.machine, found.attempt = 0, ""
+
+    def bar(self, machine: int) -> None:
+        self.barred = sorted({*self.barred, machine})
+
+
+async def read_invitations(records: Records) -> Invitations:
+    return Invitations.decode((await read_record(records, RECORD)).value)
+
+
+async def change_invitations(
+    records: Records, change: Callable[[Invitations], None]
+) -> Invitations:
+    """Apply `change` atomically, and return the result. Raises as `update_record`."""
+
+    def apply(value: bytes) -> bytes:
+        invitations = Invitations.decode(value)
+        change(invitations)
+        return (
+            value if invitations == Invitations.decode(value) else msgspec.json.encode(invitations)
+        )
+
+    return Invitations.decode(await update_record(records, RECORD, apply))
+
+
+async def bar_machine(records: Records, machine: int) -> None:
+    """Make the coordinators refuse the certificates of a removed machine. Raises as `update_record`."""
+    await change_invitations(records, lambda invitations: invitations.bar(machine))

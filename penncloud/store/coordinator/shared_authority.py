@@ -1,0 +1,94 @@
+"""The certificate authority of a cloud that `up` has made, of which each coordinator's machine has a copy.
+
+Its keys are files in `tls_dir/authority`, and go only from coordinator to coordinator. A new coordinator
+fetches them before it asks to join the group. So every member has them, and any majority can admit machines.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+from twisted.logger import Logger
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.tls import ADMIN
+from penncloud.platform.tls.authority import CertificateAuthority, is_grown, mark_grown
+from penncloud.rpc.errors import CallFailed, RpcError
+from penncloud.rpc.protocol import Calls, RpcProtocol
+from penncloud.store.coordinator.admission_messages import (
+    AuthorityFiles,
+    Done,
+    FetchAuthority,
+    RefreshAuthority,
+)
+from penncloud.store.coordinator.peers import Peers
+
+_FETCH_TIMEOUT_S: Final = 2.0
+
+
+class SharedAuthority:
+    """This coordinator's copy. Methods raise ConfigurationError if files cannot be read or written."""
+
+    log = Logger()
+
+    def __init__(self, environment: Environment, tls_dir: str, peers: Peers) -> None:
+        self._tls = Path(tls_dir) if tls_dir else None
+        self._authority = CertificateAuthority(Path(tls_dir) / "authority", environment.now)
+        self._peers = peers
+
+    def serve(self, calls: Calls) -> None:
+        calls.on_call(FetchAuthority, self._hand_over, ("coordinator",))
+        calls.on_call(RefreshAuthority, self._refresh, (ADMIN,))
+
+    def require(self) -> CertificateAuthority:
+        """Return the authority. Raises CallFailed if this machine has none."""
+        if self._tls is None:
+            raise CallFailed(
+                "NO_TLS",
+                "this cloud runs without certificates, so no machine can join: start it with"
+                " `penncloud up --tls on`",
+            )
+        if not self._authority.exists:
+            raise CallFailed(
+                "NO_AUTHORITY",
+                "the coordinator does not have the key that signs certificates. In a cloud that was"
+                " set up by hand, add machines with `penncloud ca issue` and `penncloud install`",
+            )
+        return self._authority
+
+    def share(self) -> CertificateAuthority:
+        """Like `require`, and note that other machines depend on the authority from now on."""
+        authority = self.require()
+        assert self._tls is not None
+        mark_grown(self._tls)
+        return authority
+
+    async def obtain(self) -> bool:
+        """Fetch the keys if this coordinator should have them and has not. Return whether none are missing."""
+        if self._tls is None or self._authority.exists or not is_grown(self._tls):
+            return True
+        for peer in self._peers.statuses():
+            try:
+                await self._fetch(peer.id)
+            except RpcError as error:
+                self.log.debug("no authority from {id}: {why}", id=peer.id, why=str(error))
+            else:
+                return True
+        return False
+
+    async def _fetch(self, source: str) -> None:
+        answer = await self._peers.call(source, FetchAuthority(), AuthorityFiles, _FETCH_TIMEOUT_S)
+        if self._authority.is_ahead_of(answer.files):
+            raise CallFailed("CONFLICT", "another machine has begun a rotation: continue it there")
+        self._authority.adopt(answer.files)
+
+    def _hand_over(self, connection: RpcProtocol, call: FetchAuthority) -> AuthorityFiles:
+        files = self.share().export()
+        self.log.info("handed the certificate authority to {peer}", peer=str(connection.peer_name))
+        return AuthorityFiles(files)
+
+    async def _refresh(self, connection: RpcProtocol, call: RefreshAuthority) -> Done:
+        self.require()
+        await self._fetch(call.source)
+        return Done()
