@@ -21,6 +21,7 @@ from penncloud.cli._cluster import (
     with_directory,
 )
 from penncloud.cli._command import DONE, add_command, add_group
+from penncloud.cli._node_invite import add_invite_commands
 from penncloud.deploy.agent_client import NOT_SUPERVISED, AgentControl
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
@@ -63,6 +64,7 @@ def add_to(commands: Any) -> None:
         add_cluster_options(parser)
         return parser
 
+    add_invite_commands(actions)
     add("stop", "stop a server", details="It stays down until it is started again.")
     add("start", "start a server")
     add(

@@ -92,7 +92,7 @@ class Admission:
         return admitted
 
     async def withdraw(self) -> None:
-        """Undo `admit`, if it has had an effect: the cloud refuses the certificates, and the token works again."""
+        """Undo `admit`, if it had an effect: the certificates are refused, and the token works again."""
         await self._call(Withdraw(self._token.secret, self._attempt), Done)
 
     async def _call(self, message: msgspec.Struct, answer: type[_T]) -> _T:

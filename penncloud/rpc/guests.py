@@ -125,7 +125,7 @@ async def call_as_guest(
     greeted: Deferred[None] = Deferred()
     closed: Deferred[None] = Deferred()
 
-    def on_close(connection: RpcProtocol, why: Failure) -> None:
+    def on_close(connection: RpcProtocol, _: Failure) -> None:
         if not connection.was_open:
             greeted.errback(
                 Disconnected("what answers there is no coordinator that admits machines")

@@ -7,7 +7,7 @@ alone invites nobody: it has to pass on a password whose hash only an administra
 from __future__ import annotations
 
 import unicodedata
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Callable
 from typing import Final
 
@@ -58,9 +58,6 @@ from penncloud.store.coordinator.state import Record
 # The record that a new machine gets with its certificates.
 CONFIGURATION: Final = "configuration"
 INVITERS: Final = (ADMIN, "http")
-# Wrong passwords that a coordinator accepts within the window, from all frontends together.
-MAX_WRONG_PASSWORDS: Final = 5
-PASSWORD_WINDOW_S: Final = 900.0
 _PROBE_TIMEOUT_S: Final = 3.0
 _MACHINE_ROLES: Final = ANY_ROLE - {"monitor"}
 
@@ -83,7 +80,6 @@ class Admissions:
         self._records = records
         self._authority = authority
         self._nodes = nodes
-        self._password_attempts: deque[float] = deque()
         self._barred: tuple[int, frozenset[int]] = (0, frozenset())
         calls = Calls()
         calls.on_call(Check, self._check)
@@ -149,34 +145,18 @@ class Admissions:
         hashed = ""
         if call.password:
             hashed = await self._environment.hash_in_thread(_hash_password, call.password)
-        await change_invitations(self._records, lambda it: setattr(it, "password_hash", hashed))
-        self._password_attempts.clear()
+        await change_invitations(self._records, lambda it: it.set_password(hashed))
         return Done()
 
     async def _check_password(self, password: str) -> None:
-        hashed = (await read_invitations(self._records)).password_hash
-        if not hashed:
-            raise CallFailed(
-                "NO_PASSWORD",
-                "no password for adding machines is set: run `penncloud node password` on a machine"
-                " of the cloud",
-            )
-        attempts, now = self._password_attempts, self._environment.reactor.seconds()
-        while attempts and attempts[0] <= now - PASSWORD_WINDOW_S:
-            attempts.popleft()
-        if len(attempts) >= MAX_WRONG_PASSWORDS:
-            raise CallFailed(
-                "THROTTLED",
-                f"too many wrong passwords: wait {PASSWORD_WINDOW_S / 60:g} minutes, or run"
-                " `penncloud node invite` on a machine of the cloud",
-            )
-        # The attempt counts from its start, so that parallel ones gain nothing.
-        attempts.append(now)
-        if not await self._environment.hash_in_thread(_is_password, hashed, password):
+        # The attempt counts from its start, so that parallel ones gain nothing. It is in the record,
+        # because a frontend can have a coordinator restarted.
+        now = self._environment.now()
+        found = await change_invitations(self._records, lambda it: it.count_attempt(now))
+        if not await self._environment.hash_in_thread(_is_password, found.password_hash, password):
             self.log.warn("a frontend has sent a wrong password for adding machines")
             raise CallFailed("WRONG_PASSWORD", "this is not the password for adding machines")
-        if now in attempts:
-            attempts.remove(now)
+        await change_invitations(self._records, lambda it: it.attempts.clear())
 
     # -- guests ----------------------------------------------------------------------------------
 

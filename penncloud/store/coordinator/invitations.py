@@ -17,6 +17,8 @@ from penncloud.store.coordinator.records import Records, read_record, update_rec
 
 RECORD: Final = "admission"
 MAX_INVITATIONS: Final = 100
+MAX_WRONG_PASSWORDS: Final = 5
+PASSWORD_WINDOW_S: Final = 900.0
 # After its expiry, an invitation is kept to explain the refusal, and for a machine that withdraws.
 _KEEP_S: Final = 86400.0
 _ID_LENGTH: Final = 8
@@ -34,12 +36,16 @@ class Invitation(msgspec.Struct):
 
 
 class Invitations(msgspec.Struct):
-    """The record. `by_digest` is in the order of creation. `barred`: numbers of removed machines."""
+    """The record. `by_digest` is in the order of creation. `barred`: numbers of removed machines.
+
+    `attempts`: the times at which frontends have sent a password, since the last right one.
+    """
 
     by_digest: dict[str, Invitation] = {}
     next_machine: int = 2
     barred: list[int] = []
     password_hash: str = ""
+    attempts: list[float] = []
 
     @classmethod
     def decode(cls, value: bytes) -> Invitations:
@@ -96,6 +102,26 @@ class Invitations(msgspec.Struct):
         if found and found.attempt == digest_of(attempt) and found.machine not in self.barred:
             self.bar(found.machine)
             found.machine, found.attempt = 0, ""
+
+    def set_password(self, password_hash: str) -> None:
+        self.password_hash, self.attempts = password_hash, []
+
+    def count_attempt(self, now: float) -> None:
+        """Allow one check of a password. Raises CallFailed."""
+        if not self.password_hash:
+            raise CallFailed(
+                "NO_PASSWORD",
+                "no password for adding machines is set: run `penncloud node password` on a machine"
+                " of the cloud",
+            )
+        self.attempts = [at for at in self.attempts if now - at < PASSWORD_WINDOW_S]
+        if len(self.attempts) >= MAX_WRONG_PASSWORDS:
+            raise CallFailed(
+                "THROTTLED",
+                f"too many wrong passwords: wait {PASSWORD_WINDOW_S / 60:g} minutes, or run"
+                " `penncloud node invite` on a machine of the cloud",
+            )
+        self.attempts.append(now)
 
     def bar(self, machine: int) -> None:
         self.barred = sorted({*self.barred, machine})

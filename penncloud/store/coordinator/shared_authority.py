@@ -65,7 +65,7 @@ class SharedAuthority:
         return authority
 
     async def obtain(self) -> bool:
-        """Fetch the keys if this coordinator should have them and has not. Return whether none are missing."""
+        """Fetch the keys if they are missing in a grown cloud. Return False if they still are."""
         if self._tls is None or self._authority.exists or not is_grown(self._tls):
             return True
         for peer in self._peers.statuses():

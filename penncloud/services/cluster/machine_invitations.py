@@ -1,0 +1,113 @@
+"""Invitations for new machines, for `penncloud node` and the admin console."""
+
+from __future__ import annotations
+
+from typing import Final, TypeVar
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.addresses import is_loopback
+from penncloud.platform.config import parse_address
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
+from penncloud.rpc.errors import CallFailed
+from penncloud.services.identity.passwords import check_password
+from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
+from penncloud.store.coordinator.admission_messages import (
+    DEFAULT_INVITATION_S,
+    MAX_INVITATION_S,
+    SECRET_BYTES,
+    Done,
+    InvitationInfo,
+    InvitationList,
+    Invite,
+    Invited,
+    ListInvitations,
+    RevokeInvitation,
+    SetInvitePassword,
+    Token,
+    digest_of,
+)
+
+__all__ = ["InvitationInfo", "InvitationList", "MachineInvitations", "NewInvitation", "NotInvited"]
+
+DEFAULT_MINUTES: Final = DEFAULT_INVITATION_S // 60
+MAX_MINUTES: Final = MAX_INVITATION_S // 60
+
+_T = TypeVar("_T")
+
+
+class NotInvited(PennCloudError):
+    """The coordinators refuse. The text says what to do; `code` is that of the call."""
+
+    def __init__(self, code: str, text: str) -> None:
+        super().__init__(text)
+        self.code = code
+
+
+class NewInvitation(msgspec.Struct, frozen=True):
+    """`token` is shown once. `is_local`: the cloud listens only on loopback addresses."""
+
+    id: str
+    token: str
+    command: str
+    expires: float
+    coordinators: list[str]
+    is_local: bool
+
+
+@frozen
+class MachineInvitations:
+    """Methods raise NotInvited and Unavailable."""
+
+    _environment: Environment
+    _directory: ServerDirectory
+
+    async def create(
+        self, by: str, minutes: int = DEFAULT_MINUTES, password: str = ""
+    ) -> NewInvitation:
+        """Make a token. Only frontends need the `password`."""
+        if not 1 <= minutes <= MAX_MINUTES:
+            raise NotInvited("BAD_TIME", f"a token is valid for 1 to {MAX_MINUTES} minutes")
+        secret = self._environment.entropy(SECRET_BYTES)
+        made = await self._call(Invite(digest_of(secret), minutes * 60, by, password), Invited)
+        token = Token(tuple(made.coordinators), made.pin, secret).text
+        return NewInvitation(
+            made.invitation.id,
+            token,
+            f"penncloud join {token}",
+            made.invitation.expires,
+            made.coordinators,
+            all(is_loopback(parse_address(address)[0]) for address in made.coordinators),
+        )
+
+    async def list(self) -> InvitationList:
+        return await self._call(ListInvitations(), InvitationList)
+
+    async def revoke(self, invitation_id: str) -> None:
+        invitation_id = invitation_id.strip().lower()
+        if all(one.id != invitation_id for one in (await self.list()).invitations):
+            raise NotInvited("NOT_FOUND", f"there is no invitation {invitation_id}")
+        await self._call(RevokeInvitation(invitation_id), Done)
+
+    async def set_password(self, password: str | None) -> None:
+        """Set the password with which the admin console can invite, or remove it. Raises BadPassword."""
+        if password is not None:
+            check_password("", password)
+        await self._call(SetInvitePassword(password or ""), Done)
+
+    async def _call(self, call: msgspec.Struct, answer: type[_T]) -> _T:
+        if not isinstance(self._directory, CoordinatorClient):
+            raise NotInvited(
+                "NO_COORDINATORS",
+                "this cloud stores its data in PostgreSQL, so it has no coordinators that admit"
+                " machines: add them with `penncloud ca issue` and `penncloud install`",
+            )
+        try:
+            return await self._directory.call(call, answer)
+        except CallFailed as error:
+            if error.code == "BAD_MESSAGE" and "Invalid value" in error.text:
+                text = "a coordinator runs an earlier version: upgrade all coordinators first"
+                raise NotInvited("OLD_COORDINATOR", text) from error
+            raise NotInvited(error.code, error.text) from error
