@@ -9,7 +9,7 @@ from typing import Any
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, FAILED, add_command
-from penncloud.cli._import_progress import printable
+from penncloud.cli._progress import Progress, printable
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.calendars.calendar_files import MAX_FILE_BYTES
 from penncloud.services.calendars.importing import BadImport, calendar_titled, import_file
@@ -52,7 +52,14 @@ def _import(arguments: argparse.Namespace) -> int:
             raise BadImport(f"the group “{owner}” has no calendar")
         title = arguments.calendar
         target = await calendar_titled(cloud.calendars, owner, title) if title else None
-        report = await import_file(cloud.calendars, owner, data, target)
+        with Progress() as progress:
+            report = await import_file(
+                cloud.calendars,
+                owner,
+                data,
+                target,
+                lambda count: progress.show(f"{count:,} events"),
+            )
         for problem in report.problems:
             print(printable(problem))
         into = f" into {', '.join(report.calendars)}" if report.calendars else ""

@@ -9,7 +9,7 @@ from typing import Any
 from penncloud.cli._cloud import with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, FAILED, add_command
-from penncloud.cli._import_progress import printable
+from penncloud.cli._progress import Progress, printable
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.cloud import Cloud
 from penncloud.services.contacts.imports import MAX_IMPORT_BYTES, import_contacts
@@ -48,9 +48,11 @@ def _import(arguments: argparse.Namespace) -> int:
         await get_account(cloud.table, user)
         books = await cloud.address_books.own(user)
         book = next((x for x in books if not title or x.title.casefold() == title.casefold()), None)
-        report = await import_contacts(
-            book or await cloud.address_books.create(user, title=title), data
-        )
+        book = book or await cloud.address_books.create(user, title=title)
+        with Progress() as progress:
+            report = await import_contacts(
+                book, data, lambda count: progress.show(f"{count:,} contacts")
+            )
         for problem in report.problems:
             print(printable(problem))
         known = f", there already: {report.known:,}" if report.known else ""

@@ -57,7 +57,7 @@ def _import(arguments: argparse.Namespace) -> int:
         output.report(export, await importer.run(find_invited, mapping, actor=actor()))
         return FAILED if output.has_failures else DONE
 
-    with closing(Export(arguments.path)) as export:
+    with closing(Export(arguments.path)) as export, output:
         return with_cloud(arguments, run, needs_directory=True)
 
 
@@ -67,7 +67,7 @@ class _Output(ImportProgress):
         self._is_dry = is_dry
 
     def progress(self, target: Target, counts: Counts, part: float) -> None:
-        self.show_progress(self._describe(target, counts), part)
+        self.show(self._describe(target, counts), part)
 
     def finished(self, target: Target, counts: Counts) -> None:
         self.print(self._describe(target, counts))

@@ -22,6 +22,7 @@ from penncloud.cli._command import (
     format_json,
     format_table,
 )
+from penncloud.cli._progress import Progress
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.sizes import size_text
 from penncloud.services.base.declarations import Inheritance
@@ -83,17 +84,19 @@ def add_delete_options(parser: argparse.ArgumentParser) -> None:
 
 def _export(arguments: argparse.Namespace) -> int:
     name, path = get_user_name(arguments, arguments.name), arguments.file.expanduser()
-    is_complete = True
+    is_complete, progress = True, Progress()
 
     def report(line: str) -> None:
         nonlocal is_complete
         is_complete = False
+        progress.clear()
         print(line, file=sys.stderr)
 
     async def run(cloud: Cloud) -> int:
         pieces = cloud.exports.zip(name, actor=actor(), on_missing=report)
         try:
-            written = await _write_file(path, pieces, may_replace=lambda: is_complete)
+            with progress:
+                written = await _write_file(path, pieces, progress, may_replace=lambda: is_complete)
             size = size_text(written.stat().st_size)
         except OSError as error:
             raise CannotWrite(f"cannot write {path}: {error.strerror or error}") from error
@@ -111,7 +114,10 @@ def _export(arguments: argparse.Namespace) -> int:
 
 
 async def _write_file(
-    path: Path, pieces: AsyncGenerator[bytes, None], may_replace: Callable[[], bool]
+    path: Path,
+    pieces: AsyncGenerator[bytes, None],
+    progress: Progress,
+    may_replace: Callable[[], bool],
 ) -> Path:
     """Write a private file, which gets its name when it is complete and durable. Return its path."""
     path = path.resolve()
@@ -124,6 +130,7 @@ async def _write_file(
             async with aclosing(pieces):
                 async for piece in pieces:
                     file.write(piece)
+                    progress.show(f"Exporting: {size_text(file.tell())}")
             file.flush()
             os.fsync(file.fileno())
         if path.exists() and not may_replace():

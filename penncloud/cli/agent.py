@@ -12,6 +12,7 @@ from twisted.internet.defer import Deferred
 from twisted.logger import globalLogBeginner
 
 from penncloud.cli._command import DONE, add_command, run_command
+from penncloud.deploy.backup_process import BackupProcess
 from penncloud.deploy.systemd_agent import SYSTEMCTL, SystemdAgent, real_systemctl
 from penncloud.platform import json_log
 from penncloud.platform.config import Agent, cluster_section, read_file, section
@@ -42,6 +43,7 @@ def run(arguments: argparse.Namespace) -> int:
         reactor = environment.reactor
         systemctl = real_systemctl(reactor, arguments.systemctl)
         agent = SystemdAgent(environment, document, cluster, config, systemctl)
+        BackupProcess(environment, [f"--config={arguments.config}"]).serve(agent.calls)
         # Errors are still printed to stderr.
         log = json_log.observer(sys.stdout, os.environ)
         globalLogBeginner.beginLoggingTo([log], redirectStandardIO=False)

@@ -14,8 +14,9 @@ from penncloud.cli._cluster import add_cluster_options, get_user_name
 from penncloud.cli._command import DONE, FAILED, add_command, add_group
 from penncloud.cli._import_calendar import add_calendar_command
 from penncloud.cli._import_contacts import add_contacts_command
-from penncloud.cli._import_progress import ImportProgress, printable
+from penncloud.cli._import_progress import ImportProgress
 from penncloud.cli._import_slack import add_slack_command
+from penncloud.cli._progress import printable
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.typed_text import read_stdin_line
@@ -110,7 +111,8 @@ def _import(arguments: argparse.Namespace, source: Source, path: Path | None = N
 
     async def run(cloud: Cloud) -> int:
         await cloud.mail.shared.check_owner(user)
-        counts = await cloud.mail.importer(user, _Progress()).run(source)
+        with _Progress() as progress:
+            counts = await cloud.mail.importer(user, progress).run(source)
         if path is not None and counts == Counts():
             print(printable(f"{path} contains no messages"))
             return FAILED
@@ -123,7 +125,7 @@ def _import(arguments: argparse.Namespace, source: Source, path: Path | None = N
 
 class _Progress(ImportProgress):
     def progress(self, folder: SourceFolder, counts: Counts, part: float) -> None:
-        self.show_progress(_describe(folder, counts), part)
+        self.show(_describe(folder, counts), part)
 
     def finished(self, folder: SourceFolder, counts: Counts) -> None:
         self.print(_describe(folder, counts))

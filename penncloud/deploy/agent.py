@@ -29,6 +29,7 @@ from penncloud.deploy.agent_client import (
     StopServer,
     SupervisedServer,
 )
+from penncloud.deploy.backup_process import BackupProcess
 from penncloud.deploy.certificates import admin_certificate, ensure_certificates, renew_certificates
 from penncloud.deploy.cluster_file import ClusterFile, ServerEntry
 from penncloud.deploy.configuration import Setting, has_workers, write_configuration
@@ -251,6 +252,7 @@ class SupervisingAgent:
         self._agent.calls.on_call(AddServer, self._add, SCALING_ROLES)
         self._agent.calls.on_call(RemoveServer, self._remove, SCALING_ROLES)
         self._agent.calls.on_call(RenewCertificates, self._renew, SCALING_ROLES)
+        BackupProcess(environment, [f"--data={layout.root}"]).serve(self._agent.calls)
 
     async def start(self) -> None:
         """Start every server. Raises ConfigurationError if the agent cannot listen."""

@@ -90,6 +90,7 @@ from penncloud.store.wire.messages import (
 )
 
 __all__ = [
+    "BACKUP_PLAN",
     "BACKUP_ROW",
     "BLOB_COLUMN",
     "BLOB_ROWS",
@@ -133,6 +134,8 @@ BLOB_COLUMN: Final = b"data"
 # last restore, and `bucket` exists if the blobs are in S3.
 BACKUP_ROW: Final = b"backup/cluster"
 BUCKET_MARK: Final = b"bucket"
+# The plan of automatic backups. It has their key, so the admin console does not show it.
+BACKUP_PLAN: Final = b"plan"
 
 # Cells in a page of a long scan. Other reads wait while a page is read and decoded, about 2 ms.
 PAGE_CELLS: Final = 250

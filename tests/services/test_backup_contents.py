@@ -193,7 +193,8 @@ class BucketTests(TestCase):
     def setUp(self) -> None:
         self.cloud = Cloud()
         self.server = FakeS3(self)
-        self.repository = Repository(Path(self.mktemp()))
+        self.directory = Path(self.mktemp())
+        self.repository = Repository(self.directory)
         self.repository.open_to_write()
         self.addCleanup(self.repository.close)
         self.messages: list[str] = []
@@ -247,7 +248,7 @@ class BucketTests(TestCase):
     def command(self, *arguments: str) -> tuple[int, str]:
         output = io.StringIO()
         with contextlib.redirect_stdout(output), contextlib.redirect_stderr(output):
-            return run([arguments[0], str(self.repository.root), *arguments[1:]]), output.getvalue()
+            return run([arguments[0], str(self.directory), *arguments[1:]]), output.getvalue()
 
     async def test_bucket_of_google_is_saved(self) -> None:
         await self.cloud.fill()
@@ -268,7 +269,7 @@ class BucketTests(TestCase):
         self.lost = [f"blob/{entry.blob.id}/0"]
         error = await raised(ContentsMissing, self.save())
         self.assertIn("alice: file 'thesis'", str(error))
-        self.assertEqual(list(self.repository.root.glob("*/*")), [])
+        self.assertEqual(list(self.directory.glob("*/*")), [])
         self.assertEqual(self.snapshots, 2)
 
     async def test_incomplete_backup_is_neither_verified_nor_restored(self) -> None:
@@ -334,7 +335,7 @@ class BucketTests(TestCase):
         for pattern in ("packs/{}.pack", "layers/{}.*"):
             previous = await self.save()
             for name in {previous.name, *previous.packs}:
-                for path in self.repository.root.glob(pattern.format(name)):
+                for path in self.directory.glob(pattern.format(name)):
                     path.write_bytes(b"")
             self.messages.clear()
             await self.restore(await self.save())

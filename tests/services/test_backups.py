@@ -14,8 +14,10 @@ from twisted.trial.unittest import SynchronousTestCase
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked
+from penncloud.services.backup_plan.recovery_key import RecoveryKey
 from penncloud.services.backups.create import create_backup, get_cluster_id
-from penncloud.services.backups.files import BackupDamaged, encode_frame
+from penncloud.services.backups.files import BackupDamaged
+from penncloud.services.backups.frames import encode_frame
 from penncloud.services.backups.layers import MAX_LAYERS, MAX_OUTDATED, SavedCell
 from penncloud.services.backups.repository import (
     MIN_PACKED_BYTES,
@@ -87,6 +89,8 @@ class MemorySnapshot:
 
 
 class BackupTestCase(SynchronousTestCase):
+    key: RecoveryKey | None = None
+
     def setUp(self) -> None:
         self.now = 1_700_000_000.0
         chance = random.Random(3)
@@ -98,7 +102,8 @@ class BackupTestCase(SynchronousTestCase):
             run_in_thread=lambda f, *a, **k: succeed(f(*a, **k)),
         )
         self.table = MemoryTable()
-        self.repository = Repository(Path(self.mktemp()))
+        self.directory = Path(self.mktemp())
+        self.repository = Repository(self.directory, self.key)
         self.repository.open_to_write()
         self.addCleanup(self.repository.close)
         self.messages: list[str] = []
@@ -160,11 +165,9 @@ class BackupTestCase(SynchronousTestCase):
 class CreateTests(BackupTestCase):
     def test_other_users_cannot_read_backups(self) -> None:
         self.addCleanup(os.umask, os.umask(0o022))
-        repository = Repository(Path(self.mktemp()))
-        repository.open_to_write()
-        self.addCleanup(repository.close)
+        self.save()
         for name in ("backups", "layers", "packs"):
-            self.assertEqual((repository.root / name).stat().st_mode & 0o777, 0o700)
+            self.assertEqual((self.directory / name).stat().st_mode & 0o777, 0o700)
 
     def test_second_backup_reads_only_new_values(self) -> None:
         """Each backup is complete."""
@@ -231,7 +234,7 @@ class CreateTests(BackupTestCase):
         self.assertEqual(self.repository.names(), [second.name])
         self.repository.verify(second)
         self.repository.remove(second.name)
-        self.assertEqual(list(self.repository.root.glob("*/*")), [])
+        self.assertEqual(list(self.directory.glob("*/*")), [])
         with self.assertRaises(NoSuchBackup):
             self.repository.latest()
 
@@ -244,7 +247,7 @@ class CreateTests(BackupTestCase):
         )
         self.failureResultOf(Deferred.fromCoroutine(work), SnapshotLost)
         self.assertEqual(self.repository.names(), [])
-        self.assertEqual(list(self.repository.root.glob("*/*")), [])
+        self.assertEqual(list(self.directory.glob("*/*")), [])
 
     def test_incomplete_backup_is_removed(self) -> None:
         self.fill()
@@ -256,8 +259,8 @@ class CreateTests(BackupTestCase):
         incomplete.pack(b"v" * MIN_PACKED_BYTES)
         self.assertEqual(self.repository.names(), [kept.name])
         self.repository.remove_incomplete()
-        self.assertEqual(len(list((self.repository.root / "packs").iterdir())), 1)
-        self.assertEqual(list(self.repository.root.glob(f"layers/{layer}*")), [])
+        self.assertEqual(len(list((self.directory / "packs").iterdir())), 1)
+        self.assertEqual(list(self.directory.glob(f"layers/{layer}*")), [])
 
     def test_cluster_id_is_stable_and_not_part_of_backups(self) -> None:
         name = self.run_now(get_cluster_id(self.table, self.environment))
@@ -290,7 +293,7 @@ class ChangeTests(BackupTestCase):
         for name in set(self.repository.names()) - {kept.name}:
             self.repository.remove(name)
         self.assertEqual(self.saved(kept), self.contents(self.table))
-        return [path.stat().st_size for path in self.repository.root.glob("layers/*")]
+        return [path.stat().st_size for path in self.directory.glob("layers/*")]
 
     def test_size_depends_only_on_the_changes(self) -> None:
         for count in (200, 2000):
@@ -357,7 +360,7 @@ class ChangeTests(BackupTestCase):
         first = self.save_one_tablet()
         self.write([20])
         second = self.save_one_tablet()
-        [path] = self.repository.root.glob(f"layers/{second.name}*")
+        [path] = self.directory.glob(f"layers/{second.name}*")
         whole = path.read_bytes()
         path.write_bytes(b"")
         self.repository.remove(first.name)
@@ -367,7 +370,7 @@ class ChangeTests(BackupTestCase):
     def test_releases_without_layers_cannot_decode_the_manifest(self) -> None:
         """They would delete the data before they miss the cells."""
         self.fill()
-        path = self.repository.root / "backups" / self.save_one_tablet().name / "manifest.json"
+        path = self.directory / "backups" / self.save_one_tablet().name / "manifest.json"
         self.assertRaises(
             msgspec.ValidationError, msgspec.json.decode, path.read_bytes(), type=Manifest
         )
@@ -376,7 +379,7 @@ class ChangeTests(BackupTestCase):
         """Up to version 0.3, each backup had a file with all cells of each tablet."""
         self.fill()
         old = self.save_one_tablet()
-        directory = self.repository.root / "backups" / old.name
+        directory = self.directory / "backups" / old.name
         cells = list(self.repository.all_cells(old.name, old.tablets))
         (directory / "1.cells").write_bytes(encode_frame(cells))
         fields = msgspec.to_builtins(old)
@@ -408,7 +411,7 @@ class RepositoryTests(BackupTestCase):
 
     def test_second_writer_is_refused(self) -> None:
         with self.assertRaises(DirectoryLocked):
-            Repository(self.repository.root).open_to_write()
+            Repository(self.directory).open_to_write()
 
     def test_invalid_names_are_refused(self) -> None:
         for name in ("..", "../x", "", "none"):
@@ -419,7 +422,7 @@ class RepositoryTests(BackupTestCase):
         """Verification finds changed bytes, truncated files and missing files."""
         self.fill()
         made = self.save()
-        root = self.repository.root
+        root = self.directory
         files = [*root.glob("packs/*"), *root.glob("layers/*")]
         self.assertGreater(len(files), 2)
         for path in files:
@@ -534,7 +537,7 @@ class RestoreTests(BackupTestCase):
     def test_damaged_backup_cannot_be_restored(self) -> None:
         self.fill()
         made = self.save()
-        (pack,) = (self.repository.root / "packs").iterdir()
+        (pack,) = (self.directory / "packs").iterdir()
         pack.write_bytes(b"\x00" * pack.stat().st_size)
         self.failureResultOf(self.restore(MemoryTable(), made), BackupDamaged)
 

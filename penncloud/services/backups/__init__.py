@@ -1,9 +1,14 @@
-"""Backups: save all cells of the cluster in a directory, and restore them in this or another cluster.
+"""Backups: save all cells of the cluster in a target, and restore them in this or another cluster.
 
-- `repository`: the format of the directory
+- `repository`: the format of a target
 - `layers`: the cells of a tablet, as changes that backups share
-- `files`: frames with checksums
+- `frames`: frames with checksums
+- `files`: the files of a target, and a directory as a target
+- `bucket`: an S3 bucket as a target
+- `targets`: opens one of these two
+- `encryption`: encrypts the files of a target
 - `contents`: check that a backup has the contents of all files and mails
 - `create`: write a backup
+- `planned`: follow the plan of automatic backups
 - `restore`: write the cells of a backup into a cluster
 """

@@ -10,7 +10,7 @@ from attrs import frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.backups.layers import CellName, SavedCell
-from penncloud.services.backups.repository import Manifest, Repository
+from penncloud.services.backups.repository import Manifest, Repository, ShowProgress, no_progress
 from penncloud.services.base.blobs import BlobRef, chunk_cells
 from penncloud.services.base.references import decode_or_none
 from penncloud.services.cloud import DECLARATIONS
@@ -56,9 +56,11 @@ def find_gaps(
     return search.gaps
 
 
-def verify_backup(repository: Repository, manifest: Manifest) -> dict[CellName, Gap]:
+def verify_backup(
+    repository: Repository, manifest: Manifest, progress: ShowProgress = no_progress
+) -> dict[CellName, Gap]:
     """Read a backup completely, and return its missing cells. Raises BackupDamaged."""
-    repository.verify(manifest)
+    repository.verify(manifest, progress)
     return find_gaps(
         lambda: repository.all_cells(manifest.name, manifest.tablets), repository.value
     )

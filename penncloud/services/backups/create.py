@@ -22,6 +22,9 @@ from attrs import define, field
 from msgspec.structs import replace
 
 from penncloud.platform.environment import Environment
+from penncloud.platform.sizes import size_text
+from penncloud.services.backup_plan.plan import NAME_FORMAT
+from penncloud.services.backup_plan.state import StoredPlan
 from penncloud.services.backups.contents import (
     ContentsMissing,
     Gap,
@@ -38,10 +41,13 @@ from penncloud.services.backups.repository import (
     NoSuchBackup,
     Repository,
     SavedTablet,
+    ShowProgress,
+    no_progress,
 )
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.store.client.snapshot import CellDeleted, Snapshot, TabletSnapshot
 from penncloud.store.client.table_directory import ROW as SERVERS
+from penncloud.store.placement.tablets import row_hash
 from penncloud.store.server.backup_messages import SnapshotCell
 from penncloud.store.table import BACKUP_ROW, BLOB_ROWS, Table
 
@@ -81,18 +87,24 @@ async def create_backup(
     *,
     take_snapshot: Callable[[], Awaitable[Snapshot]] | None = None,
     allow_missing: bool = False,
+    is_full: bool = False,
+    configuration: str = "",
+    plan: StoredPlan | None = None,
+    progress: ShowProgress = no_progress,
 ) -> Manifest:
     """Write a backup of a snapshot and return its manifest. `report` receives messages about the progress.
 
-    `take_snapshot` returns a later snapshot, which is needed if contents are missing in the first. Raises
-    ContentsMissing unless `allow_missing`, SnapshotLost and OSError. Then there is no new backup.
+    `take_snapshot` returns a later snapshot, which is needed if contents are missing in the first. With
+    `is_full`, nothing is shared with earlier backups. `configuration` is saved only with a key, and `plan`
+    only with its own. Raises ContentsMissing unless `allow_missing`,
+    SnapshotLost, and the errors of `Files`. Then there is no new backup.
     """
     now = environment.now()
-    name = datetime.fromtimestamp(now, UTC).strftime("%Y%m%dT%H%M%SZ")
-    previous = _find_previous(repository, cluster_id, report)
+    name = _unused_name(repository, now)
+    previous = None if is_full else _find_previous(repository, cluster_id, report)
     writer = repository.create(name)
     try:
-        backup = _Backup(repository, previous, writer, report)
+        backup = _Backup(repository, previous, writer, report, progress)
         gaps = await backup.write(snapshot)
         lost: set[CellName] = set()
         for _ in range(_MAX_SNAPSHOTS - 1):
@@ -120,11 +132,19 @@ async def create_backup(
                 packs=[],
                 new_bytes=0,
                 missing=len({gap.needed_by for gap in gaps.values()}),
+                configuration=configuration if repository.key else "",
+                plan=plan if plan and plan.key == repository.key else None,
             )
         )
     except BaseException:
         writer.abort()
         raise
+
+
+def _unused_name(repository: Repository, now: float) -> str:
+    taken = set(repository.names())
+    times = (datetime.fromtimestamp(now + extra_s, UTC) for extra_s in range(len(taken) + 1))
+    return next(name for at in times if (name := at.strftime(NAME_FORMAT)) not in taken)
 
 
 def _find_previous(
@@ -157,6 +177,11 @@ def _previous_layer(tablet: TabletSnapshot, before: Iterable[SavedTablet]) -> st
     return (found and found.layer) or ""
 
 
+def _position(tablet: TabletSnapshot, cell: SnapshotCell) -> float:
+    """Return the part of a tablet that comes before a cell, in the order of the hashes of the rows."""
+    return (row_hash(cell.row) - tablet.lo) / (tablet.hi - tablet.lo)
+
+
 @define
 class _Backup:
     """A backup that is being written."""
@@ -165,6 +190,7 @@ class _Backup:
     _previous: Manifest | None
     _writer: BackupWriter
     _report: Callable[[str], None]
+    _progress: ShowProgress
     tablets: list[SavedTablet] = field(factory=list)
     digest: Digest = field(factory=Digest)
     # Cells that need not be read again if they have not changed.
@@ -185,9 +211,11 @@ class _Backup:
                 self._keep_tablet(unchanged[_state(tablet)])
             else:
                 await self._add_tablet(snapshot, tablet, _previous_layer(tablet, before))
+            self._show_progress(snapshot, 0)
             if number % report_every == 0:
                 total, cells = len(snapshot.tablets), self.digest.cells
                 self._report(f"tablet {number} of {total}: {cells:,} cells so far")
+        self._writer.finish_pack()
         return find_gaps(self._cells, self._repository.value)
 
     async def write_again(self, snapshot: Snapshot) -> dict[CellName, Gap]:
@@ -208,6 +236,10 @@ class _Backup:
             return gaps
         self._add_deleted_chunks(deleted)
         return find_gaps(self._cells, self._repository.value)
+
+    def _show_progress(self, snapshot: Snapshot, part_of_tablet: float) -> None:
+        part = (len(self.tablets) + part_of_tablet) / len(snapshot.tablets)
+        self._progress(f"Backing up: {size_text(self.digest.bytes)}", part)
 
     def _cells(self) -> Iterator[SavedCell]:
         return self._repository.all_cells(self._writer.name, self.tablets)
@@ -247,6 +279,9 @@ class _Backup:
                 await self._read_and_add(
                     snapshot, tablet, unread[start : start + _CONCURRENT_READS]
                 )
+                self._show_progress(snapshot, _position(tablet, unread[start]))
+            if page:
+                self._show_progress(snapshot, _position(tablet, page[-1]))
         self.tablets.append(replace(saved, layer=self._writer.finish_tablet()))
 
     async def _read_and_add(

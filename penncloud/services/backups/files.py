@@ -1,82 +1,209 @@
-"""The files of a backup: frames with checksums, and durable writes.
-
-A frame consists of the length and the CRC-32C of its payload (4 bytes each, big-endian) and the payload,
-which is zstd-compressed msgpack.
-"""
+"""The files of a target of backups, and their simplest form: a directory."""
 
 from __future__ import annotations
 
+import contextlib
+import errno
 import os
 from collections.abc import Iterator
 from pathlib import Path
-from typing import BinaryIO, Final, TypeVar
+from typing import Final, Protocol
 
-import google_crc32c
-import msgspec
-import zstandard
+from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
+from penncloud.platform.lockfile import DirectoryLock
 
-from penncloud.platform.errors import PennCloudError
-
-_MAX_FRAME_BYTES: Final = 64 * 1024 * 1024
-_FRAME_HEADER_BYTES: Final = 8
-
-_T = TypeVar("_T")
+FOLDERS: Final = ("backups", "layers", "packs")
+LOCK: Final = "LOCK"
+_MAX_SMALL_FILE_BYTES: Final = 64 * 1024 * 1024
 
 
 class BackupDamaged(PennCloudError):
     """A file of the backup is missing or damaged. The message names it."""
 
+    @classmethod
+    def of(cls, files: Files, name: str, problem: str) -> BackupDamaged:
+        return cls(f"{files.label}/{name}: {problem}")
 
-def encode_frame(content: object) -> bytes:
-    payload = zstandard.compress(msgspec.msgpack.encode(content), level=3)
-    return len(payload).to_bytes(4, "big") + checksum(payload) + payload
+
+class NewFile(Protocol):
+    """A file that is being written. It appears, whole and durable, with `commit`."""
+
+    def write(self, data: bytes) -> None: ...
+
+    def commit(self) -> None: ...
+
+    def abort(self) -> None: ...
 
 
-def read_frames(path: Path, kind: type[_T], *, skip: int = 0) -> Iterator[_T]:
-    """Yield the contents of the frames of a file, except for the first `skip`. Raises BackupDamaged."""
-    decoder = msgspec.msgpack.Decoder(kind)
+class Files(Protocol):
+    """Files with names such as `packs/NAME.pack`. The methods block.
+
+    They raise OSError for a problem of a file or disk, and a PennCloudError if the target cannot be reached.
+    """
+
+    @property
+    def label(self) -> str:
+        """The target, for messages."""
+        ...
+
+    def has_other_files(self) -> bool:
+        """Return whether there is anything besides locks."""
+        ...
+
+    def sizes(self, folder: str) -> dict[str, int]:
+        """Return all files below a folder, each with a size that its content does not exceed."""
+        ...
+
+    def read(self, name: str, offset: int, size: int) -> bytes:
+        """Return a part of a file, which is shorter only at its end."""
+        ...
+
+    def create(self, name: str) -> NewFile:
+        """Begin a file, which replaces one of the same name."""
+        ...
+
+    def delete(self, name: str) -> None:
+        """Delete a file durably, if it exists."""
+        ...
+
+    def lock(self) -> None:
+        """Become the only writer, until `close`. Raises DirectoryLocked and ConfigurationError."""
+        ...
+
+    def close(self) -> None: ...
+
+
+def read_part(files: Files, name: str, offset: int, size: int) -> bytes:
+    """Read from a file that a backup needs. Raises BackupDamaged."""
     try:
-        with path.open("rb") as file:
-            while header := file.read(_FRAME_HEADER_BYTES):
-                size = int.from_bytes(header[:4], "big")
-                payload = file.read(size) if size <= _MAX_FRAME_BYTES else b""
-                if len(header) < _FRAME_HEADER_BYTES or len(payload) != size:
-                    raise BackupDamaged(f"{path}: incomplete frame")
-                if checksum(payload) != header[4:]:
-                    raise BackupDamaged(f"{path}: wrong checksum")
-                if skip:
-                    skip -= 1
-                else:
-                    yield decoder.decode(zstandard.decompress(payload, _MAX_FRAME_BYTES))
+        return files.read(name, offset, size)
+    except PermissionError as error:
+        raise ConfigurationError(f"{files.label}/{name}: {error.strerror}") from error
     except OSError as error:
-        raise BackupDamaged(f"{path}: {error.strerror}") from error
-    except (zstandard.ZstdError, msgspec.MsgspecError) as error:
-        raise BackupDamaged(f"{path}: {error}") from error
+        raise BackupDamaged.of(files, name, str(error.strerror)) from error
 
 
-def checksum(data: bytes) -> bytes:
-    crc: int = google_crc32c.value(data)
-    return crc.to_bytes(4, "big")
+def read_file(files: Files, name: str) -> bytes | None:
+    """Return a small file, or None if it does not exist. Raises BackupDamaged."""
+    try:
+        return read_part(files, name, 0, _MAX_SMALL_FILE_BYTES)
+    except BackupDamaged as error:
+        if isinstance(error.__cause__, FileNotFoundError | NotADirectoryError):
+            return None
+        raise
 
 
-def sync_and_close(file: BinaryIO) -> None:
-    with file:
-        file.flush()
-        os.fsync(file.fileno())
+def write_file(files: Files, name: str, content: bytes) -> None:
+    file = files.create(name)
+    try:
+        file.write(content)
+        file.commit()
+    except BaseException:
+        file.abort()
+        raise
 
 
-def sync_directory(path: Path) -> None:
+class Directory:
+    """Implements `Files`."""
+
+    def __init__(self, root: Path) -> None:
+        self.label = str(root)
+        self._root = root.absolute()
+        self._lock: DirectoryLock | None = None
+
+    def has_other_files(self) -> bool:
+        # A new ext4 file system already has lost+found. The others are left by a crash of the first backup.
+        ignored = {"lost+found", LOCK, "FORMAT.new"}
+        return any(path.name not in ignored for path in self._root.glob("*"))
+
+    def sizes(self, folder: str) -> dict[str, int]:
+        return {
+            path.relative_to(self._root).as_posix(): size
+            for path, size in _walk(self._root / folder)
+        }
+
+    def read(self, name: str, offset: int, size: int) -> bytes:
+        with (self._root / name).open("rb") as file:
+            file.seek(offset)
+            return file.read(size)
+
+    def create(self, name: str) -> NewFile:
+        path = self._root / name
+        if not path.parent.exists():
+            for folder in (*FOLDERS, path.parent):
+                (self._root / folder).mkdir(mode=0o700, exist_ok=True)
+            _sync_directory(self._root)
+            _sync_directory(path.parent.parent)
+        return _NewFile(path)
+
+    def delete(self, name: str) -> None:
+        path = self._root / name
+        with contextlib.suppress(FileNotFoundError):
+            path.unlink()
+            _sync_directory(path.parent)
+        if name.count("/") > 1:
+            with contextlib.suppress(OSError):  # It has other files.
+                path.parent.rmdir()
+
+    def lock(self) -> None:
+        try:
+            self._lock = DirectoryLock(str(self._root))
+        except DirectoryLocked:
+            raise DirectoryLocked(f"{self._root}: another process is writing a backup") from None
+        except ConfigurationError as error:
+            cause = error.__cause__
+            assert isinstance(cause, OSError)
+            hint = ""
+            if cause.errno == errno.EROFS:
+                hint = "; if systemd runs the cloud, add it to ReadWritePaths of the service"
+            raise ConfigurationError(
+                f"{self._root}: not writable: {cause.strerror}{hint}"
+            ) from error
+
+    def close(self) -> None:
+        if self._lock is not None:
+            self._lock.release()
+            self._lock = None
+
+
+def _walk(directory: Path) -> Iterator[tuple[Path, int]]:
+    """Yield files with their sizes. Only what does not exist is skipped: the rest may be needed."""
+    paths: list[Path] = []
+    with contextlib.suppress(FileNotFoundError, NotADirectoryError):
+        paths = list(directory.iterdir())
+    for path in paths:
+        if path.is_dir():
+            yield from _walk(path)
+        else:
+            with contextlib.suppress(FileNotFoundError):
+                yield path, path.stat().st_size
+
+
+class _NewFile:
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._temporary = path.with_name(path.name + ".new")
+        self._file = self._temporary.open("wb")
+
+    def write(self, data: bytes) -> None:
+        self._file.write(data)
+
+    def commit(self) -> None:
+        with self._file:
+            self._file.flush()
+            os.fsync(self._file.fileno())
+        self._temporary.replace(self._path)
+        _sync_directory(self._path.parent)
+
+    def abort(self) -> None:
+        self._temporary.unlink(missing_ok=True)
+        with contextlib.suppress(OSError):  # The disk is full.
+            self._file.close()
+
+
+def _sync_directory(path: Path) -> None:
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(descriptor)
     finally:
         os.close(descriptor)
-
-
-def write_atomically(path: Path, content: bytes) -> None:
-    temporary = path.with_name(path.name + ".new")
-    with temporary.open("wb") as file:
-        file.write(content)
-        sync_and_close(file)
-    temporary.replace(path)
-    sync_directory(path.parent)

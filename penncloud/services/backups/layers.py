@@ -11,19 +11,14 @@ content is outdated. So reading stays cheap, and space is freed when the old bac
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator, Sequence
-from pathlib import Path
-from typing import BinaryIO, Final, TypeAlias
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, TypeAlias
 
 import msgspec
 from attrs import frozen
 
-from penncloud.services.backups.files import (
-    BackupDamaged,
-    encode_frame,
-    read_frames,
-    sync_and_close,
-)
+from penncloud.services.backups.files import BackupDamaged, Files, NewFile
+from penncloud.services.backups.frames import encode_frame, read_frames
 from penncloud.store.placement.tablets import row_hash
 
 # Layers of a tablet.
@@ -66,28 +61,24 @@ class _Header(msgspec.Struct, frozen=True):
 
 @frozen
 class Layer:
-    path: Path
+    files: Files
+    name: str
     lo: int
     hi: int
 
-    @property
-    def name(self) -> str:
-        return self.path.stem
+
+def layer_path(name: str) -> str:
+    return f"layers/{name}.cells"
 
 
-def layer_path(directory: Path, name: str) -> Path:
-    return directory / f"{name}.cells"
-
-
-def find_layers(directory: Path, top: str) -> Iterator[Layer]:
+def find_layers(files: Files, top: str) -> Iterator[Layer]:
     """Yield a layer and those below it; none for "". Raises BackupDamaged."""
     seen = set()
     while top:
-        path = layer_path(directory, top)
-        header = next(read_frames(path, _Header), None)
+        header = next(read_frames(files, layer_path(top), _Header), None)
         if header is None or top in seen:
-            raise BackupDamaged(f"{path}: not a valid layer")
-        yield Layer(path, header.lo, header.hi)
+            raise BackupDamaged.of(files, layer_path(top), "not a valid layer")
+        yield Layer(files, top, header.lo, header.hi)
         seen.add(top)
         top = header.below
 
@@ -108,11 +99,13 @@ def current_cells(layers: Sequence[Layer], lo: int, hi: int) -> Iterator[SavedCe
 
 
 def _stored_cells(layer: Layer) -> Iterator[SavedCell]:
-    for frame in read_frames(layer.path, list[SavedCell], skip=1):
+    for frame in read_frames(layer.files, layer_path(layer.name), list[SavedCell], skip=1):
         yield from frame
 
 
-def _layers_to_keep(layers: Sequence[Layer], lo: int, hi: int) -> Sequence[Layer]:
+def _layers_to_keep(
+    layers: Sequence[Layer], lo: int, hi: int, file_sizes: Mapping[str, int]
+) -> Sequence[Layer]:
     """Return the layers on which the next one is written."""
     stored_bytes = sum(_size(cell) for layer in layers for cell in _stored_cells(layer))
     current_bytes = sum(map(_size, current_cells(layers, lo, hi)))
@@ -121,7 +114,7 @@ def _layers_to_keep(layers: Sequence[Layer], lo: int, hi: int) -> Sequence[Layer
     if len(layers) < MAX_LAYERS:
         return layers
     # A layer is only written again if those above it have reached its size together.
-    sizes = [layer.path.stat().st_size for layer in layers]
+    sizes = [file_sizes.get(layer_path(layer.name), 0) for layer in layers]
     count = 2
     while count < len(layers) and sizes[count] <= sum(sizes[:count]):
         count += 1
@@ -137,21 +130,32 @@ def _fingerprint(cell: SavedCell) -> bytes:
 
 
 class LayerWriter:
-    """Receives all cells of a tablet, and writes those that differ from `previous` to the file `path`.
+    """Receives all cells of a tablet, and writes those that differ from `previous` as the layer `name`.
 
-    All methods raise OSError, and the constructor also BackupDamaged.
+    `file_sizes` has the sizes of the layers' files. All methods raise the errors of `Files`, and the
+    constructor also BackupDamaged.
     """
 
-    def __init__(self, path: Path, lo: int, hi: int, previous: Sequence[Layer]) -> None:
-        kept = _layers_to_keep(previous, lo, hi)
+    def __init__(
+        self,
+        files: Files,
+        name: str,
+        lo: int,
+        hi: int,
+        *,
+        previous: Sequence[Layer],
+        file_sizes: Mapping[str, int],
+    ) -> None:
+        kept = _layers_to_keep(previous, lo, hi, file_sizes)
         self.written_bytes = 0
-        self._path = path
+        self._files = files
+        self._name = name
         self._header = _Header(kept[0].name if kept else "", lo, hi)
         # The cells of the layers below that have not been added yet. Contents are compared, because a
         # restored database can have a version again with another value.
         self._remaining = {(c.row, c.col): _fingerprint(c) for c in current_cells(kept, lo, hi)}
         self._frame: list[SavedCell] = []
-        self._file: BinaryIO | None = None
+        self._file: NewFile | None = None
 
     def add(self, cell: SavedCell) -> None:
         before = self._remaining.pop((cell.row, cell.col), None)
@@ -166,14 +170,14 @@ class LayerWriter:
         self._write_frame()
         if self._file is None:
             return self._header.below
-        sync_and_close(self._file)
-        return self._path.stem
+        self._file.commit()
+        return self._name
 
     def delete(self) -> None:
         """Delete what has been written."""
         if self._file is not None:
-            self._path.unlink(missing_ok=True)
-            self._file.close()
+            self._file.abort()
+            self._files.delete(layer_path(self._name))
 
     def _append(self, cell: SavedCell) -> None:
         self._frame.append(cell)
@@ -184,7 +188,9 @@ class LayerWriter:
         frame, self._frame = self._frame, []
         if not frame:
             return
+        data = encode_frame(frame)
         if self._file is None:
-            self._file = self._path.open("xb")
-            self.written_bytes += self._file.write(encode_frame(self._header))
-        self.written_bytes += self._file.write(encode_frame(frame))
+            self._file = self._files.create(layer_path(self._name))
+            data = encode_frame(self._header) + data
+        self._file.write(data)
+        self.written_bytes += len(data)

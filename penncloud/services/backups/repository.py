@@ -1,13 +1,15 @@
-"""Format of a directory with backups.
+"""Format of a target with backups: a directory or a bucket.
 
-    FORMAT                     "penncloud backup 1"
-    LOCK                       held while the directory is written to
+    FORMAT                     "penncloud backup 1", or "penncloud encrypted backup 1" and the id of the key
+    LOCK                       held while the target is written to
+    LATEST                     if encrypted: the name of the latest backup, so that its loss is noticed
     backups/NAME/manifest.json written last; a backup without it is incomplete
     layers/NAME.ID.cells       the cells of tablet ID that backup NAME has added, see `layers`
-    packs/NAME.pack            values of at least `MIN_PACKED_BYTES` that backup NAME has added
+    packs/NAME[.N].pack        values of at least `MIN_PACKED_BYTES` that backup NAME has added
     backups/NAME/ID.cells      instead of layers in backups of 0.3 and before: all cells of tablet ID
 
-A value in a pack is preceded by its CRC-32C (4 bytes).
+A value in a pack is preceded by its CRC-32C (4 bytes). With a key, all files but FORMAT and LOCK are
+encrypted, see `encryption`.
 
 Backups share layers and packs. Nevertheless each backup can be restored, verified and removed without the
 others. A layer or pack is deleted when no backup refers to it.
@@ -19,24 +21,29 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import shutil
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
 from pathlib import Path
-from typing import BinaryIO, Final
+from typing import Final, TypeAlias
 
 import msgspec
 
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.platform.lockfile import DirectoryLock
+from penncloud.services.backup_plan.recovery_key import RecoveryKey
+from penncloud.services.backup_plan.state import StoredPlan
+from penncloud.services.backups.encryption import EncryptedFiles
 from penncloud.services.backups.files import (
+    FOLDERS,
     BackupDamaged,
-    checksum,
-    read_frames,
-    sync_and_close,
-    sync_directory,
-    write_atomically,
+    Directory,
+    Files,
+    NewFile,
+    read_file,
+    read_part,
+    write_file,
 )
+from penncloud.services.backups.frames import checksum, read_frames
 from penncloud.services.backups.layers import (
     LayerWriter,
     PackedValue,
@@ -48,12 +55,27 @@ from penncloud.services.backups.layers import (
 
 # Smaller values are stored with their cells.
 MIN_PACKED_BYTES: Final = 4096
-_FORMAT: Final = "penncloud backup 1\n"
+# A pack ends after so much. It is uploaded with one request, and freed when none of its values is needed.
+PACK_BYTES: Final = 32 * 1024 * 1024
+_FORMAT: Final = b"penncloud backup 1\n"
+_ENCRYPTED_FORMAT: Final = b"penncloud encrypted backup 1\nkey %s\n"
+_LATEST: Final = "LATEST"
 _CHECKSUM_BYTES: Final = 4
+
+# Receives the name of the current step, and the part of it that is done, from 0 to 1.
+ShowProgress: TypeAlias = Callable[[str, float], None]
+
+
+def no_progress(step: str, part: float) -> None:
+    """Show nothing."""
+
+
+class WrongKey(PennCloudError):
+    """The backups are encrypted with another key."""
 
 
 class NoSuchBackup(PennCloudError):
-    """The directory does not contain this backup, or no backup at all."""
+    """The target does not contain this backup, or no backup at all."""
 
 
 class SavedTablet(msgspec.Struct, frozen=True):
@@ -86,6 +108,9 @@ class Manifest(msgspec.Struct, frozen=True):
     packs: list[str]
     new_bytes: int
     missing: int = 0  # files and messages whose contents are lost
+    # The configuration of the cloud and its plan of backups. They have secrets, so only if encrypted.
+    configuration: str = ""
+    plan: StoredPlan | None = None
 
 
 class _ManifestFile(msgspec.Struct, frozen=True):
@@ -127,121 +152,147 @@ class Digest:
 
 
 class Repository:
-    """A directory with backups."""
+    """A target with backups, which are encrypted if there is a `key`. The methods block."""
 
-    def __init__(self, directory: Path) -> None:
-        self.root = directory
-        self._lock: DirectoryLock | None = None
+    def __init__(self, target: Path | Files, key: RecoveryKey | None = None) -> None:
+        self._plain = Directory(target) if isinstance(target, Path) else target
+        self._files = self._plain if key is None else EncryptedFiles(self._plain, key)
+        self.key = key
+        self.label = self._plain.label
+
+    def exists(self) -> bool:
+        return read_file(self._plain, "FORMAT") is not None
 
     def open_to_write(self) -> None:
-        """Lock the directory, and create it if necessary.
+        """Lock the target until `close`, and create it if necessary.
 
-        Raises ConfigurationError if it is not writable or contains other files, and DirectoryLocked.
+        Raises as `check`, ConfigurationError if it is not writable or has other files, and DirectoryLocked.
         """
-        # A new ext4 file system already has the directory lost+found.
-        names = {path.name for path in self.root.glob("*")} - {"lost+found", "LOCK"}
-        if "FORMAT" in names:
-            self.check()
-        elif names:
+        if not self.exists() and self._plain.has_other_files():
             raise ConfigurationError(
-                f"{self.root} contains other files than PennCloud backups; choose an empty directory"
+                f"{self.label} contains other files than PennCloud backups; choose an empty directory"
             )
-        self._lock = DirectoryLock(str(self.root))
+        self._files.lock()
         try:
-            for name in ("backups", "layers", "packs"):
-                (self.root / name).mkdir(mode=0o700, exist_ok=True)
-            if not (self.root / "FORMAT").exists():
-                write_atomically(self.root / "FORMAT", _FORMAT.encode())
+            if not self.exists():
+                write_file(self._plain, "FORMAT", self._format)
+            self.check()
+            self.remove_incomplete()
         except OSError as error:
-            raise ConfigurationError(f"{self.root}: not writable: {error.strerror}") from error
-        self.remove_incomplete()
+            raise ConfigurationError(f"{self.label}: not writable: {error.strerror}") from error
 
     def close(self) -> None:
-        if self._lock is not None:
-            self._lock.release()
-            self._lock = None
+        self._files.close()
+
+    @property
+    def _format(self) -> bytes:
+        return _FORMAT if self.key is None else _ENCRYPTED_FORMAT % self.key.id.encode()
 
     def check(self) -> None:
-        """Raise ConfigurationError if this is not a directory with backups."""
-        try:
-            found = (self.root / "FORMAT").read_text("ascii", "replace")
-        except OSError:
-            found = ""
-        if found != _FORMAT:
-            raise ConfigurationError(f"{self.root} does not contain PennCloud backups")
+        """Raise ConfigurationError if the target has no backups of this kind, or WrongKey."""
+        found = read_file(self._plain, "FORMAT") or b""
+        if found == self._format:
+            return
+        if found == _FORMAT:
+            # Otherwise, whoever can write to the target could make a restore accept any data.
+            raise ConfigurationError(
+                f"the backups in {self.label} are not encrypted: use them without a key, and choose"
+                " another target for encrypted ones"
+            )
+        encrypted = re.fullmatch(_ENCRYPTED_FORMAT % b"([0-9a-f]+)", found)
+        if encrypted is None:
+            reason = ": its file FORMAT is damaged, or of a later release" if found else ""
+            raise ConfigurationError(f"{self.label} does not contain PennCloud backups{reason}")
+        if self.key is None:
+            raise ConfigurationError(
+                f"the backups in {self.label} are encrypted: give their recovery key with --key-file"
+            )
+        raise WrongKey(
+            f"wrong recovery key: the backups in {self.label} need the key with the id"
+            f" {encrypted[1].decode()}, but this one has {self.key.id}"
+        )
 
     def remove_incomplete(self) -> None:
         """Delete incomplete backups, and packs and layers that no backup uses."""
+        stored = {name for folder in FOLDERS for name in self._files.sizes(folder)}
         used: set[str] = set()
-        top_layers: set[str] = set()
-        for path in (self.root / "backups").iterdir():
-            if (path / "manifest.json").exists():
-                manifest = self.manifest(path.name)
-                used.update(manifest.packs)
-                top_layers.update(tablet.layer for tablet in manifest.tablets if tablet.layer)
-            else:
-                shutil.rmtree(path)
-        for pack in (self.root / "packs").iterdir():
-            if pack.stem not in used:
-                pack.unlink()
-        self._remove_unused_layers(top_layers)
-
-    def _remove_unused_layers(self, top_layers: Iterable[str]) -> None:
-        directory = self.root / "layers"
-        unused = set(directory.iterdir())
         try:
-            for top in top_layers:
-                for layer in find_layers(directory, top):
-                    if layer.path not in unused:
-                        break  # It has been reached from another top layer.
-                    unused.remove(layer.path)
+            for manifest in map(self.manifest, _complete(stored)):
+                used.update(each for each in stored if each.startswith(f"backups/{manifest.name}/"))
+                used.update(map(_pack_path, manifest.packs))
+                for tablet in manifest.tablets:
+                    if layer_path(tablet.layer or "") in used:
+                        continue
+                    for layer in find_layers(self._files, tablet.layer or ""):
+                        if layer_path(layer.name) in used:
+                            break  # It has been reached from another top layer.
+                        used.add(layer_path(layer.name))
         except BackupDamaged:
-            return  # The damaged backup may need any layer, once its file has been repaired.
-        for path in unused:
-            path.unlink()
+            return  # The damaged backup may need any file, once it has been repaired.
+        for name in sorted(stored - used):
+            self._files.delete(name)
 
-    def remove(self, name: str) -> None:
-        """Delete a backup. Call `open_to_write` before. Raises NoSuchBackup."""
-        try:
-            (self._path(name) / "manifest.json").unlink()
-        except FileNotFoundError as error:
-            raise NoSuchBackup(f"{self.root} contains no complete backup {name}") from error
+    def remove(self, *names: str) -> None:
+        """Delete backups. Call `open_to_write` before. Raises NoSuchBackup."""
+        present = self.names()
+        for name in set(names) - set(present):
+            raise NoSuchBackup(f"{self.label} contains no complete backup {name}")
+        if present and present[-1] in names:
+            self._record_latest(max(set(present) - set(names), default=""))
+        for name in names:
+            self._files.delete(_manifest_path(name))
         self.remove_incomplete()
 
     def names(self) -> list[str]:
-        """Return the names of all complete backups, oldest first."""
-        with contextlib.suppress(OSError):
-            paths = (self.root / "backups").iterdir()
-            return sorted(path.name for path in paths if (path / "manifest.json").exists())
-        return []
+        """Return the names of all complete backups, oldest first. Raises ConfigurationError."""
+        try:
+            return _complete(self._files.sizes("backups"))
+        except OSError as error:
+            raise ConfigurationError(f"{self.label}: {error.strerror}") from error
 
     def latest(self) -> Manifest:
         """Return the manifest of the latest backup. Raises NoSuchBackup, BackupDamaged."""
+        self.check_latest()
         names = self.names()
         if not names:
-            raise NoSuchBackup(f"{self.root} contains no complete backup")
+            raise NoSuchBackup(f"{self.label} contains no complete backup")
         return self.manifest(names[-1])
+
+    def check_latest(self) -> None:
+        """Raise BackupDamaged if the latest of the encrypted backups has been taken away."""
+        if self.key is None:
+            return
+        recorded, names = read_file(self._files, _LATEST), self.names()
+        if recorded is None and names:
+            raise BackupDamaged.of(self._files, _LATEST, "missing, so later backups may be lost")
+        if recorded and recorded.decode() > max(names, default=""):
+            raise BackupDamaged.of(self._files, _manifest_path(recorded.decode()), "missing")
+
+    def _record_latest(self, name: str) -> None:
+        if self.key is not None:
+            write_file(self._files, _LATEST, name.encode())
 
     def manifest(self, name: str) -> Manifest:
         """Return the manifest of a backup. Raises NoSuchBackup, BackupDamaged."""
-        path = self._path(name) / "manifest.json"
+        if not name.isalnum():
+            raise NoSuchBackup(f"{name!r} is not the name of a backup")
+        text = read_file(self._files, _manifest_path(name))
+        if text is None:
+            raise NoSuchBackup(f"{self.label} contains no complete backup {name}")
         try:
-            text = path.read_bytes()
             layered = msgspec.json.decode(text, type=_ManifestFile).layered
-            return layered or msgspec.json.decode(text, type=Manifest)
-        except FileNotFoundError as error:
-            raise NoSuchBackup(f"{self.root} contains no complete backup {name}") from error
-        except OSError as error:
-            raise BackupDamaged(f"{path}: {error.strerror}") from error
-        except msgspec.MsgspecError as error:
-            raise BackupDamaged(f"{path}: {error}") from error
+            manifest = layered or msgspec.json.decode(text, type=Manifest)
+        except (msgspec.MsgspecError, UnicodeError) as error:
+            raise BackupDamaged.of(self._files, _manifest_path(name), str(error)) from error
+        # Its directory may have been renamed.
+        return msgspec.structs.replace(manifest, name=name)
 
     def cells(self, name: str, tablet: SavedTablet) -> Iterator[SavedCell]:
         """Yield the cells of a tablet, in no particular order. Raises BackupDamaged."""
         if tablet.layer is None:
-            frames = read_frames(self._path(name) / f"{tablet.id}.cells", list[SavedCell])
-            return chain.from_iterable(frames)
-        layers = list(find_layers(self.root / "layers", tablet.layer))
+            path = f"backups/{name}/{tablet.id}.cells"
+            return chain.from_iterable(read_frames(self._files, path, list[SavedCell]))
+        layers = list(find_layers(self._files, tablet.layer))
         return current_cells(layers, tablet.lo, tablet.hi)
 
     def all_cells(self, name: str, tablets: Iterable[SavedTablet]) -> Iterator[SavedCell]:
@@ -253,22 +304,19 @@ class Repository:
         """Return the value of a cell. Raises BackupDamaged."""
         if cell.packed is None:
             return cell.value
-        path = self.root / "packs" / f"{cell.packed.pack}.pack"
-        try:
-            with path.open("rb") as file:
-                file.seek(cell.packed.offset)
-                stored, value = file.read(_CHECKSUM_BYTES), file.read(cell.size)
-        except OSError as error:
-            raise BackupDamaged(f"{path}: {error.strerror}") from error
-        if len(value) != cell.size or checksum(value) != stored:
-            raise BackupDamaged(f"{path}: the value at offset {cell.packed.offset} is damaged")
+        path, offset = _pack_path(cell.packed.pack), cell.packed.offset
+        stored = read_part(self._files, path, offset, _CHECKSUM_BYTES + cell.size)
+        value = stored[_CHECKSUM_BYTES:]
+        if len(value) != cell.size or checksum(value) != stored[:_CHECKSUM_BYTES]:
+            raise BackupDamaged.of(self._files, path, f"the value at offset {offset} is damaged")
         return value
 
-    def verify(self, manifest: Manifest) -> Digest:
+    def verify(self, manifest: Manifest, progress: ShowProgress = no_progress) -> Digest:
         """Read a backup completely and return its digest. Raises BackupDamaged."""
-        digest = Digest()
+        digest, step = Digest(), f"Checking {manifest.name}"
         for cell in self.all_cells(manifest.name, manifest.tablets):
             digest.add(cell.row, cell.col, cell.size, hashlib.sha256(self.value(cell)).digest())
+            progress(step, digest.bytes / max(1, manifest.bytes))
         self._check_digest(manifest, digest)
         return digest
 
@@ -282,54 +330,73 @@ class Repository:
                 end = cell.packed.offset + _CHECKSUM_BYTES + cell.size
                 ends[cell.packed.pack] = max(end, ends.get(cell.packed.pack, 0))
         self._check_digest(manifest, digest)
+        sizes = self._files.sizes("packs")
         for pack, end in ends.items():
-            path = self.root / "packs" / f"{pack}.pack"
-            if not path.is_file() or path.stat().st_size < end:
-                raise BackupDamaged(f"{path}: missing or truncated")
+            if sizes.get(_pack_path(pack), 0) < end:
+                raise BackupDamaged.of(self._files, _pack_path(pack), "missing or truncated")
 
     def _check_digest(self, manifest: Manifest, digest: Digest) -> None:
         if digest.hex() != manifest.digest:
-            raise BackupDamaged(f"{self.root}: the contents of backup {manifest.name} have changed")
+            raise BackupDamaged(
+                f"{self.label}: the contents of backup {manifest.name} have changed"
+            )
 
     def create(self, name: str) -> BackupWriter:
-        """Return a writer for a new backup. Call `open_to_write` before."""
-        path = self._path(name)
-        path.mkdir()
-        return BackupWriter(self.root, path)
+        """Return a writer for a new backup whose name is unused. Call `open_to_write` before."""
+        if not self.names():
+            self._record_latest("")
+        return BackupWriter(self._files, name, self._record_latest)
 
-    def _path(self, name: str) -> Path:
-        if not name.isalnum():
-            raise NoSuchBackup(f"{name!r} is not the name of a backup")
-        return self.root / "backups" / name
+
+def _manifest_path(name: str) -> str:
+    return f"backups/{name}/manifest.json"
+
+
+def _pack_path(pack: str) -> str:
+    return f"packs/{pack}.pack"
+
+
+def _complete(files: Iterable[str]) -> list[str]:
+    """Return the sorted names of the backups whose manifests are among these files."""
+    found = (re.fullmatch(_manifest_path("([0-9A-Za-z]+)"), each) for each in files)
+    return sorted(each[1] for each in found if each)
 
 
 class BackupWriter:
-    """Writes one backup, tablet by tablet. Every method raises OSError if the disk is full or fails."""
+    """Writes one backup, tablet by tablet. Every method raises the errors of `Files`."""
 
-    def __init__(self, root: Path, path: Path) -> None:
-        self.name = path.name
+    def __init__(self, files: Files, name: str, on_complete: Callable[[str], None]) -> None:
+        self.name = name
+        self._files = files
+        self._on_complete = on_complete
+        self._layer_sizes = files.sizes("layers")
         self._packed_bytes = 0
-        self._root = root
-        self._path = path
-        self._pack_path = root / "packs" / f"{path.name}.pack"
-        self._pack: BinaryIO = self._pack_path.open("xb")
+        # The last one is being written, if there is a `_pack`.
+        self._new_packs: list[str] = []
+        self._pack: NewFile | None = None
+        self._offset = 0
         self._used_packs: set[str] = set()
         # The last one is that of the current tablet.
         self._layers: list[LayerWriter] = []
 
     def start_tablet(self, tablet: SavedTablet, previous_layer: str = "") -> None:
         """Begin a tablet. Only its differences from `previous_layer` are stored. Raises BackupDamaged."""
-        directory = self._root / "layers"
-        path = layer_path(directory, f"{self.name}.{tablet.id}")
-        previous = list(find_layers(directory, previous_layer))
-        self._layers.append(LayerWriter(path, tablet.lo, tablet.hi, previous))
+        previous = list(find_layers(self._files, previous_layer))
+        name = f"{self.name}.{tablet.id}"
+        self._layers.append(
+            LayerWriter(
+                self._files,
+                name,
+                tablet.lo,
+                tablet.hi,
+                previous=previous,
+                file_sizes=self._layer_sizes,
+            )
+        )
 
     def finish_tablet(self) -> str:
         """Return the top layer of the current tablet."""
-        top = self._layers[-1].finish()
-        # From now on, the repository can read the values of the tablet.
-        self._pack.flush()
-        return top
+        return self._layers[-1].finish()
 
     def discard_tablets(self) -> None:
         """Delete the tablets. Their packed values can be used by the next ones."""
@@ -348,31 +415,44 @@ class BackupWriter:
             self._used_packs.add(cell.packed.pack)
 
     def pack(self, value: bytes) -> PackedValue:
-        """Write a value to the pack of this backup and return its location."""
-        location = PackedValue(self._path.name, self._pack.tell())
+        """Write a value to a pack of this backup and return its location."""
+        if self._pack is None:
+            number = len(self._new_packs)
+            self._new_packs.append(f"{self.name}.{number}" if number else self.name)
+            self._pack, self._offset = self._files.create(_pack_path(self._new_packs[-1])), 0
+        location = PackedValue(self._new_packs[-1], self._offset)
         self._pack.write(checksum(value) + value)
+        self._offset += _CHECKSUM_BYTES + len(value)
         self._packed_bytes += len(value)
+        if self._offset >= PACK_BYTES:
+            self.finish_pack()
         return location
+
+    def finish_pack(self) -> None:
+        """Let the repository read all values that were packed so far."""
+        if self._pack is not None:
+            self._pack.commit()
+            self._pack = None
 
     def finish(self, manifest: Manifest) -> Manifest:
         """Complete the backup. Return its manifest with `packs` and `new_bytes` filled in."""
-        is_pack_empty = not self._pack.tell()
-        sync_and_close(self._pack)
-        if is_pack_empty:
-            self._pack_path.unlink()
+        self.finish_pack()
         new_bytes = self._packed_bytes + sum(layer.written_bytes for layer in self._layers)
         manifest = msgspec.structs.replace(
             manifest, packs=sorted(self._used_packs), new_bytes=new_bytes
         )
-        for name in ("packs", "layers", "backups"):
-            sync_directory(self._root / name)
         text = msgspec.json.format(msgspec.json.encode(_ManifestFile(manifest)), indent=2)
-        write_atomically(self._path / "manifest.json", text + b"\n")
+        # If the write fails, the manifest may exist nevertheless. Then `abort` must not delete its files.
+        self._layers, self._new_packs = [], []
+        write_file(self._files, _manifest_path(self.name), text + b"\n")
+        self._on_complete(self.name)
         return manifest
 
     def abort(self) -> None:
-        """Delete the incomplete backup."""
-        self.discard_tablets()
-        self._pack.close()
-        self._pack_path.unlink(missing_ok=True)
-        shutil.rmtree(self._path)
+        """Delete the incomplete backup. What cannot be deleted now is left to the next writer."""
+        with contextlib.suppress(OSError, PennCloudError):
+            if self._pack is not None:
+                self._pack.abort()
+            self.discard_tablets()
+            for pack in self._new_packs:
+                self._files.delete(_pack_path(pack))

@@ -20,7 +20,13 @@ from attrs import define, field, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.backups.create import is_saved
-from penncloud.services.backups.repository import Digest, Manifest, Repository
+from penncloud.services.backups.repository import (
+    Digest,
+    Manifest,
+    Repository,
+    ShowProgress,
+    no_progress,
+)
 from penncloud.services.base import migrations
 from penncloud.services.base.concurrency import TaskPool, gather
 from penncloud.services.base.declarations import Feature
@@ -64,6 +70,7 @@ class Target:
     advance_version: Callable[[int, int], Awaitable[bool]]
     now: Callable[[], float]
     features: Sequence[Feature]
+    progress: ShowProgress = no_progress
 
 
 async def restore_backup(
@@ -83,7 +90,7 @@ async def restore_backup(
     await _delete_contents(target)
     writer = _BatchWriter(target)
     owned: dict[bytes, Feature] = {}
-    row = b""
+    row, written_bytes = b"", 0
     for saved in manifest.tablets:
         for cell in repository.cells(manifest.name, saved):
             if cell.row != row:
@@ -93,6 +100,8 @@ async def restore_backup(
                         owned[row] = feature
             value = repository.value(cell)
             await writer.add(cell.row, PutCell(cell.col, value), len(value))
+            written_bytes += len(value)
+            target.progress("Restoring", written_bytes / max(1, manifest.bytes))
     await writer.finish()
     target.report(f"{writer.cells:,} cells written")
     tablets = (await target.tablet_map()).tablets
@@ -240,6 +249,7 @@ async def _verify(manifest: Manifest, target: Target) -> None:
                     if is_saved(cell):
                         value_hash = hashlib.sha256(cell.value).digest()
                         digest.add(cell.row, cell.col, cell.size, value_hash)
+                target.progress("Comparing", digest.bytes / max(1, manifest.bytes))
     finally:
         await snapshot.close()
     if digest.hex() != manifest.digest:

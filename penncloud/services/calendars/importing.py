@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import zipfile
 import zlib
-from collections.abc import AsyncIterable, AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Sequence
 from io import BytesIO
 from pathlib import PurePosixPath
 from typing import Final
@@ -66,12 +66,16 @@ class ImportReport(msgspec.Struct):
 
 
 async def import_file(
-    calendars: Calendars, user: str, data: bytes, target: CalendarView | None = None
+    calendars: Calendars,
+    user: str,
+    data: bytes,
+    target: CalendarView | None = None,
+    on_progress: Callable[[int], None] = lambda _: None,
 ) -> ImportReport:
     """Add the objects whose UIDs their calendar does not have. Raises BadImport, NotAllowed, QuotaExceeded.
 
     Without a `target`, a calendar with a name goes into the user's own of that name, which is created if
-    necessary, and one without into the default calendar.
+    necessary, and one without into the default calendar. `on_progress` gets the number of objects so far.
     """
     report, environment = ImportReport(), calendars.collections.environment
     if target is not None:
@@ -92,6 +96,7 @@ async def import_file(
                 added = await add_missing(view, batch)
                 report.added += added
                 report.present += len(batch) - added
+                on_progress(report.added + report.present)
     return report
 
 

@@ -19,7 +19,7 @@ from twisted.internet.interfaces import IReactorTime
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base import base64url
 from penncloud.store.placement.tablets import HASH_SPACE, Tablet, TabletMap, row_hash
-from penncloud.store.table import Cell, Table, Unavailable
+from penncloud.store.table import BACKUP_PLAN, BACKUP_ROW, Cell, Table, Unavailable
 from penncloud.store.wire.fields import InvalidField, quote, unquote
 from penncloud.store.wire.limits import MAX_COL_BYTES, MAX_ROW_BYTES
 from penncloud.store.wire.messages import CellLine, Cells
@@ -34,6 +34,9 @@ _SCAN_CELLS: Final = 100
 _END_OF_ROW: Final = b"\xff"
 # Longer values are shown truncated.
 _SHOWN_BYTES: Final = 256
+
+_SECRET: Final = (BACKUP_ROW, BACKUP_PLAN)
+_HIDDEN: Final = b"(hidden: it has the keys of the backups)"
 
 _NEEDS_ESCAPE: Final = re.compile(rb"[^\x20-\x3a\x3c-\x7e]")
 
@@ -230,7 +233,10 @@ class CellBrowser:
 
     async def cell(self, row: bytes, col: bytes) -> Cell | None:
         """Return a cell with its complete value. Raises InvalidRequest, Unavailable."""
-        return await self._table.get(row, col)
+        cell = await self._table.get(row, col)
+        if cell is not None and (row, col) == _SECRET:
+            return Cell(col, cell.version, _HIDDEN, len(_HIDDEN))
+        return cell
 
 
 def _find_tablet(tablets: tuple[Tablet, ...], hash_value: int) -> Tablet | None:
@@ -242,6 +248,7 @@ def _next_tablet(tablet: Tablet) -> Cursor | None:
 
 
 def _displayed_cell(line: CellLine, tablet: int, server: str) -> DisplayedCell:
+    shown = (_HIDDEN, len(_HIDDEN)) if (line.row, line.col) == _SECRET else (line.value, line.size)
     return DisplayedCell(
         tablet=tablet,
         server=server,
@@ -250,7 +257,7 @@ def _displayed_cell(line: CellLine, tablet: int, server: str) -> DisplayedCell:
         col=quote(line.col).decode(),
         version=line.version,
         size=line.size,
-        value=format_value(line.value, line.size),
+        value=format_value(*shown),
         row_key=base64url.encode(line.row),
         col_key=base64url.encode(line.col),
     )

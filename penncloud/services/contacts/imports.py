@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import uuid
-from collections.abc import AsyncIterator, Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Final
 
@@ -52,8 +52,13 @@ class ImportReport(msgspec.Struct):
             self.problems.append(problem)
 
 
-async def import_contacts(book: AddressBook, data: bytes) -> ImportReport:
-    """Raises BadImport, NoSuchCollection, ReadOnlyBook and QuotaExceeded, after which a part is imported."""
+async def import_contacts(
+    book: AddressBook, data: bytes, on_progress: Callable[[int], None] = lambda _: None
+) -> ImportReport:
+    """`on_progress` gets the number of cards so far.
+
+    Raises BadImport, NoSuchCollection, ReadOnlyBook and QuotaExceeded, after which a part is imported.
+    """
     await book.refresh()
     environment, report = book.collections.environment, ImportReport()
     year = datetime.fromtimestamp(environment.now(), UTC).year
@@ -62,6 +67,7 @@ async def import_contacts(book: AddressBook, data: bytes) -> ImportReport:
         async for put in paced(environment, read_file(data, report, year)):
             if put is not None:
                 yield put
+                on_progress(report.added + report.known)
 
     await add_missing(book, puts(), report)
     return report

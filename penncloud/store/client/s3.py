@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing
 from functools import partial
 from typing import Any, Final, TypeVar
-from urllib.parse import parse_qs, quote, urlencode, urlsplit
+from urllib.parse import quote, urlencode
 
 import treq
-from attrs import frozen
 from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.exceptions import BotoCoreError
@@ -30,9 +28,8 @@ from twisted.web.client import (
 
 from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError
 from penncloud.rpc.backoff import Backoff
-from penncloud.store.client import s3_responses
+from penncloud.store.client import bucket_url, s3_responses
 from penncloud.store.client.s3_responses import (
     NOT_S3,
     ListPage,
@@ -42,6 +39,7 @@ from penncloud.store.client.s3_responses import (
 )
 from penncloud.store.table import StorageFailed, StorageFull, Unavailable
 
+BucketUrl = bucket_url.BucketUrl  # offered under this name
 StoredObject = s3_responses.StoredObject  # offered under this name
 
 DEFAULT_DEADLINE_S: Final = 30.0
@@ -59,56 +57,8 @@ _CONNECTION_ERRORS: Final = (
     RequestTransmissionFailed,
     ResponseFailed,
 )
-# The certificates of AWS cover one label before the name of the endpoint, so it must not have dots.
-_HOST_LABEL: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
-# By the beginning of the region's name.
-_AWS_DOMAINS: Final = {"cn": "amazonaws.com.cn", "eusc": "amazonaws.eu"}
 
 _T = TypeVar("_T")
-
-
-@frozen
-class BucketUrl:
-    """s3://BUCKET/PREFIX?endpoint=URL&region=NAME. The default endpoint is that of AWS."""
-
-    base: str
-    prefix: str
-    region: str
-
-    @classmethod
-    def parse(cls, text: str) -> BucketUrl:
-        """Raises ConfigurationError."""
-        url = urlsplit(text)
-        options = {key: values[-1] for key, values in parse_qs(url.query).items()}
-        region, endpoint = options.pop("region", "us-east-1"), options.pop("endpoint", "")
-        if "@" in url.netloc + endpoint:
-            raise ConfigurationError(
-                "the URL of the bucket must not contain credentials:"
-                " set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-            )
-        if url.scheme != "s3" or not url.netloc or options:
-            raise ConfigurationError(
-                f"{text}: expected s3://BUCKET/PREFIX?region=NAME&endpoint=URL"
-            )
-        bucket = url.netloc
-        base = f"{_normalize(endpoint)}/{bucket}" if endpoint else _aws_base(bucket, region)
-        prefix = url.path.strip("/")
-        return cls(base, prefix and prefix + "/", region)
-
-
-def _aws_base(bucket: str, region: str) -> str:
-    host = f"s3.{region}.{_AWS_DOMAINS.get(region.partition('-')[0], 'amazonaws.com')}"
-    if _HOST_LABEL.fullmatch(bucket):
-        return f"https://{bucket}.{host}"
-    return f"https://{host}/{bucket}"
-
-
-def _normalize(endpoint: str) -> str:
-    url = urlsplit(endpoint)
-    if url.scheme not in ("http", "https") or not url.netloc:
-        raise ConfigurationError(f"endpoint={endpoint}: must begin with https:// or http://")
-    # The signature covers the host in lower case.
-    return f"{url.scheme}://{url.netloc.lower()}{url.path.rstrip('/')}"
 
 
 class Bucket:

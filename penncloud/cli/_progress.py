@@ -1,0 +1,56 @@
+"""The progress of a long command: one line that a terminal keeps up to date."""
+
+from __future__ import annotations
+
+import math
+import re
+import shutil
+import sys
+import time
+from types import TracebackType
+from typing import Final, Self
+
+_REDRAW_S: Final = 0.1
+
+
+class Progress:
+    """Shows nothing unless the output is a terminal. Leaving its `with` block removes the line."""
+
+    def __init__(self) -> None:
+        self._is_terminal = sys.stdout.isatty()
+        self._drawn_at = -math.inf
+        self._is_shown = False
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: object, trace: TracebackType | None
+    ) -> None:
+        self.clear()
+
+    def show(self, text: str, part: float | None = None) -> None:
+        """Show what is being done, and which part of it is done, from 0 to 1. This can be called often."""
+        if not self._is_terminal or time.monotonic() - self._drawn_at < _REDRAW_S:
+            return
+        percent = "" if part is None else f" ({min(max(part, 0), 1):.0%})"
+        # A line that wraps could not be overwritten.
+        width = max(0, shutil.get_terminal_size().columns - len(percent) - 1)
+        print(f"\r{printable(text)[:width]}{percent}\x1b[K", end="", flush=True)
+        self._drawn_at, self._is_shown = time.monotonic(), True
+
+    def print(self, text: str) -> None:
+        """Print lines that stay."""
+        self.clear()
+        print("\n".join(map(printable, text.split("\n"))), flush=True)
+
+    def clear(self) -> None:
+        if self._is_shown:
+            print("\r\x1b[K", end="", flush=True)
+        self._drawn_at, self._is_shown = -math.inf, False
+
+
+def printable(text: str) -> str:
+    """Replace control characters and invalid bytes, which the names of files can contain."""
+    encoding = sys.stdout.encoding or "utf-8"
+    return re.sub(r"[\x00-\x1f\x7f-\x9f]", "?", text).encode(encoding, "replace").decode(encoding)

@@ -1,0 +1,164 @@
+"""`penncloud restore`."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+from typing import Any, Final
+
+from twisted.internet.defer import maybeDeferred
+
+from penncloud.cli._backup_target import add_target_options, open_repository
+from penncloud.cli._cluster import add_cluster_options, get_agents, get_cluster, get_credentials
+from penncloud.cli._command import DONE, add_command, run_command
+from penncloud.cli._progress import Progress
+from penncloud.deploy.agent_client import AgentControl
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import ConfigurationError
+from penncloud.rpc.errors import RpcError
+from penncloud.services.backups.contents import ContentsMissing, describe_gaps, verify_backup
+from penncloud.services.backups.files import BackupDamaged
+from penncloud.services.backups.repository import Manifest, Repository
+from penncloud.services.backups.restore import (
+    Target,
+    check_data_version,
+    check_empty,
+    restore_backup,
+)
+from penncloud.services.cloud import Cloud
+from penncloud.store.client.connect import connect_directory, connect_table, take_snapshot
+from penncloud.store.client.directory import ServerDirectory
+
+_WRITING_ROLES: Final = ("http", "smtp", "imap")
+
+
+def add_to(commands: Any) -> None:
+    restore = add_command(
+        commands,
+        "restore",
+        "restore a backup",
+        run_restore,
+        details="The cluster can have another number of servers than the original one. --replace is required"
+        " unless the cluster is empty. A new cluster is not empty: it contains the admin account.",
+        example="penncloud restore /srv/backups --stop-frontends --replace",
+    )
+    add_target_options(restore, "file with the recovery key of encrypted backups (-: stdin)")
+    restore.add_argument("--name", metavar="NAME", help="name of the backup (default: the latest)")
+    restore.add_argument("--replace", action="store_true", help="delete all data of the cluster")
+    restore.add_argument(
+        "--stop-frontends",
+        action="store_true",
+        help="stop web frontends and mail servers during the restore, which is required",
+    )
+    restore.add_argument(
+        "--allow-missing",
+        action="store_true",
+        help="restore the backup even if it lacks the contents of some files or mails",
+    )
+    add_cluster_options(restore)
+
+
+def run_restore(arguments: argparse.Namespace) -> int:
+    with open_repository(arguments) as repository, Progress() as progress:
+        manifest = _find_manifest(repository, arguments.name)
+        get_cluster(arguments)  # Report a wrong option before the long check.
+        _verify(repository, manifest, progress, allow_missing=arguments.allow_missing)
+        return _restore(arguments, repository, manifest, progress)
+
+
+def _find_manifest(repository: Repository, name: str | None) -> Manifest:
+    try:
+        return repository.manifest(name) if name else repository.latest()
+    except BackupDamaged as error:
+        raise BackupDamaged(
+            f"{error}\nNothing was changed. --name selects another backup."
+        ) from error
+
+
+def _verify(
+    repository: Repository, manifest: Manifest, progress: Progress, *, allow_missing: bool
+) -> None:
+    """Read the backup before anything is deleted: the cluster may have the only copy of what it lacks."""
+    progress.print(f"Checking {manifest.name}")
+    try:
+        gaps = verify_backup(repository, manifest, progress.show)
+    except BackupDamaged as error:
+        raise BackupDamaged(
+            f"{manifest.name} is damaged: {error}\nNothing was changed. --name selects another backup."
+        ) from error
+    if gaps and not allow_missing:
+        raise ContentsMissing(
+            gaps, "Nothing was changed. To restore everything else, use --allow-missing."
+        )
+    if gaps:
+        progress.print(describe_gaps(gaps))
+
+
+def _restore(
+    arguments: argparse.Namespace, repository: Repository, manifest: Manifest, progress: Progress
+) -> int:
+    cluster = get_cluster(arguments)
+
+    async def run(environment: Environment) -> int:
+        directory = connect_directory(environment, cluster, deadline_s=arguments.timeout)
+        directory.start()
+        control = AgentControl(environment, cluster, directory, get_agents(arguments))
+        table = connect_table(environment, cluster)
+        table.start()
+        cloud = Cloud(table, environment, cluster)
+        target = Target(
+            table,
+            table.tablet_map,
+            lambda: take_snapshot(environment, cluster, table),
+            progress.print,
+            table.advance_version,
+            environment.now,
+            cloud.features,
+            progress.show,
+        )
+        try:
+            check_data_version(repository, manifest, target.features)
+            writers = await _running_writers(directory, control)
+            if writers and not arguments.stop_frontends:
+                raise ConfigurationError(
+                    f"these servers must be stopped during a restore: {', '.join(writers)};"
+                    " use --stop-frontends"
+                )
+            if writers and not arguments.replace:
+                # Do not interrupt the users for a restore that would fail.
+                await check_empty(target)
+            for node_id in writers:
+                progress.print(f"Stopping {node_id}")
+                await control.stop(node_id)
+            try:
+                await restore_backup(repository, manifest, target, replace=arguments.replace)
+                progress.print(f"Restored {manifest.name}")
+            finally:
+                for node_id in writers:
+                    progress.print(f"Starting {node_id}")
+                    await control.start(node_id)
+        finally:
+            await maybeDeferred(table.stop)
+            await directory.stop()
+        return DONE
+
+    return run_command(run, get_credentials(arguments))
+
+
+async def _running_writers(directory: ServerDirectory, control: AgentControl) -> Sequence[str]:
+    """Return the ids of web frontends and mail servers that are running or will be restarted."""
+    view = await directory.view()
+    found = {
+        node.id
+        for node in view.nodes
+        if node.role in _WRITING_ROLES and node.state in ("live", "suspected")
+    }
+    for agent in {node.agent for node in view.nodes if node.agent}:
+        try:
+            servers = await control.servers(agent)
+        except RpcError:
+            continue  # The host is down.
+        found |= {
+            each.id for each in servers if each.role in _WRITING_ROLES and each.state != "down"
+        }
+    return sorted(found)

@@ -1,0 +1,9 @@
+"""What a cloud knows about its backups. The package `backups` writes and reads them.
+
+- `plan`: the target, the schedule and the thinning rule of automatic backups
+- `recovery_key`: the key of encrypted backups, as people write it down
+- `state`: what has been done, and what is due or wrong
+- `plans`: changes plan and state
+- `agent_calls`: asks an agent for the process that follows the plan
+- `feature`: the job and the findings
+"""

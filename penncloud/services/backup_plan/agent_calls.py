@@ -1,0 +1,56 @@
+"""Asks the agent of a machine to follow the plan of backups.
+
+A frontend cannot do that itself: it may not pause the storage servers for a snapshot, and a directory is on
+one machine. The call carries no instructions, because the agent's process reads the plan from the store.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from penncloud.platform.config import parse_address
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import PennCloudError
+from penncloud.rpc.client import RpcClient
+from penncloud.rpc.errors import RpcError
+
+# An agent answers after this time at the latest.
+WAIT_S: Final = 20.0
+_CONNECT_TIMEOUT_S: Final = 5.0
+
+
+class RunBackupPlan(msgspec.Struct, tag="agent-backup", frozen=True):
+    """Call: wait for the process that follows the plan. With `may_start`, start it unless it runs."""
+
+    may_start: bool
+
+
+class BackupRun(msgspec.Struct, tag="agent-backup-run", frozen=True):
+    """Answer. `error` tells why the process has failed."""
+
+    is_running: bool
+    error: str = ""
+
+
+class BackupFailed(PennCloudError):
+    """The plan could not be followed. The message tells why."""
+
+
+async def run_at_agent(environment: Environment, agent: str) -> None:
+    """Let the agent at HOST:PORT follow the plan, and wait until it is done. Raises BackupFailed."""
+    host, port = parse_address(agent)
+    client = RpcClient(environment, host, port, roles=("agent",))
+    client.start()
+    try:
+        connection = await client.when_connected(_CONNECT_TIMEOUT_S)
+        run = await connection.call(RunBackupPlan(may_start=True), BackupRun, 2 * WAIT_S)
+        while run.is_running:
+            run = await connection.call(RunBackupPlan(may_start=False), BackupRun, 2 * WAIT_S)
+    except RpcError as error:
+        raise BackupFailed(f"the agent at {agent}, which makes the backups: {error}") from error
+    finally:
+        await client.stop()
+    if run.error:
+        raise BackupFailed(run.error)

@@ -1,0 +1,76 @@
+"""The declaration of automatic backups."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from penncloud.services.backup_plan.agent_calls import BackupFailed, run_at_agent
+from penncloud.services.backup_plan.plan import Plan
+from penncloud.services.backup_plan.plans import BACKUP, BackupPlans
+from penncloud.services.backup_plan.state import findings, next_run
+from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.findings import Finding
+from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.common import Common
+from penncloud.store.coordinator.machines import machine_of
+
+# After a run that has left something due, for example because the agent's clock is behind.
+_PAUSE_S: Final = 60.0
+
+
+class BackupPlanFeature(Feature):
+    """The plan of automatic backups, and their state."""
+
+    name = "backup_plan"
+    rows = (
+        RowKind(
+            "backup/cluster",
+            "What backups know about this cloud. It is not in backups.",
+            {
+                "id": "a random id",
+                "restored": "time of the latest restore",
+                "bucket": "empty; the blobs are in S3",
+                "plan": "JSON: the plan of automatic backups, the recovery key and the access key",
+                "state": "JSON: the latest backups, and their check",
+            },
+        ),
+    )
+
+    def __init__(self, common: Common) -> None:
+        super().__init__(common.table)
+        self._common = common
+        self.plans = BackupPlans(common)
+
+    def jobs(self) -> Mapping[JobKind, Handler]:
+        return {BACKUP: self._follow_plan}
+
+    async def findings(self) -> list[Finding]:
+        stored, state = await self.plans.read()
+        return findings(stored.plan if stored else None, state, self._common.environment.now())
+
+    async def _follow_plan(self, _: str) -> float | None:
+        environment = self._common.environment
+        stored, state = await self.plans.read()
+        due = None if stored is None else next_run(stored.plan, state)
+        if stored is None or due is None or due > environment.now():
+            return due
+        await run_at_agent(environment, await self._find_agent(stored.plan))
+        stored, state = await self.plans.read()
+        due = None if stored is None else next_run(stored.plan, state)
+        return None if due is None else max(due, environment.now() + _PAUSE_S)
+
+    async def _find_agent(self, plan: Plan) -> str:
+        """Return the agent of the machine with the directory. Any machine can write to a bucket."""
+        if not plan.machine and self._common.role.agent:
+            return self._common.role.agent
+        assert self._common.directory is not None
+        for node in (await self._common.directory.view()).nodes:
+            if node.agent and node.state != "dead" and plan.machine in ("", machine_of(node)):
+                return node.agent
+        if plan.machine:
+            raise BackupFailed(
+                f"{plan.machine}, which has the directory {plan.target}, is not running;"
+                " start it, or choose another machine"
+            )
+        raise BackupFailed("no machine of this cloud has an agent, which makes the backups")

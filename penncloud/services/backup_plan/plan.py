@@ -1,0 +1,149 @@
+"""The plan of automatic backups: where to, when, and which to keep. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from datetime import UTC, datetime, time, timedelta
+from typing import Annotated, Final, Literal, get_args
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+import msgspec
+
+from penncloud.platform.errors import ConfigurationError
+from penncloud.store.client.bucket_url import BucketUrl
+
+NAME_FORMAT: Final = "%Y%m%dT%H%M%SZ"
+# Of each kind.
+MAX_KEPT: Final = 100
+MAX_CHECK_DAYS: Final = 90
+_MAX_TARGET_CHARACTERS: Final = 1000
+
+Every = Literal["hour", "6-hours", "day", "week"]
+HOURS: Final[dict[Every, int]] = dict(zip(get_args(Every), (1, 6, 24, 168), strict=True))
+_SUNDAY: Final = 6
+
+_Count = Annotated[int, msgspec.Meta(ge=0, le=MAX_KEPT)]
+
+
+class BadPlan(ConfigurationError):
+    """A value of a plan is invalid. The message tells which."""
+
+
+class Plan(msgspec.Struct, frozen=True, kw_only=True):
+    """When backups are made, and which are kept.
+
+    `target` is the absolute path of a directory on `machine`, or s3://BUCKET/PREFIX?region=NAME&endpoint=URL.
+    One backup begins `at` HH:MM in the time zone `zone`, a weekly one on Sunday. Besides the `keep_latest`
+    ones, the last backup of each of the latest days, weeks and months with a backup is kept. A new backup is
+    read back if the last check is `check_days` old.
+    """
+
+    target: str
+    machine: str = ""
+    every: Every = "day"
+    at: str = "03:00"
+    zone: str = "UTC"
+    keep_latest: Annotated[int, msgspec.Meta(ge=1, le=MAX_KEPT)] = 3
+    keep_daily: _Count = 7
+    keep_weekly: _Count = 4
+    keep_monthly: _Count = 12
+    check_days: Annotated[int, msgspec.Meta(ge=0, le=MAX_CHECK_DAYS)] = 7
+    paused: bool = False
+
+
+def is_bucket(target: str) -> bool:
+    return target.startswith("s3://")
+
+
+def parse_target(text: str) -> str:
+    """Return the URL of a bucket, or the path of a directory. Raises ConfigurationError."""
+    address = re.fullmatch(r"\s*([A-Za-z][A-Za-z0-9+]+)://(.*?)\s*", text, re.DOTALL)
+    if (
+        not text.strip()
+        or re.match(r"(?i)\s*s3:(?!//)", text)
+        or (address and address[1].lower() != "s3")
+    ):
+        raise BadPlan("the target must be a directory, or a bucket in the form s3://BUCKET/PREFIX")
+    if address is None:
+        return text
+    try:
+        BucketUrl.parse(url := f"s3://{address[2]}")
+    except ValueError as error:
+        raise BadPlan(f"the address of the bucket is invalid: {error}") from error
+    return url
+
+
+def checked_plan(plan: Plan) -> Plan:
+    """Return a plan with the clean forms of what was typed. Raises BadPlan."""
+    try:
+        target = parse_target(plan.target.strip().strip("\"'“”"))
+    except ConfigurationError as error:
+        raise BadPlan(str(error)) from error
+    if len(target) > _MAX_TARGET_CHARACTERS or not target.isprintable():
+        raise BadPlan("the target is too long, or has invisible characters")
+    if not is_bucket(target):
+        if not target.startswith("/"):
+            raise BadPlan("the path of the directory must begin with /, such as /mnt/backup")
+        target = target.rstrip("/") or "/"
+    limits = {"latest": 1, "daily": 0, "weekly": 0, "monthly": 0}
+    for kind, least in limits.items():
+        if not least <= getattr(plan, f"keep_{kind}") <= MAX_KEPT:
+            raise BadPlan(
+                f"the number of {kind} backups to keep must be from {least} to {MAX_KEPT}"
+            )
+    if not 0 <= plan.check_days <= MAX_CHECK_DAYS:
+        raise BadPlan(f"the days between two checks must be from 0 to {MAX_CHECK_DAYS}")
+    try:
+        ZoneInfo(plan.zone.strip())
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        raise BadPlan(f"“{plan.zone}” is not a time zone such as Europe/Berlin") from None
+    return msgspec.structs.replace(
+        plan, target=target, at=_parse_time(plan.at), zone=plan.zone.strip()
+    )
+
+
+def _parse_time(text: str) -> str:
+    found = re.fullmatch(
+        r"(\d\d?)(?:[:.h]([0-5]\d)(?::00)?)?\s*(?:([ap])\.?m\.?)?", text.strip().lower()
+    )
+    if found is None or int(found[1]) > (12 if found[3] else 23):
+        raise BadPlan(f"“{text}” is not a time of day such as 03:00")
+    hour = int(found[1]) % 12 + 12 * (found[3] == "p") if found[3] else int(found[1])
+    return f"{hour:02}:{int(found[2] or 0):02}"
+
+
+def next_time(plan: Plan, after: float) -> float:
+    """Return the first time of the schedule after another, both in Unix seconds."""
+    zone, hours = ZoneInfo(plan.zone), HOURS[plan.every]
+    day = datetime.fromtimestamp(after, zone).date()
+    sunday = day - timedelta(days=7 + (day.weekday() - _SUNDAY) % 7)
+    # Sums are in local time, so the hour stays when the clocks are changed.
+    at = datetime.combine(sunday, time.fromisoformat(plan.at), zone)
+    while at.timestamp() <= after:
+        at += timedelta(hours=hours)
+    return at.timestamp()
+
+
+def names_to_remove(plan: Plan, names: Sequence[str]) -> list[str]:
+    """Return the backups that the plan does not keep. Those that somebody has renamed stay."""
+    zone = ZoneInfo(plan.zone)
+    times = {}
+    for name in sorted(names, reverse=True):
+        try:
+            times[name] = datetime.strptime(name, NAME_FORMAT).replace(tzinfo=UTC).astimezone(zone)
+        except ValueError:
+            continue
+    periods: list[tuple[int, Callable[[datetime], object]]] = [
+        (plan.keep_latest, datetime.timestamp),
+        (plan.keep_daily, datetime.date),
+        (plan.keep_weekly, lambda at: at.isocalendar()[:2]),
+        (plan.keep_monthly, lambda at: (at.year, at.month)),
+    ]
+    kept: set[str] = set()
+    for count, period in periods:
+        last: dict[object, str] = {}
+        for name, at in times.items():
+            last.setdefault(period(at), name)
+        kept.update(list(last.values())[:count])
+    return sorted(times.keys() - kept)

@@ -1,0 +1,288 @@
+"""Sets the plan of automatic backups, and records what has been done.
+
+Both are cells of `BACKUP_ROW`, which no release puts into backups. The raw view hides the plan, because it
+has the recovery key and the credentials of the bucket.
+"""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Callable, Sequence
+from typing import Final
+
+import msgspec
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.backup_plan.plan import BadPlan, Plan, checked_plan, is_bucket
+from penncloud.services.backup_plan.recovery_key import RecoveryKey
+from penncloud.services.backup_plan.state import Check, Made, State, StoredPlan, next_backup
+from penncloud.services.base.concurrency import retry_on_conflict
+from penncloud.services.base.jobs import Job, JobKind
+from penncloud.services.common import Common
+from penncloud.store.coordinator.machines import by_machine
+from penncloud.store.table import BACKUP_PLAN, BACKUP_ROW, DeleteCell, IfVersion, PutCell
+
+BACKUP: Final = JobKind("backup", "Makes, checks and thins the automatic backups.", runs=1)
+_STATE: Final = b"state"
+_MAX_LISTED: Final = 400
+_MAX_CREDENTIAL_CHARACTERS: Final = 500
+
+
+class NoPlan(PennCloudError):
+    def __init__(self) -> None:
+        super().__init__("automatic backups are not set up")
+
+
+class BackupStatus(msgspec.Struct, frozen=True):
+    """The plan without its secrets, and how it goes. Times are Unix seconds.
+
+    `latest` can also be a backup by command; `backups` are those in the target of the plan, newest first.
+    `problem` tells why the last attempt has failed, and `next` when the next one begins.
+    """
+
+    plan: Plan | None
+    key_id: str
+    access_key_id: str
+    latest: Made | None
+    backups: list[Made]
+    check: Check | None
+    running: bool
+    problem: str
+    next: float | None
+
+
+@frozen
+class _Cells:
+    stored: StoredPlan | None
+    state: State
+
+
+class BackupPlans:
+    """The methods raise Unavailable."""
+
+    def __init__(self, common: Common) -> None:
+        self._common = common
+        self._table = common.table
+        self._now = common.environment.now
+
+    async def read(self) -> tuple[StoredPlan | None, State]:
+        cells, _ = await self._read()
+        return cells.stored, cells.state
+
+    async def status(self) -> BackupStatus:
+        stored, state = await self.read()
+        job = (stored and await self._common.jobs.find(BACKUP)) or Job()
+        due = None if stored is None else next_backup(stored.plan, state)
+        is_due = state.wants_check or (due is not None and due <= self._now())
+        problem = job.error if job.failures and is_due else ""
+        return BackupStatus(
+            plan=stored.plan if stored else None,
+            key_id=stored.key.id if stored else "",
+            access_key_id=stored.credentials[0] if stored and stored.credentials else "",
+            latest=state.latest,
+            backups=list(reversed(state.kept)),
+            check=state.check,
+            running=is_due and (job.lease is not None or not problem),
+            problem=problem,
+            next=job.due if problem else None if due is None else max(due, self._now()),
+        )
+
+    async def machines(self) -> list[str]:
+        """Return the machines that can make backups."""
+        assert self._common.directory is not None
+        nodes = (await self._common.directory.view()).nodes
+        return [each.name for each in by_machine(node for node in nodes if node.agent)]
+
+    async def set(
+        self,
+        actor: str,
+        plan: Plan,
+        *,
+        key: RecoveryKey | None = None,
+        is_new_key: bool = False,
+        credentials: tuple[str, str] | None = None,
+    ) -> RecoveryKey | None:
+        """Store a plan. Return the recovery key if it was made here: nothing shows it again.
+
+        Without `key` or `credentials`, those of the present plan stay; two empty texts remove the
+        credentials. With another target or key, a backup begins at once. Raises BadPlan, UpgradePending.
+        """
+        plan = await self._with_machine(checked_plan(plan))
+        credentials = credentials and _checked_credentials(credentials)
+        await self._common.migrations.require_upgrade("automatic backups")
+        fresh = RecoveryKey.generate(self._common.environment.entropy)
+
+        def change(cells: _Cells) -> _Cells:
+            old = cells.stored
+            is_same_place = old is not None and _place(old.plan) == _place(plan)
+            chosen = key or (fresh if old is None or is_new_key else old.key)
+            # Until there is a backup, the right key for a target with older backups can be given.
+            is_key_fixed = is_same_place and (chosen == fresh or cells.state.kept)
+            if is_key_fixed and old is not None and chosen != old.key:
+                raise BadPlan("the backups in a target have one key: choose a new target, too")
+            access = credentials or (old.credentials if old else None)
+            has_access = is_bucket(plan.target) and access != ("", "")
+            state = cells.state if is_same_place else State(cells.state.latest)
+            return _Cells(
+                StoredPlan(plan, chosen.secret, access if has_access else None),
+                replace(state, is_target_known=False),
+            )
+
+        stored = (await self._change_and_run(change)).stored
+        await self._common.audit.record(actor, "plan backups", plan.target)
+        return fresh if stored is not None and stored.key == fresh else None
+
+    async def pause(self, actor: str, *, is_paused: bool) -> None:
+        """Stop or continue the schedule. A backup in progress ends normally. Raises NoPlan."""
+
+        def change(cells: _Cells) -> _Cells:
+            stored = _required(cells.stored)
+            state = replace(cells.state, wants_backup=False, wants_check=False)
+            return _Cells(
+                replace(stored, plan=replace(stored.plan, paused=is_paused)),
+                state if is_paused else cells.state,
+            )
+
+        await self._change_and_run(change)
+        await self._common.audit.record(
+            actor, "pause backups" if is_paused else "resume backups", ""
+        )
+
+    async def remove(self, actor: str) -> None:
+        """Forget the plan, its key and its credentials. The backups stay."""
+        await self._change(lambda cells: _Cells(None, State(cells.state.latest)))
+        await self._common.jobs.cancel(BACKUP)
+        await self._common.audit.record(actor, "end automatic backups", "")
+
+    async def request(self, actor: str, *, is_check: bool) -> None:
+        """Let a backup, or a check of the latest one, begin now. Raises NoPlan."""
+
+        def change(cells: _Cells) -> _Cells:
+            wish = {"wants_check" if is_check and cells.state.kept else "wants_backup": True}
+            return _Cells(_required(cells.stored), replace(cells.state, **wish))
+
+        await self._change_and_run(change)
+        await self._common.audit.record(actor, "check backup" if is_check else "back up", "")
+
+    async def is_key(self, key: RecoveryKey) -> bool:
+        """Return whether this is the recovery key of the plan. Raises NoPlan."""
+        return hmac.compare_digest(_required((await self.read())[0]).secret, key.secret)
+
+    async def adopt(self, saved: StoredPlan | None) -> bool:
+        """Follow a restore, which has replaced the jobs. Return whether the backup's plan was taken over.
+
+        It is paused, because the cloud that has made the backup may still be writing to the target.
+        """
+        is_new = saved is not None and (await self.read())[0] is None
+        if saved is not None and is_new:
+            paused = replace(saved, plan=replace(saved.plan, paused=True))
+            await self._change(lambda cells: _Cells(cells.stored or paused, cells.state))
+        await self._common.jobs.cancel(BACKUP)
+        if (await self.read())[0] is not None:
+            await self._run_soon()
+        return is_new
+
+    # -- what the process that makes backups reports -------------------------------------------------
+
+    async def record_backup(self, made: Made, stored: StoredPlan | None = None) -> None:
+        """Record a backup, which was made by this plan or else by command."""
+
+        def change(cells: _Cells) -> _Cells:
+            state = replace(cells.state, latest=made)
+            if stored is not None and _is_current(stored, cells):
+                # Half a day less, so that a check does not move to the backup after the intended one.
+                age_s = self._now() - (state.check.at if state.check else 0) + 43200
+                is_check_due = state.is_damaged or age_s >= stored.plan.check_days * 86400
+                state = replace(
+                    state,
+                    kept=(*state.kept, made)[-_MAX_LISTED:],
+                    wants_backup=False,
+                    wants_check=state.wants_check or is_check_due,
+                    is_target_known=True,
+                )
+            return _Cells(cells.stored, state)
+
+        await self._change(change)
+
+    async def record_check(self, stored: StoredPlan, check: Check) -> None:
+        await self._record(stored, check=check, wants_check=False)
+
+    async def record_kept(self, stored: StoredPlan, kept: Sequence[Made]) -> None:
+        await self._record(stored, kept=tuple(kept[-_MAX_LISTED:]))
+
+    async def _record(self, stored: StoredPlan, **fields: object) -> None:
+        def change(cells: _Cells) -> _Cells:
+            state = replace(cells.state, **fields) if _is_current(stored, cells) else cells.state
+            return _Cells(cells.stored, state)
+
+        await self._change(change)
+
+    # -- helpers -------------------------------------------------------------------------------------
+
+    async def _with_machine(self, plan: Plan) -> Plan:
+        if is_bucket(plan.target):
+            return replace(plan, machine="")
+        machines = await self.machines()
+        if not machines:
+            raise BadPlan("no machine of this cloud has an agent, which makes the backups")
+        machine = plan.machine.strip().lower() or (machines[0] if len(machines) == 1 else "")
+        if machine not in machines:
+            raise BadPlan(f"say which machine has the directory: {', '.join(machines)}")
+        return replace(plan, machine=machine)
+
+    async def _change_and_run(self, change: Callable[[_Cells], _Cells]) -> _Cells:
+        # The first request is for a crash right after the change.
+        await self._common.jobs.schedule(BACKUP, "", BACKUP.delay_s)
+        cells = await self._change(change)
+        await self._run_soon()
+        return cells
+
+    async def _run_soon(self) -> None:
+        """Request a run, and end the pause after a failure."""
+        now = self._now()
+        await self._common.jobs.change(BACKUP, "", lambda job: Job((now,), lease=job.lease))
+
+    @retry_on_conflict
+    async def _change(self, change: Callable[[_Cells], _Cells]) -> _Cells:
+        old, unchanged = await self._read()
+        new = change(old)
+        plan = new.stored and PutCell(BACKUP_PLAN, msgspec.json.encode(new.stored))
+        state = PutCell(_STATE, msgspec.json.encode(new.state))
+        await self._table.mutate(BACKUP_ROW, [*unchanged, plan or DeleteCell(BACKUP_PLAN), state])
+        return new
+
+    async def _read(self) -> tuple[_Cells, list[IfVersion]]:
+        columns = BACKUP_PLAN, _STATE
+        plan, state = found = await self._table.get_many(BACKUP_ROW, columns)
+        cells = _Cells(
+            None if plan is None else msgspec.json.decode(plan.value, type=StoredPlan),
+            State() if state is None else msgspec.json.decode(state.value, type=State),
+        )
+        versions = [0 if cell is None else cell.version for cell in found]
+        return cells, list(map(IfVersion, columns, versions))
+
+
+def _required(stored: StoredPlan | None) -> StoredPlan:
+    if stored is None:
+        raise NoPlan
+    return stored
+
+
+def _place(plan: Plan) -> tuple[str, str]:
+    return plan.target, plan.machine
+
+
+def _is_current(stored: StoredPlan, cells: _Cells) -> bool:
+    return cells.stored is not None and _place(cells.stored.plan) == _place(stored.plan)
+
+
+def _checked_credentials(credentials: tuple[str, str]) -> tuple[str, str]:
+    key_id, secret = (each.strip() for each in credentials)
+    if bool(key_id) != bool(secret):
+        raise BadPlan("a bucket needs both the id of the access key and its secret")
+    both = key_id + secret
+    if len(both) > _MAX_CREDENTIAL_CHARACTERS or not (both.isascii() and both.isprintable()):
+        raise BadPlan("the access key is too long, or has characters other than ASCII")
+    return key_id, secret

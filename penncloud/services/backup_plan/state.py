@@ -1,0 +1,129 @@
+"""What is stored about backups, and what follows from it: the next run, and the findings. Pure."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from penncloud.services.backup_plan.plan import HOURS, Plan, next_time
+from penncloud.services.backup_plan.recovery_key import RecoveryKey
+from penncloud.services.base.findings import Finding, Level
+
+# Without a plan, we do not know how often backups are meant to be made.
+MAX_MANUAL_AGE_S: Final = 8 * 86400
+# A backup is overdue when two in a row were missed, and it has had this time to run.
+_GRACE_S: Final = 3600
+_SUBJECT: Final = "backups"
+_URL: Final = "/admin/backups"
+
+
+class StoredPlan(msgspec.Struct, frozen=True):
+    """A plan with its secrets. Without `credentials` (id and secret), a bucket gets those of the machine."""
+
+    plan: Plan
+    secret: bytes
+    credentials: tuple[str, str] | None = None
+
+    @property
+    def key(self) -> RecoveryKey:
+        return RecoveryKey(self.secret)
+
+
+class Made(msgspec.Struct, frozen=True):
+    """A complete backup. `at` is in Unix seconds; `missing` counts files and mails without contents."""
+
+    name: str
+    at: float
+    target: str
+    bytes: int
+    new_bytes: int
+    missing: int = 0
+
+
+class Check(msgspec.Struct, frozen=True):
+    """The reading back of the backup `name`. `problem` is empty if it was intact."""
+
+    name: str
+    at: float
+    problem: str = ""
+
+
+class State(msgspec.Struct, frozen=True):
+    """`latest` can also be a backup by command. The other fields are about the target of the plan."""
+
+    latest: Made | None = None
+    kept: tuple[Made, ...] = ()  # oldest first
+    check: Check | None = None
+    wants_backup: bool = False
+    wants_check: bool = False
+    is_target_known: bool = False  # it has had backups since the plan was last saved
+
+    @property
+    def is_damaged(self) -> bool:
+        return self.check is not None and bool(self.check.problem)
+
+
+def next_backup(plan: Plan, state: State) -> float | None:
+    """Return the Unix time at which a backup is due, which may have passed."""
+    if state.wants_backup:
+        return 0.0
+    if plan.paused:
+        return None
+    return next_time(plan, state.kept[-1].at) if state.kept else 0.0
+
+
+def next_run(plan: Plan, state: State) -> float | None:
+    return 0.0 if state.wants_check else next_backup(plan, state)
+
+
+def findings(plan: Plan | None, state: State, now: float) -> list[Finding]:
+    found = [_age(plan, state, now)]
+
+    def add(level: Level, key: str, text: str, advice: str) -> None:
+        found.append(Finding(level, _SUBJECT, text, advice, key, _URL))
+
+    if state.check is not None and state.check.problem:
+        add(
+            "bad",
+            "check",
+            f"{state.check.name} is damaged: {state.check.problem}",
+            "check the disk or bucket, then back up now; that backup stores everything anew",
+        )
+    if state.latest is not None and state.latest.missing:
+        add(
+            "warn",
+            "incomplete",
+            f"the latest lacks the contents of {state.latest.missing:,} files and mails",
+            "`penncloud backup TARGET --verify` lists them; restore them, or delete them permanently."
+            " Until then, no old backup is removed",
+        )
+    if plan is not None and plan.paused:
+        add("warn", "paused", "automatic backups are paused", "`penncloud backup-plan resume`")
+    return found
+
+
+def _age(plan: Plan | None, state: State, now: float) -> Finding:
+    advice = "set up automatic backups in the admin console, or with `penncloud backup-plan set`"
+    if plan is not None:
+        advice = "`penncloud backup-plan show` and the page Backups tell why"
+    if state.latest is None:
+        text = "the cloud has never been backed up"
+        if plan is not None:
+            text = "the first backup is not complete yet"
+        return Finding("warn", _SUBJECT, text, advice, "never", _URL)
+    age_s = now - state.latest.at
+    text = f"the last good one is {_age_text(age_s)} old"
+    if plan is None or plan.paused:
+        if age_s > MAX_MANUAL_AGE_S:
+            return Finding("warn", _SUBJECT, text, advice, "old", _URL)
+    elif age_s > 2 * 3600 * HOURS[plan.every] + _GRACE_S:
+        return Finding("bad", _SUBJECT, text, advice, "old", _URL)
+    return Finding("ok", _SUBJECT, text, url=_URL)
+
+
+def _age_text(age_s: float) -> str:
+    for unit, seconds in (("days", 86400), ("hours", 3600), ("minutes", 60)):
+        if age_s >= 2 * seconds:
+            return f"{int(age_s // seconds)} {unit}"
+    return "a minute"

@@ -1,0 +1,101 @@
+"""Follows the plan of automatic backups: makes one if it is due, reads it back, and thins the old ones.
+
+Each step is recorded when it is complete, so a run after a crash repeats only the interrupted one.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from attrs import frozen
+
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import ConfigurationError
+from penncloud.services.backup_plan.plan import names_to_remove
+from penncloud.services.backup_plan.plans import BackupPlans
+from penncloud.services.backup_plan.state import Check, Made, State, StoredPlan, next_backup
+from penncloud.services.backups.contents import describe_gaps, verify_backup
+from penncloud.services.backups.files import BackupDamaged
+from penncloud.services.backups.repository import Manifest, NoSuchBackup, Repository, ShowProgress
+
+_MAX_PROBLEM_CHARACTERS: Final = 500
+
+
+def made_of(repository: Repository, manifest: Manifest) -> Made:
+    sizes = manifest.bytes, manifest.new_bytes, manifest.missing
+    return Made(manifest.name, manifest.at, repository.label, *sizes)
+
+
+@frozen
+class PlannedRun:
+    """`back_up(is_full)` writes a backup to `repository`, which is the target of the plan `stored`."""
+
+    environment: Environment
+    plans: BackupPlans
+    stored: StoredPlan
+    repository: Repository
+    back_up: Callable[[bool], Awaitable[Manifest]]
+    report: Callable[[str], None]
+    progress: ShowProgress
+
+    async def run(self, *, backup: bool = False, check: bool = False) -> State:
+        """Do what is due, and what the arguments ask for. Return the state afterwards."""
+        if (await self._state()).is_target_known and not self.repository.exists():
+            # Otherwise the backups would fill the disk below a mount point.
+            raise ConfigurationError(
+                f"the backups in {self.repository.label} are gone. Is their disk mounted?"
+                " To begin anew there, save the plan again"
+            )
+        self.repository.open_to_write()
+        # Read under the lock, because another run may just have ended.
+        state = await self._state()
+        due = next_backup(self.stored.plan, state)
+        if backup or (not check and due is not None and due <= self.environment.now()):
+            manifest = await self.back_up(state.is_damaged)
+            await self.plans.record_backup(made_of(self.repository, manifest), self.stored)
+            state = await self._state()
+        if state.kept and (check or state.wants_check):
+            await self._check(state.kept[-1].name)
+        await self._thin()
+        return await self._state()
+
+    async def _state(self) -> State:
+        return (await self.plans.read())[1]
+
+    async def _check(self, name: str) -> None:
+        def find_problem() -> str:
+            try:
+                self.repository.check_latest()
+                manifest = self.repository.manifest(name)
+                gaps = verify_backup(self.repository, manifest, self.progress)
+            except (BackupDamaged, NoSuchBackup) as error:
+                return str(error)
+            return describe_gaps(gaps) if gaps and not manifest.missing else ""
+
+        # In a thread, so that the connections to the store stay alive.
+        problem = (await self.environment.run_in_thread(find_problem))[:_MAX_PROBLEM_CHARACTERS]
+        await self.plans.record_check(self.stored, Check(name, self.environment.now(), problem))
+        if not problem:
+            self.report(f"{name}: ok")
+
+    async def _thin(self) -> None:
+        stored, state = await self.plans.read()
+        # An older backup may have the only copy of what the latest lacks.
+        if stored != self.stored or not state.kept or state.is_damaged or state.kept[-1].missing:
+            return
+        latest = state.kept[-1].name
+        # Backups with later names are from a clock that was wrong, and must not displace the others.
+        earlier = [name for name in self.repository.names() if name <= latest]
+        if removed := names_to_remove(self.stored.plan, earlier):
+            self.repository.remove(*removed)
+            self.report(f"Removed {', '.join(removed)}")
+        known = {each.name: each for each in state.kept}
+        kept = []
+        for name in (each for each in earlier if each not in removed):
+            with contextlib.suppress(BackupDamaged, NoSuchBackup):
+                kept.append(
+                    known.get(name) or made_of(self.repository, self.repository.manifest(name))
+                )
+        await self.plans.record_kept(self.stored, kept)
