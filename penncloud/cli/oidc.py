@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from datetime import datetime
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from penncloud.cli._cloud import actor, change_cloud, with_cloud
 from penncloud.cli._cluster import add_cluster_options, get_user_name
@@ -20,12 +20,8 @@ from penncloud.cli._command import (
 from penncloud.deploy.layout import Layout
 from penncloud.platform.config import Http, read_file, section
 from penncloud.platform.errors import ConfigurationError
-from penncloud.services.base.findings import Finding
 from penncloud.services.cloud import Cloud
-from penncloud.services.identity.oidc_links import OidcLink
-from penncloud.services.identity.oidc_provider import Provider, ProviderError, plain_issuer
-
-_PAGE_LINKS: Final = 100
+from penncloud.services.identity.oidc_provider import plain_issuer
 
 
 def add_to(commands: Any) -> None:
@@ -65,7 +61,7 @@ def http_section(arguments: argparse.Namespace) -> Http:
 
 def _list(arguments: argparse.Namespace) -> int:
     async def show(cloud: Cloud) -> int:
-        links = await _all_links(cloud)
+        links = await cloud.oidc_links.all()
         rows = [
             (x.user, _time(x.last_login), _time(x.access_ends), x.issuer, x.subject, x.label)
             for x in links
@@ -93,43 +89,6 @@ def _link(arguments: argparse.Namespace) -> int:
 def _unlink(arguments: argparse.Namespace) -> int:
     name = get_user_name(arguments, arguments.name)
     return change_cloud(arguments, lambda cloud, by: cloud.oidc_links.unlink(by, name))
-
-
-async def check_provider(cloud: Cloud, http: Http) -> list[Finding]:
-    """Return the findings of `doctor` about the provider in a configuration. Raises Unavailable."""
-    provider = Provider(cloud.environment, http)
-    if not provider.issuer:
-        return []
-    try:
-        await provider.check()
-        text = f"{provider.issuer} answers; it has to allow the redirect to {provider.callback_url}"
-        findings = [Finding("ok", "oidc", text)]
-    except ProviderError as error:
-        advice = "check the provider, and the keys oidc_... in [http]"
-        findings = [Finding("bad", "oidc", str(error), advice)]
-    problems = []
-    filled = provider.rules.groups
-    for name in sorted(filled.keys() - {x.name for x in await cloud.groups.find_all([*filled])}):
-        text = f"oidc_groups: there is no group {name}"
-        problems.append((text, f"create it with `penncloud group create {name}`"))
-    if foreign := [each.user for each in await _all_links(cloud) if each.issuer != provider.issuer]:
-        text = f"accounts that are linked to another issuer: {len(foreign)}, such as {foreign[0]}"
-        problems.append((text, "link them again with `penncloud oidc link`"))
-    if not any(each.has_password for each in await cloud.accounts.administrators()):
-        text = "no administrator can log in while the provider is down"
-        problems.append((text, "give one a password with `penncloud user passwd NAME`"))
-    if 0 < http.oidc_access_days * 24 <= http.session_hours:
-        text = "app passwords pause whenever a session in the browser ends"
-        problems.append((text, "make session_hours shorter than oidc_access_days"))
-    return findings + [Finding("warn", "oidc", *each) for each in problems]
-
-
-async def _all_links(cloud: Cloud) -> list[OidcLink]:
-    links, last = await cloud.oidc_links.following("", _PAGE_LINKS)
-    while last:
-        more, last = await cloud.oidc_links.following(last, _PAGE_LINKS)
-        links += more
-    return links
 
 
 def _time(value: datetime | None) -> str:

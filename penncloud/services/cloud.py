@@ -22,6 +22,7 @@ from penncloud.services.contacts.feature import ContactsFeature
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.link_administration import LinkAdministration
 from penncloud.services.files.sharing import Sharing
+from penncloud.services.health.feature import HealthFeature
 from penncloud.services.identity.api_tokens import ApiTokens
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.names import next_owners
@@ -43,6 +44,7 @@ FEATURES: Final = (
     NotificationsFeature,
     PushFeature,
     ClusterFeature,
+    HealthFeature,
     JoiningFeature,
     LeavingFeature,
 )

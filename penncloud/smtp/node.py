@@ -40,6 +40,7 @@ from penncloud.smtp.queue_runner import QueueRunner
 from penncloud.smtp.relay import Relay
 from penncloud.smtp.rspamd import Rspamd, SpamTrainer
 from penncloud.smtp.server import SmtpServer, SubmissionServer
+from penncloud.smtp.settings_metric import SettingsMetric
 from penncloud.smtp.signer import Signer
 from penncloud.smtp.submission import SubmissionService
 from penncloud.store.client.connect import StoreTable
@@ -133,6 +134,7 @@ class SmtpNode:
             registry,
             config,
         )
+        self._settings_metric = SettingsMetric(registry, config)
         self._waits_for_port = waits_for_port
         self._port = StandbyPort(environment.reactor, role.host, role.port, self._server)
         self._incarnation = cloud.incarnation
@@ -167,6 +169,7 @@ class SmtpNode:
         config = self._with_hostname(role)
         self._dns.resolver = configured_resolver(self._environment.reactor, config.resolver)
         self._relay.configure(config)
+        self._settings_metric.configure(config)
         self._server.configure(config)
         self._runner.config = config
         return frozenset(role.__struct_fields__) - _FIXED_KEYS

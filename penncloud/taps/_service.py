@@ -26,6 +26,7 @@ from twisted.python.usage import UsageError
 
 from penncloud.platform.addresses import require_loopback
 from penncloud.platform.allocator import return_memory_when_idle
+from penncloud.platform.certificate_metrics import CertificateMetrics
 from penncloud.platform.config import SECTIONS, Cluster, Role
 from penncloud.platform.disk import Disk
 from penncloud.platform.environment import Environment
@@ -89,6 +90,8 @@ class RoleServer:
         self._failed = failed
         self.environment = with_credentials(environment, self._cluster, self._role)
         self.registry = process_registry(environment.now)
+        public = getattr(self._role, "tls_cert", "")
+        self.registry.register(CertificateMetrics(self.environment.credentials, public))
         self._nodes = self._build(self)
         freeze_heap()
         if self._role.metrics_port:

@@ -1,30 +1,36 @@
-// Updates the table of servers every two seconds while the page is visible.
+// Updates the parts of the page that are marked `data-live` every two seconds while the page is visible.
 
 import { request } from "./http.js";
 
 const INTERVAL_MS = 2000;
 const TIMEOUT_MS = 10000;
+const CONTROLS = "a[href], button";
 
 async function update() {
-  const freshness = document.getElementById("freshness");
   try {
-    const response = await request(location.pathname, { signal: AbortSignal.timeout(TIMEOUT_MS), redirect: "error" });
+    const response = await request(`${location.pathname}?live=1`, { signal: AbortSignal.timeout(TIMEOUT_MS), redirect: "error" });
     const fresh = new DOMParser().parseFromString(await response.text(), "text/html");
-    for (const id of ["freshness", "servers"]) {
-      replace(document.getElementById(id), fresh.getElementById(id));
+    for (const old of document.querySelectorAll("[data-live]")) {
+      replace(old, fresh.getElementById(old.id));
     }
   } catch (error) {
+    const freshness = document.getElementById("freshness");
     freshness.textContent = `${error.message} Showing the last known states.`;
     freshness.className = "problem";
+    const summary = document.querySelector("#summary .state");
+    if (summary) {
+      summary.textContent = "The cloud does not answer this page.";
+      summary.className = "state bad";
+    }
   }
 }
 
 function replace(old, fresh) {
   if (old.outerHTML !== fresh.outerHTML) {
-    const focused = old.contains(document.activeElement) ? document.activeElement.getAttribute("href") : null;
+    const focused = old.contains(document.activeElement) ? document.activeElement.ariaLabel : null;
     old.replaceWith(fresh);
     if (focused) {
-      fresh.querySelector(`a[href="${focused}"]`)?.focus();
+      [...fresh.querySelectorAll(CONTROLS)].find((control) => control.ariaLabel === focused)?.focus();
     }
   }
 }

@@ -5,9 +5,9 @@ from prometheus_client import Counter, Gauge, Histogram
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
 
-from penncloud.deploy.health_checks import parse_metrics
 from penncloud.platform.metrics import WAIT_BOUNDS_MS, exposition, families_of, process_registry
 from penncloud.services.cluster.history import RANGES, DiskUse, History
+from penncloud.services.health.reports import parse_metrics
 from penncloud.store.client.directory import NodeInfo
 from tests.harness.costs import CountingTable
 

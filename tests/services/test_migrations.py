@@ -228,6 +228,7 @@ class SweepTests(CloudCase):
 
     def calls_in_two_hours(self, users):
         self.setUp()
+        self.directory.set(node("lb-1", 0))
         clouds = [self.cloud(f"http-{number}") for number in (1, 2)]
         for cloud in clouds:
             cloud.job_runner.start()

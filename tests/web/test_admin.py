@@ -55,6 +55,7 @@ class AdminPagesTests(TestCase):
         visitor = self.frontend.browser()
         for path in (
             "/admin",
+            "/admin/servers",
             "/admin/tablets",
             "/admin/cells",
             "/admin/cells/value?row=YQ&col=YQ",
@@ -133,6 +134,21 @@ class AdminPagesTests(TestCase):
         followed = await browser.get(answer.header("location"))
         self.assertIn("Stopped storage-1.", followed.text)
         self.assertIn("storage-1", (await browser.get("/admin/audit")).text)
+
+    async def test_stopping_the_last_balancer_or_frontend_warns_first(self) -> None:
+        browser = await self.admin()
+        directory = self.frontend.directory
+        directory.set(*directory.current.nodes, NodeInfo("lb", "lb-1", "127.0.0.1", 1, 1, "live"))
+        self.assertNotIn("Warning", (await browser.get("/admin/servers/http-2/stop")).text)
+        self.assertNotIn("Warning", (await browser.get("/admin/servers/lb-1/restart")).text)
+        await browser.post("/admin/servers/http-1/disable")
+        for server, text in (("lb-1", "running load balancer"), ("http-2", "enabled frontend")):
+            page = (await browser.get(f"/admin/servers/{server}/stop")).text
+            self.assertIn(f"{server} is the last {text}", page)
+            self.assertIn(f"penncloud node start {server}", page)
+        self.assertEqual(self.frontend.control.calls, [])
+        answer = await browser.post("/admin/servers/lb-1/stop", {"confirm": "lb-1"})
+        self.assertEqual((answer.status, self.frontend.control.calls), (303, [("stop", "lb-1")]))
 
     async def test_action_needs_the_csrf_token(self) -> None:
         """Neither forms of other sites nor links have an effect."""

@@ -25,6 +25,7 @@ from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.folders import INBOX
 from penncloud.services.mail.notices import Notices
 from penncloud.services.mail.queue import Queue
+from penncloud.store.client.directory import NodeInfo
 from penncloud.store.table import Unavailable
 from penncloud.web.node import HttpNode
 from penncloud.web.server import Backend
@@ -69,7 +70,9 @@ class RenewalTestCase(SynchronousTestCase):
         keys = {"acme_names": ["cloud.example.org"], "acme_url": self.authority.url} | keys
         cluster = Cluster(domain="example.org", **keys)
         server = SimpleNamespace(port=1, start=lambda: succeed(None), stop=lambda: succeed(None))
-        backend = Backend(self.table, None, MemoryDirectory(), None)
+        directory = MemoryDirectory()
+        directory.set(NodeInfo("lb", "lb-1", "127.0.0.1", 1, 1, "live"))
+        backend = Backend(self.table, None, directory, None)
         roles = [Http(id=f"http-{number}", admin_password=PASSWORD) for number in (1, 2)]
         self.nodes = [
             HttpNode(self.environment, cluster, role, backend, server, hasher=QUICK)

@@ -9,8 +9,8 @@ import msgspec
 from joserfc import jwk
 from pyotp import TOTP
 
-from penncloud.cli.oidc import check_provider
 from penncloud.services.base.migrations import UpgradePending
+from penncloud.services.health.data_findings import check_provider
 from penncloud.services.identity.oidc_provider import MAX_RESPONSE_BYTES
 from penncloud.store.table import scan_all
 from tests.web.api.case import DAY_S, PASSWORD, ApiCase, basic

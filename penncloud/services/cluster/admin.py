@@ -34,7 +34,9 @@ ACTIONS: Final[tuple[Action, ...]] = ("start", "stop", "restart", "enable", "dis
 
 # If an older state is known, wait this long for the coordinators, and this long before asking them again.
 _TIMEOUT_S: Final = 2.0
+_READ_TIMEOUT_S: Final = 0.5
 _ROLES: Final = ("lb", "http", "smtp", "imap", "coordinator", "storage", "agent")
+_ENTRANCES: Final = {"lb": "load balancer", "http": "frontend"}
 _STOPPED_ROW: Final = b"stopped-servers"
 _MAX_LISTED_TABLETS: Final = 8
 
@@ -84,10 +86,14 @@ class Overview:
 
 @frozen
 class Effect:
-    """Sentences that describe an action. Destructive actions need a confirmation."""
+    """Sentences that describe an action. Destructive actions need a confirmation.
+
+    `warning` is set if the action takes the console away, with which it could be undone.
+    """
 
     lines: list[str]
     destructive: bool
+    warning: str = ""
 
 
 def list_servers(view: ClusterView, stale: bool = False) -> list[Server]:
@@ -169,13 +175,29 @@ def describe_effect(
             )
             return Effect([f"Its {workers}. No user is disconnected."], False)
     lines = _effect_of_stop(view, server, others)
-    if node_id == own_id:
+    warning = last_server_warning(view, node_id) if action == "stop" else ""
+    if node_id == own_id and not warning:
         lines.append("This page is served by it. Open PennCloud again through the load balancer.")
     if action == "restart":
         lines.append("It starts again immediately, which takes a few seconds.")
     else:
         lines.append(f"No data is lost. {node_id} stays stopped until you start it.")
-    return Effect(lines, True)
+    return Effect(lines, True, warning)
+
+
+def last_server_warning(view: ClusterView, node_id: str) -> str:
+    """Return a warning if this is the last running load balancer or frontend, or ""."""
+    node = next((each for each in view.nodes if each.id == node_id), None)
+    if node is None or node.role not in _ENTRANCES or node.state == "dead":
+        return ""
+    others = [x for x in view.nodes if x.role == node.role and x.state == "live" and x != node]
+    if any(each.enabled for each in others):
+        return ""
+    return (
+        f"{node_id} is the last {'enabled' if others else 'running'} {_ENTRANCES[node.role]}."
+        " Without it, nobody can open PennCloud at its address, not even the admin console."
+        f" To start it again, run “penncloud node start {node_id}” on a machine of the cloud."
+    )
 
 
 def _why_not_applicable(server: Server, action: Action, stale: bool) -> str:
@@ -261,7 +283,7 @@ class StoppedServers:
     async def incarnations(self) -> dict[str, int]:
         """Return the stopped incarnations by id, or the last known ones if the store is unavailable."""
         with contextlib.suppress(PennCloudError):
-            page = await self._table.scan(_STOPPED_ROW, deadline_s=_TIMEOUT_S)
+            page = await self._table.scan(_STOPPED_ROW, deadline_s=_READ_TIMEOUT_S)
             self._known = {cell.col.decode(): int(cell.value) for cell in page.cells}
         return self._known
 
@@ -295,7 +317,8 @@ class Administration:
         """Return the current or the last known state. Raises Unavailable if no state is known yet."""
         view, stale = await self._current_view()
         age_s = self.environment.reactor.seconds() - self._viewed_at_s
-        stopped = await self.stopped.incarnations()
+        has_dead = any(node.state == "dead" for node in view.nodes)
+        stopped = await self.stopped.incarnations() if has_dead else {}
         servers = [
             msgspec.structs.replace(server, state="stopped")
             if server.state == "dead" and stopped.get(server.id) == server.incarnation
@@ -325,7 +348,8 @@ class Administration:
         """
         effect = await self.describe_effect(node_id, action)
         if effect.destructive and confirmation.strip() != node_id:
-            raise NotConfirmed(" ".join([*effect.lines, f"Confirm this with the id {node_id}."]))
+            lines = [effect.warning, *effect.lines, f"Confirm this with the id {node_id}."]
+            raise NotConfirmed(" ".join(filter(None, lines)))
         if node_id == self.own_id and action in ("stop", "restart"):
             self._leave(actor, action)
             return False

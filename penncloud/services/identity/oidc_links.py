@@ -43,6 +43,7 @@ LINK_ROWS: Final = RowKind(
         "user/USER": "`subject/HASH`",
     },
 )
+_PAGE_LINKS: Final = 100
 _ROW: Final = LINK_ROWS.pattern.encode()
 _USER: Final = b"user/"
 
@@ -111,6 +112,13 @@ class OidcLinks:
         accounts = await gather(self._accounts.get(name) for name in names[:limit])
         links = (public_link(each) for each in accounts if each is not None)
         return [each for each in links if each], names[limit - 1] if len(names) > limit else ""
+
+    async def all(self) -> list[OidcLink]:
+        links, last = await self.following("", _PAGE_LINKS)
+        while last:
+            more, last = await self.following(last, _PAGE_LINKS)
+            links += more
+        return links
 
     async def log_in(self, issuer: str, person: Identity, days: float) -> Account | None:
         """Return the linked account of somebody who has passed the provider, or None.

@@ -20,6 +20,7 @@ from penncloud.web.admin._import import MAX_BODY_BYTES, ImportPages
 from penncloud.web.admin._jobs import JobPages
 from penncloud.web.admin._links import LinkPages
 from penncloud.web.admin._mail_queue import MailQueuePages
+from penncloud.web.admin._overview import OverviewPages
 from penncloud.web.admin._rooms import RoomPages
 from penncloud.web.admin._settings import SettingsPages
 from penncloud.web.admin._users import UserPages
@@ -43,8 +44,10 @@ def mount(app: Application, context: WebContext) -> None:
     get = partial(app.route, access="admin", errors=_ERRORS)
     post = partial(get, methods=["POST"])
 
-    cluster = ClusterPages(context)
-    get("/admin")(cluster.servers)
+    overview, cluster = OverviewPages(context), ClusterPages(context)
+    get("/admin")(overview.show)
+    post("/admin/warnings/<action>")(overview.change)
+    get("/admin/servers")(cluster.servers)
     get("/admin/servers/<node_id>/<action>")(cluster.ask)
     post("/admin/servers/<node_id>/<action>")(cluster.act)
     get("/admin/tablets")(cluster.tablets)

@@ -7,7 +7,7 @@ server's name. The pages work without scripts; `js/admin.js` updates the table o
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Any, Final
 
 from penncloud.services.cloud import find_row_kind
 from penncloud.services.cluster.admin import (
@@ -25,6 +25,7 @@ from penncloud.services.cluster.cell_browser import (
     parse_prefix,
 )
 from penncloud.store.client.directory import Worker
+from penncloud.store.coordinator.machines import by_machine
 from penncloud.store.table import InvalidRequest
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
@@ -62,17 +63,20 @@ _DONE: Final = {
 
 class ClusterPages(AdminPages):
     async def servers(self, request: WebRequest) -> bytes:
+        return self._page(request, "servers", **await self._server_values(request))
+
+    async def _server_values(self, request: WebRequest) -> dict[str, Any]:
+        """Return what `server_table.html` needs."""
         overview = await self._context.administration.overview()
-        return self._page(
-            request,
-            "servers",
-            overview=overview,
-            freshness=self._status_text(overview),
-            roles=_ROLES,
-            states=_STATES,
-            workers_text=workers_text,
-            done=_done(request),
-        )
+        return {
+            "overview": overview,
+            "machines": by_machine(overview.servers),
+            "freshness": self._status_text(overview),
+            "roles": _ROLES,
+            "states": _STATES,
+            "workers_text": workers_text,
+            "done": _done(request) or self.done.get(request.query.text("done", ""), ""),
+        }
 
     async def tablets(self, request: WebRequest) -> bytes:
         overview = await self._context.administration.overview()

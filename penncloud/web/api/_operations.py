@@ -1,4 +1,4 @@
-"""Endpoints for running the cloud: servers, the queue of outgoing mail, and jobs."""
+"""Endpoints for running the cloud: its problems, servers, the queue of outgoing mail, and jobs."""
 
 from __future__ import annotations
 
@@ -11,15 +11,20 @@ from penncloud.services.base.job_administration import JobInfo
 from penncloud.services.base.jobs import NoSuchJob
 from penncloud.services.base.times import utc_time
 from penncloud.services.cluster.admin import Action, ActionFailed, NotApplicable, NotConfirmed
+from penncloud.services.health.feature import HealthFeature
+from penncloud.services.health.status import NoSuchWarning, Status
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE
 from penncloud.services.mail.administration import NotQueued, QueueAction
 from penncloud.services.mail.queue import Item, NotChanged, queue_position
 from penncloud.store.client.directory import NoSuchNode
+from penncloud.store.coordinator.machines import machine_of
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Body, Name, Page, Paging, Refusal
 
 api = Endpoints(ADMIN_SCOPE)
 
+_PATIENCE_S: Final = 5.0
+_NO_SUCH_WARNING: Final = Refusal(404, "no_such_warning", NoSuchWarning)
 _NOT_QUEUED: Final = Refusal(404, "no_such_message", NotQueued)
 
 
@@ -37,6 +42,7 @@ class Server(msgspec.Struct):
     stale: bool
     enabled: bool
     actions: tuple[Action, ...]
+    machine: str
 
 
 class QueuedRecipient(msgspec.Struct):
@@ -65,12 +71,45 @@ class JobName(Body, frozen=True):
     key: str = ""
 
 
+class WarningName(Body, frozen=True):
+    """`id` is the id or the subject of a finding."""
+
+    id: str
+
+
+@api.route("GET", "/overview")
+async def get_overview(call: Call) -> Status:
+    """Tell whether all is well, with the findings of all checks."""
+    return await call.cloud.feature(HealthFeature).health.status(_PATIENCE_S)
+
+
+@api.route("POST", "/overview/accept", _NO_SUCH_WARNING)
+async def accept_warning(call: Call, body: WarningName) -> None:
+    """Accept a warning. It does not count as a problem until it is over or gets serious."""
+    await call.cloud.feature(HealthFeature).health.accept(call.user, body.id, _PATIENCE_S)
+
+
+@api.route("POST", "/overview/reopen", _NO_SUCH_WARNING)
+async def reopen_warning(call: Call, body: WarningName) -> None:
+    """Let an accepted warning count again."""
+    await call.cloud.feature(HealthFeature).health.reopen(call.user, body.id)
+
+
 @api.route("GET", "/servers")
 async def list_servers(call: Call, paging: Paging) -> Page[Server]:
     """List the servers in the order of their ids."""
     overview = await call.context.administration.overview()
     servers = (
-        Server(one.id, one.role, one.address, one.state, overview.stale, one.enabled, one.actions)
+        Server(
+            one.id,
+            one.role,
+            one.address,
+            one.state,
+            overview.stale,
+            one.enabled,
+            one.actions,
+            machine_of(one),
+        )
         for one in overview.servers
     )
     return paging.cut(servers, lambda each: each.id)

@@ -1,25 +1,28 @@
 from __future__ import annotations
 
-from twisted.trial.unittest import SynchronousTestCase
+from msgspec.structs import replace
+from twisted.internet import reactor
+from twisted.internet.protocol import Factory, Protocol
+from twisted.trial.unittest import SynchronousTestCase, TestCase
 
-from penncloud.deploy.health_checks import (
-    Finding,
-    ServerReport,
-    check_certificate,
-    check_cluster,
-    check_data,
-    check_disk,
-    check_jobs,
-    check_public_certificate,
-    check_servers,
-    max_value,
-    parse_metrics,
-    server_version,
-)
-from penncloud.services.base.findings import worst_level
+from penncloud.platform.config import Smtp
+from penncloud.services.base.findings import Finding, worst_level
 from penncloud.services.base.job_administration import DataStatus, JobInfo
 from penncloud.services.base.times import utc_time
 from penncloud.services.cluster.certificates import PublicCertificate, RenewalState
+from penncloud.services.cluster.history import DiskUse
+from penncloud.services.health.cluster_findings import check_cluster, check_survival
+from penncloud.services.health.data_findings import check_data, check_jobs, check_public_certificate
+from penncloud.services.health.mail_findings import check_queue, check_spam_filter
+from penncloud.services.health.reports import ServerReport, parse_metrics
+from penncloud.services.health.server_findings import (
+    check_certificate,
+    check_certificates,
+    check_disk,
+    check_disks,
+    check_servers,
+)
+from penncloud.services.mail.queue import Item, Recipient
 from penncloud.store.client.directory import (
     ClusterView,
     CoordinatorInfo,
@@ -48,6 +51,118 @@ def tablet(number: int, state: str = "ok", members: int = 3, lag: int = 0) -> Ta
 def healthy() -> ClusterView:
     nodes = [node(role, n) for role in ("coordinator", "storage") for n in (1, 2, 3)]
     return ClusterView(nodes, [coordinator(n, n == 1) for n in (1, 2, 3)], [tablet(1), tablet(2)])
+
+
+def report(server, version="1.0", **samples):
+    return ServerReport(
+        server, samples={f'penncloud_build_info{{version="{version}"}}': 1, **samples}
+    )
+
+
+def on_machines(view, *numbers, dead=0):
+    """Return the view with its servers 1, 2 and 3 on these machines."""
+    nodes = [replace(each, machine=f"machine-{numbers[each.pid - 1]}") for each in view.nodes]
+    nodes = [replace(x, state="dead") if x.machine == f"machine-{dead}" else x for x in nodes]
+    return replace(view, nodes=nodes)
+
+
+class MachineTests(SynchronousTestCase):
+    def test_each_way_of_not_surviving_is_a_warning_of_its_own(self):
+        """So accepting one machine does not hide that one of three is down."""
+        views = [
+            on_machines(healthy(), 1, 2, 3),
+            on_machines(healthy(), 1, 1, 1),
+            on_machines(healthy(), 1, 2, 3, dead=3),
+        ]
+        self.assertEqual(
+            [(each.level, each.id) for view in views for each in check_survival(view)],
+            [("ok", "machines"), ("warn", "machines:1-of-1"), ("warn", "machines:2-of-3")],
+        )
+
+    def test_a_machine_that_is_down_is_one_problem(self):
+        found = {x.subject: x for x in check_cluster(on_machines(healthy(), 1, 2, 3, dead=3), 3)}
+        self.assertEqual(found["machine-3"].level, "bad")
+        self.assertIn("coordinator-3, storage-3", found["machine-3"].text)
+        self.assertNotIn("storage-3", found)
+
+    def disk(self, free_gb_at, hours=168):
+        """Return the finding about a disk of 1,000 GB with this history."""
+        past = [DiskUse(h * 3600, free_gb_at(h) * 1e9, 1e12) for h in range(0, hours + 1, 3)]
+        reports = [
+            report(
+                name,
+                penncloud_storage_disk_free_bytes=free,
+                penncloud_storage_disk_capacity_bytes=1e12,
+            )
+            for name, free in (("roomy", 9e11), ("filling", past[-1].free_bytes))
+        ]
+        return check_disks("disk", reports, {"filling": past})
+
+    def test_the_disk_that_fills_first_gets_a_forecast(self):
+        for per_day, level, text in (
+            (0.5, "ok", "enough for more than a year"),
+            (5, "ok", "full in about 80 days"),
+            (20, "warn", "400.0 GB of 1000.0 GB free, full in about 20 days"),
+            (250, "bad", "full within two days"),
+        ):
+            finding = self.disk(lambda hour, rate=per_day: 400 + (168 - hour) * rate / 24)
+            self.assertEqual(finding.level, level)
+            self.assertIn(text, finding.text)
+
+    def test_no_forecast_from_one_import_a_daily_rhythm_or_a_few_hours(self):
+        for finding in (
+            self.disk(lambda hour: 800 if hour < 100 else 300),
+            self.disk(lambda hour: 500 - hour % 24 * 10, hours=165),
+            self.disk(lambda hour: 800 - hour * 20, hours=21),
+        ):
+            self.assertEqual(finding.level, "ok")
+            self.assertNotIn("rate", finding.text)
+
+    def test_the_certificate_that_expires_first_is_named(self):
+        def ending(server, kind, days):
+            return report(
+                server, **{f'penncloud_certificate_expiry_seconds{{kind="{kind}"}}': days * DAY_S}
+            )
+
+        reports = [ending("http-1", "server", 300), ending("lb-1", "public", 10)]
+        finding = check_certificates("certificates", reports, 0)
+        self.assertEqual(
+            (finding.level, finding.text),
+            ("warn", "the public certificate of lb-1 expires in 10 days"),
+        )
+        self.assertIn("tls_cert", finding.advice)
+        self.assertIsNone(check_certificates("certificates", [report("old")], 0))
+
+
+class MailTests(TestCase):
+    def test_queue(self):
+        """Mail that is delayed for a short time, or on hold, is no problem."""
+        now = 100_000
+        recipients = [Recipient("b@x.example", "4.4.1", "Timeout")]
+        item = Item("1", "1", "ada", "ada@a", recipients, now - 600, now + 60, "x.example")
+        old = replace(item, created=now - 6 * 3600)
+        for items, level, text in (
+            ([], "ok", "empty"),
+            ([replace(old, is_held=True), item], "ok", "2 messages waiting"),
+            (
+                [old, item],
+                "warn",
+                "1 message not delivered for up to 6 hours, such as to x.example: Timeout",
+            ),
+            ([replace(item, due=now - 1000)], "warn", "no mail server has taken 1 message"),
+        ):
+            finding = check_queue(items, now, has_more=False)
+            self.assertEqual((finding.level, finding.text), (level, text))
+
+    async def test_filter_that_is_down_is_reported(self):
+        port = reactor.listenTCP(0, Factory.forProtocol(Protocol), interface="127.0.0.1")
+        smtp = Smtp(rspamd=f"http://127.0.0.1:{port.getHost().port}/")
+        self.assertEqual([each.level for each in await check_spam_filter(reactor, smtp)], ["ok"])
+        await port.stopListening()
+        [finding] = await check_spam_filter(reactor, smtp)
+        self.assertEqual(finding.level, "warn")
+        self.assertIn("mail is delivered unchecked", finding.text)
+        self.assertEqual(await check_spam_filter(reactor, Smtp()), [])
 
 
 class ClusterTests(SynchronousTestCase):
@@ -131,19 +246,19 @@ class ServerTests(SynchronousTestCase):
 
     def test_clocks(self) -> None:
         """The level depends on the largest difference, in either direction."""
-        good = ServerReport("a", version="1.0", clock_offset_s=0.2)
+        good = replace(report("a"), clock_offset_s=0.2)
         self.assertEqual(self.found(good)["clocks"].level, "ok")
-        slow = ServerReport("b", version="1.0", clock_offset_s=-5)
+        slow = replace(report("b"), clock_offset_s=-5)
         finding = self.found(good, slow)["clocks"]
         self.assertEqual(finding.level, "warn")
         self.assertIn("b", finding.text)
-        wrong = ServerReport("c", version="1.0", clock_offset_s=3600)
+        wrong = replace(report("c"), clock_offset_s=3600)
         self.assertEqual(self.found(slow, wrong)["clocks"].level, "bad")
 
     def test_versions(self) -> None:
-        old = ServerReport("old", version="0.9")
+        old = report("old", "0.9")
         self.assertIn("old: 0.9; this host: 1.0", self.found(old)["versions"].text)
-        self.assertEqual(self.found(ServerReport("a", version="1.0"))["versions"].level, "ok")
+        self.assertEqual(self.found(report("a"))["versions"].level, "ok")
 
     def test_unreachable(self) -> None:
         """An unreachable server is "bad". If a server is not ready, the finding says why."""
@@ -156,7 +271,7 @@ class ServerTests(SynchronousTestCase):
 
     def test_low_disk_space(self) -> None:
         """A storage server that refuses writes is bad, and the finding says which writes."""
-        found = self.found(ServerReport("a", version="1.0", space_level=1))
+        found = self.found(report("a", penncloud_storage_space_level=1))
         self.assertEqual(found["a"].level, "bad")
         self.assertIn("large writes are refused", found["a"].text)
 
@@ -164,17 +279,15 @@ class ServerTests(SynchronousTestCase):
         samples = parse_metrics(
             'process_open_fds 20.0\nprocess_open_fds{worker="1"} 900.0\nprocess_open_fds_x 5000.0\n'
         )
-        open_files = max_value(samples, "process_open_fds")
-        self.assertEqual(open_files, 900)
-        found = self.found(ServerReport("a", version="1.0", open_files=open_files, max_files=1000))
+        found = self.found(report("a", process_max_fds=1000, **samples))
         self.assertIn("900 of 1000", found["a"].text)
 
     def test_metrics(self) -> None:
         text = '# TYPE x gauge\nx 1.5\npenncloud_build_info{version="1.2"} 1.0\nodd\n'
         samples = parse_metrics(text)
         self.assertEqual(samples["x"], 1.5)
-        self.assertEqual(server_version(samples), "1.2")
-        self.assertEqual(server_version({}), "")
+        self.assertEqual(ServerReport("a", samples=samples).version, "1.2")
+        self.assertEqual(ServerReport("a").version, "")
 
 
 class JobTests(SynchronousTestCase):

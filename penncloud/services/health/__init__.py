@@ -1,0 +1,14 @@
+"""Whether the cloud is well: the checks of `penncloud doctor` and of the overview, and alerts.
+
+reports           reads the metrics of the servers
+cluster_findings  judges the coordinators' view of servers, tablets and machines
+server_findings   judges the reports: clocks, versions, disks and certificates
+data_findings     judges jobs, migrations, the public certificate and the provider of logins
+mail_findings     checks the queue, the DNS records and rspamd
+checks            runs all these, each with its own pace
+latest            shares the result of a slow call
+status            the accepted warnings, and the sentence about the whole cloud
+alerts            decides when a problem is new or over
+announcements     the mail and the notification about that
+watch             the job, which checks, records the history and announces
+"""

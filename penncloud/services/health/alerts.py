@@ -1,0 +1,127 @@
+"""Decides when administrators are told that a problem has begun or is over. Pure.
+
+A problem is announced when it has lasted for `CONFIRM_S`, which a restart does not, and again if it gets
+serious. Its end is announced when it has stayed away as long. One that returns within a day has to stay away
+for longer each time, so a problem that comes and goes causes few messages.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Final
+
+import msgspec
+from attrs import define, field
+from msgspec.structs import replace
+
+from penncloud.services.base.findings import LEVELS, Finding, Level
+from penncloud.services.health.checks import Checkup
+
+# The time between the checks that confirm a change.
+RECHECK_S: Final = 60.0
+CONFIRM_S: Final = 2 * RECHECK_S
+REMEMBERED_S: Final = 86400.0
+# How long a problem has to stay away, by the number of its earlier ends.
+_AWAY_S: Final = (CONFIRM_S, 3600.0, REMEMBERED_S)
+# While the cloud is off, nobody sees whether a change lasts.
+_MAX_GAP_S: Final = 900.0
+MAX_ALERTS: Final = 100
+
+
+class Change(msgspec.Struct, frozen=True):
+    """A level that all checks from `since` to `seen` have found."""
+
+    level: Level
+    since: float
+    seen: float
+
+
+class Alert(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A problem, with the finding that has confirmed it. Times are Unix seconds.
+
+    level: the highest that is confirmed; `ok` before that, and after the end.
+    is_told: the administrators know that level.
+    change: what the latest checks have found instead of `level`, if anything.
+    ends, ended: how often it has ended lately, and when last.
+    """
+
+    check: str
+    finding: Finding
+    level: Level = "ok"
+    is_told: bool = False
+    change: Change | None = None
+    ends: int = 0
+    ended: float = 0.0
+
+    def is_confirming(self, now: float) -> bool:
+        """Return whether the next check should follow soon."""
+        return self.change is not None and now - self.change.since < CONFIRM_S
+
+
+@define
+class Changes:
+    """The alerts by id, the problems to announce, and the ids of all problems that are over."""
+
+    alerts: dict[str, Alert] = field(factory=dict)
+    begun: list[Finding] = field(factory=list)
+    ended: list[Finding] = field(factory=list)
+    over: list[str] = field(factory=list)
+
+
+def follow(
+    alerts: Mapping[str, Alert],
+    checkup: Checkup,
+    now: float,
+    is_silent: Callable[[str, Finding], bool],
+) -> Changes:
+    """Apply a checkup. `is_silent(check, finding)` tells the problems of which nobody has to be told."""
+    present: dict[str, tuple[str, Finding]] = {}
+    for level in LEVELS[:-1]:
+        for check, result in checkup.results.items():
+            for each in result.findings:
+                if each.level == level and each.subject not in result.unknown:
+                    present.setdefault(each.id, (check, each))
+    new = [id_ for id_ in present if id_ not in alerts][: max(0, MAX_ALERTS - len(alerts))]
+    changes = Changes()
+    for id_, known in {**alerts, **{id_: Alert(*present[id_]) for id_ in new}}.items():
+        alert, found = known, checkup.results.get(known.check)
+        if id_ in present:
+            check, finding = present[id_]
+            alert = _follow_present(replace(known, check=check), finding, now)
+            if alert.level != "ok" and not alert.is_told and not is_silent(check, finding):
+                alert = replace(alert, is_told=True)
+                changes.begun.append(finding)
+        elif found is not None and known.finding.subject not in found.unknown:
+            alert = _follow_absent(known, now)
+            if alert.level != known.level:
+                changes.over.append(id_)
+                changes.ended += [known.finding] if known.is_told else []
+        elif known.level == "ok":
+            alert = replace(known, change=None)
+        if alert.level != "ok" or alert.change or (alert.ends and now - alert.ended < REMEMBERED_S):
+            changes.alerts[id_] = alert
+    return changes
+
+
+def _follow_present(alert: Alert, finding: Finding, now: float) -> Alert:
+    if LEVELS.index(finding.level) >= LEVELS.index(alert.level):
+        return replace(alert, change=None)
+    change = _continued(alert.change, finding.level, now)
+    if now - change.since < CONFIRM_S:
+        return replace(alert, change=change)
+    return replace(alert, finding=finding, level=change.level, is_told=False, change=None)
+
+
+def _follow_absent(alert: Alert, now: float) -> Alert:
+    if alert.level == "ok":
+        return replace(alert, change=None)
+    change = _continued(alert.change, "ok", now)
+    if now - change.since < _AWAY_S[min(alert.ends, len(_AWAY_S) - 1)]:
+        return replace(alert, change=change)
+    return Alert(alert.check, alert.finding, ends=alert.ends + 1, ended=now)
+
+
+def _continued(change: Change | None, level: Level, now: float) -> Change:
+    if change is None or (change.level == "ok") != (level == "ok"):
+        return Change(level, now, now)
+    return Change(level, change.since if 0 <= now - change.seen <= _MAX_GAP_S else now, now)

@@ -1,0 +1,336 @@
+"""Runs the checks of the cloud, for `penncloud doctor`, the overview and the job that alerts.
+
+The checks run side by side, and each fails alone. A page takes those that are ready, so a store or a name
+server that does not answer delays nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
+from functools import partial
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+import msgspec
+from attrs import frozen
+from twisted.internet.defer import CancelledError, Deferred, gatherResults
+from twisted.internet.defer import TimeoutError as DeferredTimeout
+from twisted.logger import Logger
+from twisted.python.failure import Failure
+
+from penncloud.platform.addresses import is_loopback
+from penncloud.platform.config import Http, Smtp, parse_address
+from penncloud.platform.dns import DnsClient, configured_resolver
+from penncloud.platform.errors import PennCloudError
+from penncloud.platform.resources import version
+from penncloud.services.base.concurrency import both, gather
+from penncloud.services.base.findings import Finding
+from penncloud.services.base.migrations import DataTooNew
+from penncloud.services.cluster.certificates import read_certificate, read_renewal_state
+from penncloud.services.cluster.feature import ClusterFeature
+from penncloud.services.cluster.history import DiskUse
+from penncloud.services.common import Common
+from penncloud.services.health import (
+    cluster_findings,
+    data_findings,
+    mail_findings,
+    server_findings,
+)
+from penncloud.services.health.latest import Latest
+from penncloud.services.health.reports import ServerReport, read_reports
+from penncloud.services.mail.dns_records import RecordChecker
+from penncloud.services.mail.feature import MailFeature
+from penncloud.store.client.directory import ClusterView, NodeInfo
+from penncloud.store.coordinator.machines import by_machine
+from penncloud.store.table import Unavailable
+
+# The names of checks that others refer to. `FAILURES` has the findings about checks that have failed.
+SERVERS: Final = "servers"
+JOBS: Final = "jobs"
+FAILURES: Final = "failures"
+MAX_CHECKED: Final = 200
+_DNS_TIMEOUT_S: Final = 15.0
+_VIEW_KEPT_S: Final = 0.5
+_REPORTS_KEPT_S: Final = 5.0
+# While a check runs again, its previous result counts for this much longer.
+_GRACE_S: Final = 5.0
+_HOUR_S: Final = 3600.0
+
+_log = Logger()
+
+
+@frozen
+class Result:
+    """The findings of a check. It cannot tell now how the subjects in `unknown` are."""
+
+    findings: Sequence[Finding] = ()
+    unknown: Collection[str] = ()
+
+
+@frozen
+class Check:
+    """label: what it checks. keep_s: how long a result is used. every_s: how often the job runs it."""
+
+    name: str
+    label: str
+    run: Callable[[], Coroutine[Any, Any, Result]]
+    keep_s: float = 0.0
+    every_s: float = 0.0
+
+
+@frozen
+class Checkup:
+    """The results by the name of their check, and the labels of the checks that are still running."""
+
+    results: Mapping[str, Result]
+    running: Sequence[str]
+
+    @property
+    def findings(self) -> list[Finding]:
+        return [each for result in self.results.values() for each in result.findings]
+
+
+class _NoView(Unavailable):
+    """The coordinators, or the database, do not tell the servers."""
+
+
+class Checks:
+    """`http` and `smtp` are the sections of this host, if it has them. Mail servers report their own."""
+
+    def __init__(self, common: Common, http: Http | None, smtp: Smtp | None = None) -> None:
+        self._common = common
+        self._http = http
+        self._smtp = smtp
+        self._now = common.environment.now
+        self._clock = clock = common.environment.reactor
+        self._view = Latest(clock, self._read_view)
+        self._reports = Latest(clock, self._read_reports)
+        self.all: Sequence[Check] = (
+            Check(SERVERS, "servers and copies", self._check_servers),
+            Check("machines", "machines", self._check_machines),
+            Check("reports", "clocks and versions", self._check_reports, _REPORTS_KEPT_S),
+            Check("hosts", "disks and certificates", self._check_hosts, _REPORTS_KEPT_S),
+            Check("features", "backups", self._check_features),
+            Check("certificate", "the public certificate", self._check_certificate, 5, _HOUR_S),
+            Check("data", "the version of the data", self._check_data, 0, _HOUR_S),
+            Check("password", "the default password", self._check_password, 0, _HOUR_S),
+            Check(JOBS, "jobs", self._check_jobs, 5, 2 * _HOUR_S),
+            Check("queue", "the mail queue", self._check_queue, 5, _HOUR_S),
+            Check("dns", "DNS records", self._check_dns, 60, _HOUR_S),
+            Check("rspamd", "rspamd", self._check_rspamd, 30, _HOUR_S / 2),
+            Check("oidc", "the provider of logins", self._check_provider, 300, 6 * _HOUR_S),
+        )
+        self._latest = {each.name: Latest(clock, partial(_logged, each)) for each in self.all}
+
+    async def run(
+        self, patience_s: float | None = None, only: Collection[str] | None = None
+    ) -> Checkup:
+        """Run the checks whose results are old, or `only` these. Give each at most `patience_s`."""
+        checks = [each for each in self.all if only is None or each.name in only]
+        await gatherResults(
+            [self._latest[each.name].refresh(each.keep_s, patience_s) for each in checks],
+            consumeErrors=True,
+        ).addErrback(lambda failure: failure.value.subFailure)
+        results, failed, running = {}, [], []
+        for check in checks:
+            latest = self._latest[check.name]
+            if patience_s is not None and latest.age_s > check.keep_s + _GRACE_S:
+                running.append(check.label)
+            elif isinstance(latest.outcome, Failure):
+                failed.append((check, latest.outcome.value))
+            elif latest.outcome is not None:
+                results[check.name] = latest.outcome
+        return Checkup(results | {FAILURES: Result(self._explain(failed))}, running)
+
+    async def view(self) -> ClusterView:
+        """Return the state of the cluster that the checks use. Raises Unavailable."""
+        return await self._view.get(_VIEW_KEPT_S)
+
+    async def reports(self) -> tuple[Sequence[NodeInfo], Mapping[str, ServerReport]]:
+        """Return all servers, and the reports that the checks use by id. Raises Unavailable."""
+        return await self._reports.get(_REPORTS_KEPT_S)
+
+    async def _read_view(self) -> ClusterView:
+        assert self._common.directory is not None
+        try:
+            return await self._common.directory.view()
+        except Unavailable as error:
+            raise _NoView(str(error)) from error
+
+    async def _read_reports(self) -> tuple[Sequence[NodeInfo], Mapping[str, ServerReport]]:
+        nodes = (await self.view()).nodes
+        return nodes, {x.id: x for x in await read_reports(self._common.environment, nodes)}
+
+    def _explain(self, failed: Sequence[tuple[Check, BaseException | None]]) -> list[Finding]:
+        """Return one finding for each cause, however many checks it has stopped."""
+        cluster, found = self._common.cluster, {}
+        others = [each for each in failed if not isinstance(each[1], _NoView | DataTooNew)]
+        for _, error in failed:
+            if isinstance(error, DataTooNew):
+                text, _, advice = str(error).partition("; ")
+                found["data"] = Finding("bad", "data", text, advice, "too-new")
+            elif isinstance(error, _NoView) and cluster.store.url:
+                advice = "check that PostgreSQL is running"
+                found["view"] = Finding("bad", "database", str(error), advice)
+            elif isinstance(error, _NoView):
+                addresses = ", ".join(cluster.coordinators)
+                advice = f"check that a majority is running and reachable: {addresses}"
+                found["view"] = Finding("bad", "coordinators", str(error), advice, "unreachable")
+        if others:
+            error = others[0][1]
+            reason = str(error) if isinstance(error, PennCloudError) else type(error).__name__
+            text = f"not possible for {', '.join(check.label for check, _ in others)}: {reason}"
+            advice = "solve the other problems first, and see the logs of the servers"
+            found["others"] = Finding("warn", "checks", text, advice)
+        return list(found.values())
+
+    # -- the checks ------------------------------------------------------------------------------------
+
+    async def _check_servers(self) -> Result:
+        view = await self.view()
+        lost = cluster_findings.lost_machines(view.nodes)
+        return Result(
+            cluster_findings.check_cluster(view, self._common.cluster.replication_factor),
+            {node.id for machine in lost for node in machine.nodes},
+        )
+
+    async def _check_machines(self) -> Result:
+        findings = cluster_findings.check_survival(await self.view())
+        copying = [each.subject for each in findings if each.key == cluster_findings.COPYING]
+        return Result(findings, copying)
+
+    async def _check_reports(self) -> Result:
+        nodes, reports = await self.reports()
+        findings = server_findings.check_servers(list(reports.values()), version())
+        return Result(findings, {node.id for node in nodes} - reports.keys())
+
+    async def _check_hosts(self) -> Result:
+        (nodes, reports), history = await both(self.reports(), self._disk_history())
+        found: dict[str, Finding | None] = {}
+        for machine in by_machine(nodes):
+            own = [reports[node.id] for node in machine.nodes if node.id in reports]
+            disk, certificates = f"disk of {machine.name}", f"certificates of {machine.name}"
+            found[disk] = server_findings.check_disks(disk, own, history)
+            found[certificates] = server_findings.check_certificates(certificates, own, self._now())
+        return Result(
+            [each for each in found.values() if each is not None],
+            [subject for subject, each in found.items() if each is None],
+        )
+
+    async def _disk_history(self) -> Mapping[str, Sequence[DiskUse]]:
+        """A full disk can be the reason why the store does not answer, so go on without a forecast."""
+        try:
+            return await self._common.feature(ClusterFeature).history.disks()
+        except PennCloudError:
+            return {}
+
+    async def _check_features(self) -> Result:
+        found = await gather(feature.findings() for feature in self._common.features)
+        return Result([each for findings in found for each in findings])
+
+    async def _check_certificate(self) -> Result:
+        table = self._common.table
+        renewal = await read_renewal_state(table)
+        if not self._common.cluster.acme_names and renewal is None:
+            return Result()
+        certificate = await read_certificate(table)
+        return Result([data_findings.check_public_certificate(certificate, renewal, self._now())])
+
+    async def _check_data(self) -> Result:
+        status = await self._common.job_admin.data_status((await self.view()).nodes)
+        return Result([data_findings.check_data(status)])
+
+    async def _check_password(self) -> Result:
+        return Result(await data_findings.check_password(self._common))
+
+    async def _check_jobs(self) -> Result:
+        jobs, more = await self._common.job_admin.page("", MAX_CHECKED)
+        return Result(data_findings.check_jobs(jobs, self._now(), has_more=bool(more)))
+
+    async def _check_queue(self) -> Result:
+        items = await self._common.feature(MailFeature).queue_list.following("", MAX_CHECKED + 1)
+        has_more = len(items) > MAX_CHECKED
+        return Result(
+            [mail_findings.check_queue(items[:MAX_CHECKED], self._now(), has_more=has_more)]
+        )
+
+    async def _check_provider(self) -> Result:
+        return Result(await data_findings.check_provider(self._common, self._http or Http()))
+
+    async def _check_rspamd(self) -> Result:
+        smtp = await self._mail_settings()
+        if smtp is None or not smtp.rspamd:
+            return Result(unknown=["spam"] if smtp is None else [])
+        if not self._can_reach(urlsplit(smtp.rspamd).hostname or "", smtp):
+            return Result(unknown=["spam"])
+        return Result(await mail_findings.check_spam_filter(self._clock, smtp))
+
+    async def _check_dns(self) -> Result:
+        cluster = self._common.cluster
+        if "." not in cluster.domain:  # It is not public.
+            return Result()
+        smtp = await self._mail_settings()
+        if smtp is None:
+            return Result(unknown=["mail", *cluster.domains])
+        findings = mail_findings.check_encryption(smtp)
+        checking = Deferred.fromCoroutine(
+            gather(self._check_domain(each, smtp) for each in cluster.domains)
+        )
+        try:
+            found = await checking.addTimeout(_DNS_TIMEOUT_S, self._clock)
+        except DeferredTimeout:
+            text = "the DNS records cannot be checked in time"
+            advice = "check the name servers, or `resolver` in [smtp]"
+            return Result(
+                [*findings, Finding("warn", "mail", text, advice, "dns")], cluster.domains
+            )
+        return Result([*findings, *(each for records in found for each in records)])
+
+    async def _check_domain(self, domain: str, smtp: Smtp) -> list[Finding]:
+        has_resolver = smtp.resolver and self._can_reach(parse_address(smtp.resolver)[0], smtp)
+        resolver = smtp.resolver if has_resolver else ""
+        dns, http = (
+            DnsClient(configured_resolver(self._clock, resolver, is_public=True)),
+            self._http,
+        )
+        checker = RecordChecker(
+            dns,
+            self._common.feature(MailFeature).dkim_keys(dns, domain),
+            smtp.hostname or self._common.cluster.domain,
+            None if http is None else [url for url in (http.imap_url, http.submission_url) if url],
+            parse_address(smtp.smart_host)[0] if smtp.smart_host else "",
+        )
+        return await mail_findings.check_records(
+            checker, self._common.cluster, domain, http.lb_url if http else ""
+        )
+
+    async def _mail_settings(self) -> Smtp | None:
+        """Return the settings of a mail server, preferably of one on this host. None if none answers."""
+        if self._smtp is not None:
+            return self._smtp
+        nodes, reports = await self.reports()
+        found = [
+            msgspec.convert({**labels, "host": node.host}, Smtp)
+            for node in nodes
+            if node.id in reports
+            and (labels := reports[node.id].info("penncloud_smtp_settings_info"))
+        ]
+        return min(found, key=lambda each: not self._is_here(each), default=None)
+
+    def _can_reach(self, host: str, smtp: Smtp) -> bool:
+        """Return whether an address in the settings of a mail server means the same on this host."""
+        return not is_loopback(host) or self._is_here(smtp)
+
+    def _is_here(self, smtp: Smtp) -> bool:
+        own = self._common.role.public_host
+        return smtp is self._smtp or is_loopback(smtp.host) or smtp.host == own
+
+
+async def _logged(check: Check) -> Result:
+    try:
+        return await check.run()
+    except (PennCloudError, CancelledError, DeferredTimeout):
+        raise
+    except Exception:
+        _log.failure("cannot check {label}", label=check.label)
+        raise

@@ -1,0 +1,156 @@
+"""Findings about servers, coordinators, tablets and machines, from the view of the coordinators. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from penncloud.services.base.findings import Finding, Level
+from penncloud.store.client.directory import ClusterView, NodeInfo
+from penncloud.store.coordinator.machines import Machine, by_machine, survival
+
+MACHINES: Final = "machines"
+COPYING: Final = "copying"
+_LAG_WARN: Final = 10_000
+_SERVERS_PAGE: Final = "/admin/servers"
+_TABLETS_PAGE: Final = "/admin/tablets"
+
+
+def check_cluster(view: ClusterView, replication_factor: int) -> list[Finding]:
+    """Check servers, coordinators and tablets."""
+    findings = [*_check_nodes(view.nodes)]
+    # A cloud that stores its data in PostgreSQL has no coordinators.
+    if view.coordinators:
+        is_single = len({(node.host, node.pid) for node in view.nodes}) == 1 < len(view.nodes)
+        findings += _check_coordinators(view, 1 if is_single else 3)
+        findings += _check_tablets(view, 1 if is_single else replication_factor)
+    return findings
+
+
+def check_survival(view: ClusterView) -> list[Finding]:
+    """Check whether the cloud survives the loss of a machine."""
+    result, machines = survival(view), by_machine(view.nodes)
+    if result.level == "unknown":
+        return []
+    if result.level == "any":
+        return [Finding("ok", MACHINES, result.sentence)]
+    if result.level == "copying":
+        advice = "wait, and keep all machines running; `penncloud status` shows the progress"
+        return [Finding("warn", MACHINES, result.sentence, advice, COPYING, _TABLETS_PAGE)]
+    running = sum(each.state != "dead" for each in machines)
+    if running < len(machines):
+        advice = "start the machines that are down, or replace them"
+    elif running < 3:
+        advice = "add machines with `penncloud node invite`, or accept this and keep backups"
+    else:
+        advice = "run a server of each role on three machines"
+    # Who accepts one machine has not accepted that two of three are down.
+    key = f"{running}-of-{len(machines)}"
+    return [Finding("warn", MACHINES, result.sentence, advice, key)]
+
+
+def lost_machines(nodes: Sequence[NodeInfo]) -> list[Machine]:
+    """Return the named machines on which nothing runs. Each is one problem, not one for each server."""
+    return [each for each in by_machine(nodes) if each.state == "dead" and each.nodes[0].machine]
+
+
+def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
+    count = len(view.coordinators)
+    leaders = [each.id for each in view.coordinators if each.role == "leader"]
+    dead = {node.id for node in view.nodes if node.role == "coordinator" and node.state == "dead"}
+    if not leaders:
+        yield Finding(
+            "bad",
+            "coordinators",
+            "no leader",
+            f"start more coordinators: {count // 2 + 1} of {count} have to be running",
+            "down",
+            _SERVERS_PAGE,
+        )
+    elif dead:
+        advice = f"run `penncloud node start {min(dead)}`"
+        level: Level = "bad" if len(dead) >= (count - 1) // 2 and count > 1 else "warn"
+        yield Finding(
+            level, "coordinators", f"{', '.join(sorted(dead))} down", advice, "down", _SERVERS_PAGE
+        )
+    elif count < minimum:
+        yield Finding(
+            "warn",
+            "coordinators",
+            f"{count}: no failover if it fails",
+            "run three coordinators on three hosts",
+            "few",
+        )
+    else:
+        yield Finding("ok", "coordinators", f"{count}, leader {leaders[0]}")
+
+
+def _check_nodes(nodes: Sequence[NodeInfo]) -> Iterable[Finding]:
+    missing = [node for node in nodes if node.state in ("dead", "suspected")]
+    if len(missing) == len(nodes):
+        advice = "run `penncloud up`, or with systemd `systemctl start penncloud.target`"
+        yield Finding("bad", "servers", "none is running", advice)
+        return
+    available = {node.role for node in nodes if node not in missing}
+
+    def level_of(node: NodeInfo) -> Level:
+        return "bad" if node.role == "storage" or node.role not in available else "warn"
+
+    lost = lost_machines(nodes)
+    for machine in lost:
+        level: Level = "bad" if "bad" in map(level_of, machine.nodes) else "warn"
+        since_s = min(node.seen_s for node in machine.nodes)
+        text = f"down for {since_s:.0f} s, with {', '.join(node.id for node in machine.nodes)}"
+        advice = f"check the power and the network of {machine.host}; replace it if it is broken"
+        yield Finding(level, machine.name, text, advice, "down", _SERVERS_PAGE)
+    for node in missing:
+        if not any(node in machine.nodes for machine in lost):
+            text = f"{node.state} for {node.seen_s:.0f} s"
+            advice = f"run `penncloud node start {node.id}`, or check its log on {node.host}"
+            yield Finding(level_of(node), node.id, text, advice, "down", _SERVERS_PAGE)
+    if not missing:
+        yield Finding("ok", "servers", f"all {len(nodes)} running")
+
+
+def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Finding]:
+    by_state: dict[str, list[int]] = {}
+    for tablet in view.tablets:
+        by_state.setdefault(tablet.state, []).append(tablet.id)
+    advice = {
+        "unavailable": "start the storage servers that have them (see `penncloud status`)",
+        "damaged": "see the server's log; restore a backup if there is no intact copy",
+        "degraded": "start the missing storage servers or add one; copies are then restored",
+    }
+    for state, text in advice.items():
+        if ids := by_state.get(state):
+            level: Level = "warn" if state == "degraded" else "bad"
+            yield Finding(
+                level, "tablets", f"{len(ids)} {state}: {_join(ids)}", text, state, _TABLETS_PAGE
+            )
+    few = [tablet.id for tablet in view.tablets if len(tablet.members) < replication_factor]
+    if few:
+        yield Finding(
+            "warn",
+            "copies",
+            f"{len(few)} tablets have fewer than {replication_factor} copies: {_join(few)}",
+            f"run at least {replication_factor} storage servers on separate hosts",
+            url=_TABLETS_PAGE,
+        )
+    late = [tablet.id for tablet in view.tablets if max(tablet.lag.values(), default=0) > _LAG_WARN]
+    if late:
+        yield Finding(
+            "warn",
+            "lag",
+            f"copies of tablets {_join(late)} are more than {_LAG_WARN:,} writes behind",
+            "check the disks and the network of the storage servers (see `penncloud status`)",
+            url=_TABLETS_PAGE,
+        )
+    if not view.tablets:
+        yield Finding("bad", "tablets", "none", "start the storage servers")
+    elif set(by_state) == {"ok"}:
+        yield Finding("ok", "tablets", f"all {len(view.tablets)} available")
+
+
+def _join(ids: Sequence[int]) -> str:
+    text = ", ".join(map(str, ids[:8]))
+    return text if len(ids) <= 8 else f"{text}, ..."

@@ -1,0 +1,30 @@
+"""The declaration of the checks and alerts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from penncloud.services.base.declarations import Feature
+from penncloud.services.base.jobs import Handler, JobKind
+from penncloud.services.common import Common
+from penncloud.services.health.announcements import HealthNotifications
+from penncloud.services.health.checks import Checks
+from penncloud.services.health.status import HEALTH, Health
+from penncloud.services.health.watch import WATCH, Watch
+
+
+class HealthFeature(Feature):
+    """The problems of the cloud, and what the administrators know of them."""
+
+    name = "health"
+    rows = (HEALTH,)
+
+    def __init__(self, common: Common) -> None:
+        super().__init__(common.table)
+        self._common = common
+        self.health = Health(common, Checks(common, common.http))
+        common.notifications.sources.append(HealthNotifications(common))
+
+    def jobs(self) -> Mapping[JobKind, Handler | None]:
+        has_directory = self._common.directory is not None
+        return {WATCH: Watch(self._common, self.health).run if has_directory else None}

@@ -1,0 +1,108 @@
+"""Findings about the queue of outgoing mail, the DNS records for mail, and rspamd."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLookupError
+from twisted.internet.protocol import Protocol
+
+from penncloud.platform.config import Cluster, Smtp
+from penncloud.rpc.endpoints import client_endpoint, connect
+from penncloud.services.base.findings import Finding
+from penncloud.services.mail.dns_records import RecordChecker
+from penncloud.services.mail.queue import Item
+
+# Greylisting and short outages of other servers delay mail for less than this.
+QUEUE_WARN_S: Final = 4 * 3600.0
+# A running mail server takes a message as soon as it is due.
+_OVERDUE_S: Final = 900.0
+_CONNECT_TIMEOUT_S: Final = 5.0
+_QUEUE: Final = "mail queue"
+_QUEUE_PAGE: Final = "/admin/mail-queue"
+
+
+def check_queue(oldest: Sequence[Item], now: float, *, has_more: bool) -> Finding:
+    """Check the oldest messages of the queue. Those that an administrator holds are no problem."""
+
+    def counted(items: Sequence[Item]) -> str:
+        more = "more than " if has_more and len(items) == len(oldest) else ""
+        return f"{more}{len(items)} {'message' if len(items) == 1 else 'messages'}"
+
+    active = [each for each in oldest if not each.is_held]
+    if late := [each for each in active if now - each.due > _OVERDUE_S and each.lease is None]:
+        text = f"no mail server has taken {counted(late)}"
+        advice = "check that a mail server is running, and its log"
+        return Finding("warn", _QUEUE, text, advice, url=_QUEUE_PAGE)
+    if stuck := [each for each in active if now - each.created > QUEUE_WARN_S]:
+        first = stuck[0]
+        reply = next((each.reply for each in first.recipients if each.reply), "no attempt yet")
+        text = (
+            f"{counted(stuck)} not delivered for up to {(now - first.created) / 3600:.0f} hours,"
+            f" such as to {first.domain}: {reply}"
+        )
+        advice = (
+            "see `penncloud mail queue`; if all domains fail, check that port 25 is open to the"
+            " outside, or set `smart_host` in [smtp]"
+        )
+        return Finding("warn", _QUEUE, text, advice, url=_QUEUE_PAGE)
+    return Finding("ok", _QUEUE, f"{counted(oldest)} waiting" if oldest else "empty")
+
+
+def check_encryption(smtp: Smtp) -> list[Finding]:
+    if smtp.relay_tls != "off" or smtp.smart_host:
+        return []
+    text = "is sent without encryption, which Gmail refuses"
+    return [Finding("warn", "mail", text, "remove `relay_tls` from [smtp]", "encryption")]
+
+
+async def check_spam_filter(reactor: Any, smtp: Smtp) -> list[Finding]:
+    """Check that the configured rspamd accepts connections."""
+    if not smtp.rspamd:
+        return []
+    url = urlsplit(smtp.rspamd)
+    try:
+        port = url.port or (443 if url.scheme == "https" else 80)
+        endpoint = client_endpoint(reactor, url.hostname or "", port, _CONNECT_TIMEOUT_S)
+        connection: Any = await connect(endpoint, Protocol)
+    except (ConnectError, ConnectingCancelledError, DNSLookupError, ValueError):
+        text = f"rspamd does not answer at {smtp.rspamd}, so mail is delivered unchecked"
+        return [
+            Finding("warn", "spam", text, "start rspamd, or correct `rspamd` in [smtp]", "rspamd")
+        ]
+    connection.transport.abortConnection()
+    return [Finding("ok", "spam", f"rspamd answers at {smtp.rspamd}")]
+
+
+async def check_records(
+    checker: RecordChecker, cluster: Cluster, domain: str, url: str
+) -> list[Finding]:
+    """Check what large mail providers require of senders. `url` is the address of the pages."""
+    problems = [
+        f"{each.type} {each.name} ({each.status})"
+        for each in await checker.check()
+        if each.status != "ok" and each.type != "SRV"
+    ]
+    findings = [
+        Finding("warn", domain, "other servers may refuse mail", each, "refusal")
+        for each in await checker.advice()
+    ]
+    # Without these, users only have to type the server's name. Wrong ones send their apps elsewhere.
+    problems += [
+        f"{each.type} {each.name} (wrong)"
+        for each in await checker.check_calendar_records(url)
+        if each.status == "wrong"
+    ]
+    advice = f"`penncloud mail dns --domain {domain}` shows the records to add"
+    findings += [
+        Finding("warn", domain, f"{each.name} is wrong: {each.found}", advice, "mta-sts")
+        for each in await checker.check_mta_sts(cluster, url)
+        if each.type == "TXT" and each.status == "wrong"
+    ]
+    if problems:
+        findings.append(
+            Finding("warn", domain, f"DNS records: {', '.join(problems)}", advice, "records")
+        )
+    return findings or [Finding("ok", domain, "has the DNS records for mail")]

@@ -1,0 +1,193 @@
+"""Findings about clocks, versions, disks and certificates, from what servers report. Pure."""
+
+from __future__ import annotations
+
+import math
+import statistics
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from penncloud.services.base.findings import LEVELS, Finding, Level
+from penncloud.services.cluster.history import DiskUse
+from penncloud.services.health.reports import ServerReport
+
+# Clocks matter only for timestamps and the expiry of sessions.
+_CLOCK_WARN_S: Final = 2.0
+_CLOCK_BAD_S: Final = 60.0
+# Shares of free disk space.
+_DISK_WARN: Final = 0.15
+_DISK_BAD: Final = 0.05
+_SYNC_WARN_S: Final = 0.05
+_DAY_S: Final = 86400.0
+FULL_WARN_DAYS: Final = 30
+_FULL_BAD_DAYS: Final = 2
+_MAX_FORECAST_DAYS: Final = 365
+CERTIFICATE_WARN_S: Final = 21 * 86400.0
+_CERTIFICATE_BAD_S: Final = 3 * 86400.0
+_OPEN_FILES_WARN: Final = 0.8
+
+UNREACHABLE_ADVICE: Final = "check that the server is running and that no firewall blocks the port"
+_FREE_SPACE: Final = "free disk space or add a storage server"
+_RENEW: Final = "renew it with `penncloud ca issue`; servers load it without a restart"
+# By the label `kind` of the metric: its name in a finding, and the advice.
+_CERTIFICATES: Final = {
+    "server": ("the certificate of {}", _RENEW),
+    "authority": (
+        "the authority that {} trusts",
+        "replace the authority, see `penncloud ca --help`",
+    ),
+    "public": ("the public certificate of {}", "replace the file `tls_cert` of its configuration"),
+}
+
+
+def check_servers(reports: Sequence[ServerReport], own_version: str) -> list[Finding]:
+    """Check readiness, disk space, clocks, versions and open files."""
+    findings = []
+    for report in reports:
+        if report.error:
+            findings.append(
+                Finding("bad", report.id, report.error, UNREACHABLE_ADVICE, "unreachable")
+            )
+        elif report.not_ready:
+            text = f"not ready: {report.not_ready}"
+            findings.append(Finding("warn", report.id, text, "check its log", "not-ready"))
+        if space_level := report.highest("penncloud_storage_space_level"):
+            refused = "large writes" if space_level == 1 else "all but the smallest writes"
+            text = f"storage is nearly full: {refused} are refused"
+            findings.append(
+                Finding("bad", report.id, text, "delete files or add disk space", "full")
+            )
+    complete = [report for report in reports if not report.error]
+    if not complete:
+        advice = "set metrics_port in the configuration and use --tls-dir"
+        return [*findings, Finding("warn", "metrics", "not available", advice)]
+    return [
+        *findings,
+        _check_clocks(complete),
+        _check_versions(complete, own_version),
+        *_check_open_files(complete),
+    ]
+
+
+def _check_clocks(reports: Sequence[ServerReport]) -> Finding:
+    worst = max(reports, key=lambda report: abs(report.clock_offset_s))
+    offset_s = abs(worst.clock_offset_s)
+    if offset_s < _CLOCK_WARN_S:
+        return Finding("ok", "clocks", f"within {max(offset_s, 0.1):.1f} s of this host")
+    level: Level = "bad" if offset_s >= _CLOCK_BAD_S else "warn"
+    text = f"{worst.id} differs from this host by {worst.clock_offset_s:+.1f} s"
+    return Finding(level, "clocks", text, "run an NTP client on every host (apt install chrony)")
+
+
+def _check_versions(reports: Sequence[ServerReport], own_version: str) -> Finding:
+    different = [report for report in reports if report.version != own_version]
+    if not different:
+        return Finding("ok", "versions", f"{own_version} on all servers")
+    text = ", ".join(f"{report.id}: {report.version or 'unknown'}" for report in different)
+    advice = "upgrade all hosts, one after the other"
+    return Finding("warn", "versions", f"{text}; this host: {own_version}", advice)
+
+
+def _check_open_files(reports: Sequence[ServerReport]) -> Iterable[Finding]:
+    for report in reports:
+        used, most = report.highest("process_open_fds"), report.samples.get("process_max_fds")
+        if most and used > _OPEN_FILES_WARN * most:
+            text = f"{used:.0f} of {most:.0f} file descriptors in use"
+            yield Finding("warn", report.id, text, "increase the limit (LimitNOFILE)", "files")
+
+
+# -- disks -------------------------------------------------------------------------------------------
+
+
+def check_disk(path: str, free: int, total: int, sync_s: float) -> Finding:
+    """Check a data directory. `free` and `total` are in bytes; `sync_s` is the duration of a small fsync."""
+    text = f"{_free_text(free, total)}, fsync takes {sync_s * 1000:.1f} ms"
+    if (finding := _check_space(path, text, free, total)).level != "ok":
+        return finding
+    if sync_s > _SYNC_WARN_S:
+        return Finding("warn", path, text, "use a faster disk: every write waits for fsync")
+    return Finding("ok", path, text)
+
+
+def check_disks(
+    subject: str, reports: Iterable[ServerReport], history: Mapping[str, Sequence[DiskUse]]
+) -> Finding | None:
+    """Check the disks of one machine's storage servers, and return the worst. `history` is by server."""
+    found = []
+    for report in reports:
+        free = report.highest("penncloud_storage_disk_free_bytes")
+        if total := report.highest("penncloud_storage_disk_capacity_bytes"):
+            # The past of a disk that has been enlarged says nothing about its free space.
+            past = [
+                x for x in history.get(report.id, ()) if abs(x.capacity_bytes / total - 1) < 0.05
+            ]
+            days = _days_until_full(free, past)
+            text = _free_text(free, total) + _forecast_text(days)
+            found.append((_check_space(subject, text, free, total, days), days, free))
+    found.sort(key=lambda each: (LEVELS.index(each[0].level), *each[1:]))
+    return found[0][0] if found else None
+
+
+def _check_space(
+    subject: str, text: str, free: float, total: float, days: float = math.inf
+) -> Finding:
+    share = free / total if total else 0.0
+    if share < _DISK_BAD or days < _FULL_BAD_DAYS:
+        return Finding("bad", subject, text, f"{_FREE_SPACE}: writes fail when the disk is full")
+    if share < _DISK_WARN or days < FULL_WARN_DAYS:
+        return Finding("warn", subject, text, _FREE_SPACE)
+    return Finding("ok", subject, text)
+
+
+def _days_until_full(free: float, past: Sequence[DiskUse]) -> float:
+    """Return the days until no space is left; infinite if the disk does not fill, or is too new to tell."""
+    rates = []
+    for first in past:
+        if last := next((each for each in past if each.at - first.at >= _DAY_S), None):
+            rates.append((first.free_bytes - last.free_bytes) / (last.at - first.at) * _DAY_S)
+    # Rates over whole days do not depend on the time of day, and their median ignores a single import.
+    per_day = statistics.median(rates) if rates else 0.0
+    return free / per_day if per_day > 0 else math.inf
+
+
+def _free_text(free: float, total: float) -> str:
+    return f"{free / 1e9:.1f} GB of {total / 1e9:.1f} GB free"
+
+
+def _forecast_text(days: float) -> str:
+    if days > _MAX_FORECAST_DAYS:
+        return "" if math.isinf(days) else ", enough for more than a year at the present rate"
+    when = "within two days" if days < 2 else f"in about {days:.0f} days"
+    return f", full {when} at the present rate"
+
+
+# -- certificates ------------------------------------------------------------------------------------
+
+
+def check_certificates(subject: str, reports: Iterable[ServerReport], now: float) -> Finding | None:
+    """Check the certificates of one machine's servers, and return the one that expires first."""
+    ends = [
+        (end, report.id, kind)
+        for report in reports
+        for kind in _CERTIFICATES
+        if (end := report.samples.get(f'penncloud_certificate_expiry_seconds{{kind="{kind}"}}'))
+    ]
+    if not ends:
+        return None
+    end, server, kind = min(ends)
+    name, advice = _CERTIFICATES[kind]
+    first = check_certificate(subject, end - now)
+    if first.level == "ok":
+        return first
+    return Finding(first.level, subject, f"{name.format(server)} {first.text}", advice)
+
+
+def check_certificate(path: str, remaining_s: float) -> Finding:
+    """Check a certificate that expires in `remaining_s` seconds."""
+    days = remaining_s / 86400
+    if remaining_s < _CERTIFICATE_BAD_S:
+        text = f"expires in {days:.1f} days" if days > 0 else f"expired {-days:.1f} days ago"
+        return Finding("bad", path, text, _RENEW)
+    if remaining_s < CERTIFICATE_WARN_S:
+        return Finding("warn", path, f"expires in {days:.0f} days", _RENEW)
+    return Finding("ok", path, f"valid for {days:.0f} days")

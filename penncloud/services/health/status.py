@@ -1,0 +1,160 @@
+"""The state of the cloud for an administrator: one sentence, the findings, and the accepted warnings."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final
+
+import msgspec
+from twisted.internet.defer import Deferred
+from twisted.python.failure import Failure
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.declarations import RowKind
+from penncloud.services.base.findings import LEVELS, Finding, Level, worst_level
+from penncloud.services.common import Common
+from penncloud.services.health.checks import Checks
+from penncloud.services.health.latest import Latest
+from penncloud.store.table import prefix_stop
+
+HEALTH: Final = RowKind(
+    "health",
+    "The problems of the cloud.",
+    {
+        "alerts": "JSON: what the administrators have been told, and the messages that are being sent",
+        "accepted/ID": "the administrator who has accepted this warning",
+    },
+)
+ROW: Final = HEALTH.pattern.encode()
+ACCEPTED: Final = b"accepted/"
+MAX_ACCEPTED: Final = 100
+
+
+class NoSuchWarning(PennCloudError):
+    """There is no such warning to accept or to reopen. The message tells why."""
+
+
+class Entry(msgspec.Struct, frozen=True):
+    """The result of a check. `level` is bad, warn or ok, and `advice` says what to do.
+
+    `id` names the problem. `url` is the path of a page that helps, or empty.
+    """
+
+    level: Level
+    subject: str
+    text: str
+    advice: str
+    id: str
+    url: str
+    accepted: bool
+
+    @property
+    def is_problem(self) -> bool:
+        return self.level != "ok" and not self.accepted
+
+
+class Status(msgspec.Struct, frozen=True):
+    """`summary` says in one sentence whether all is well. `level` is the worst of the open problems.
+
+    `findings` has the worst first. `checking` names the checks that have no result yet.
+    """
+
+    level: Level
+    summary: str
+    findings: list[Entry]
+    checking: list[str]
+
+    @property
+    def problems(self) -> list[Entry]:
+        return [each for each in self.findings if each.is_problem]
+
+    def including(self, findings: Iterable[Finding]) -> Status:
+        return _status([*self.findings, *map(_entry, findings)], self.checking)
+
+
+def is_accepted(finding: Finding, accepted: Collection[str]) -> bool:
+    """An accepted warning counts again if it gets serious."""
+    return finding.level == "warn" and finding.id in accepted
+
+
+def _entry(finding: Finding, accepted: Collection[str] = ()) -> Entry:
+    level, subject, text, advice = finding.level, finding.subject, finding.text, finding.advice
+    return Entry(
+        level, subject, text, advice, finding.id, finding.url, is_accepted(finding, accepted)
+    )
+
+
+def _status(entries: Iterable[Entry], checking: Sequence[str]) -> Status:
+    ordered = sorted(entries, key=lambda each: LEVELS.index(each.level))
+    problems = [each for each in ordered if each.is_problem]
+    level = problems[0].level if problems else "ok"
+    return Status(level, _summary(problems, checking), ordered, list(checking))
+
+
+def _summary(problems: Sequence[Entry], checking: Sequence[str]) -> str:
+    serious = sum(each.level == "bad" for each in problems)
+    warnings = len(problems) - serious
+    counted = f"{warnings} {'warning' if warnings == 1 else 'warnings'}"
+    if serious:
+        text = f"{serious} serious {'problem' if serious == 1 else 'problems'}"
+        return f"The cloud needs you now: it has {text}{f' and {counted}' if warnings else ''}."
+    if warnings:
+        return f"The cloud works, but it has {counted}."
+    return "No problem so far, but some checks are still running." if checking else "All is well."
+
+
+class Health:
+    """The state of the cloud, from its checks."""
+
+    def __init__(self, common: Common, checks: Checks) -> None:
+        self.checks = checks
+        self._common = common
+        self._reading = Latest(common.environment.reactor, self.accepted)
+        self._accepted: Collection[str] = ()
+
+    async def status(self, patience_s: float | None = None) -> Status:
+        """Return the state, also without the store. See `Checks.run`."""
+        checking = Deferred.fromCoroutine(self.checks.run(patience_s))
+        await self._reading.refresh(0, patience_s)
+        if not isinstance(self._reading.outcome, Failure | None):
+            self._accepted = self._reading.outcome
+        checkup = await checking
+        return _status((_entry(x, self._accepted) for x in checkup.findings), checkup.running)
+
+    async def accepted(self) -> set[str]:
+        """Return the ids of the accepted warnings. Raises Unavailable."""
+        table = self._common.table
+        page = await table.scan(ROW, ACCEPTED, prefix_stop(ACCEPTED), limit=MAX_ACCEPTED)
+        return {cell.col.removeprefix(ACCEPTED).decode() for cell in page.cells}
+
+    async def accept(self, actor: str, name: str, patience_s: float | None = None) -> list[str]:
+        """Accept the warnings with this id or subject until they are over, and return their ids.
+
+        Raises NoSuchWarning, Unavailable.
+        """
+        findings = (await self.checks.run(patience_s)).findings
+        named = [each for each in findings if name.strip() in (each.id, each.subject)]
+        ids = sorted({each.id for each in named if each.level == "warn"})
+        if not ids and worst_level(named) == "bad":
+            raise NoSuchWarning(f"“{name}” is a serious problem; only warnings can be accepted")
+        if not ids:
+            known = ", ".join(sorted({each.id for each in findings if each.level == "warn"}))
+            raise NoSuchWarning(f"there is no warning “{name}”; the cloud has {known or 'none'}")
+        if len(await self.accepted() | set(ids)) > MAX_ACCEPTED:
+            raise NoSuchWarning(f"at most {MAX_ACCEPTED} warnings can be accepted")
+        for each in ids:
+            await self._common.table.put(ROW, ACCEPTED + each.encode(), actor.encode())
+            await self._common.audit.record(actor, "accept warning", each)
+        return ids
+
+    async def reopen(self, actor: str, name: str) -> list[str]:
+        """Undo `accept`, and return the ids. Raises NoSuchWarning, Unavailable."""
+        accepted = sorted(await self.accepted())
+        ids = [each for each in accepted if name.strip() in (each, each.rpartition(":")[0] or each)]
+        if not ids:
+            known = ", ".join(accepted) or "none"
+            raise NoSuchWarning(f"“{name}” is not accepted; accepted warnings: {known}")
+        for each in ids:
+            await self._common.table.delete(ROW, ACCEPTED + each.encode())
+            await self._common.audit.record(actor, "reopen warning", each)
+        return ids

@@ -1,0 +1,145 @@
+"""The job that watches the cloud: it runs the checks, records the history, and tells the administrators.
+
+One write changes the alerts and stores the announcement, on condition that the cell is unchanged. Sending it
+is idempotent, and is repeated until a second write has removed it. So each administrator is told exactly
+once, whichever frontends run the job and wherever they die.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import math
+from collections.abc import Collection
+from typing import Final
+
+import msgspec
+from attrs import frozen
+from msgspec.structs import replace
+
+from penncloud.platform.addresses import is_loopback
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.findings import Finding
+from penncloud.services.base.jobs import JobKind
+from penncloud.services.cluster.feature import ClusterFeature
+from penncloud.services.common import Common
+from penncloud.services.health.alerts import RECHECK_S, Alert, follow
+from penncloud.services.health.announcements import Announcement, announce
+from penncloud.services.health.checks import FAILURES, JOBS, SERVERS, Check, Checkup
+from penncloud.services.health.status import ACCEPTED, ROW, Health, is_accepted
+from penncloud.store.table import Conflict, DeleteCell, IfVersion, PutCell, Unavailable
+
+WATCH: Final = JobKind(
+    "health",
+    "Checks the cloud, records its history, and tells the administrators about problems.",
+    delay_s=RECHECK_S,
+    is_standing=True,
+)
+INTERVAL_S: Final = 300.0
+# The store remembers sent mail for longer, so a repetition within this time has no effect.
+_SENDING_S: Final = 86400.0
+MAX_UNSENT: Final = 10
+_ALERTS: Final = b"alerts"
+
+
+class _State(msgspec.Struct, frozen=True):
+    """`checked`: when each of the less frequent checks last succeeded."""
+
+    alerts: dict[str, Alert] = {}
+    checked: dict[str, float] = {}
+    unsent: list[Announcement] = []
+
+    def is_due(self, check: Check, now: float) -> bool:
+        return not 0 <= now - self.checked.get(check.name, -math.inf) < check.every_s
+
+
+@frozen
+class Watch:
+    _common: Common
+    _health: Health
+
+    async def run(self, _: str) -> float:
+        """Run the job `WATCH`."""
+        now, checks = self._common.environment.now(), self._health.checks
+        state, version = await self._read()
+        accepted = await self._health.accepted()
+        # Only all checks together can tell that an accepted warning was over before this job has seen it.
+        unseen = accepted - {id_ for id_, x in state.alerts.items() if x.change or x.level != "ok"}
+        checkup = await checks.run(only=None if unseen else self._due(state, accepted, now))
+        is_trial = await self._record()
+
+        def is_silent(check: str, finding: Finding) -> bool:
+            # Nobody else can reach a cloud on loopback, so it needs no backup, DNS or second machine.
+            is_advice = is_trial and finding.level == "warn" and check != SERVERS
+            return is_advice or is_accepted(finding, accepted)
+
+        changes = follow(state.alerts, checkup, now, is_silent)
+        unsent = [each for each in state.unsent if now - each.time < _SENDING_S]
+        if changes.begun or changes.ended:
+            id_ = self._common.environment.entropy(8).hex()
+            unsent = [*unsent, Announcement(id_, now, changes.begun, changes.ended)][-MAX_UNSENT:]
+        new = _State(changes.alerts, self._checked(state, checkup, now), unsent)
+        over = accepted.intersection(changes.over)
+        if not checkup.results[FAILURES].findings:
+            over |= unseen - {each.id for each in checkup.findings if each.level != "ok"}
+        # Conflict: this run has lost its lease, and another one has taken over.
+        with contextlib.suppress(Conflict):
+            if new != state or over:
+                version = await self._write(new, version, over)
+            if unsent:
+                left = [each for each in unsent if not await announce(self._common, each)]
+                new = replace(new, unsent=left)
+                await self._write(new, version)
+        is_urgent = new.unsent or any(each.is_confirming(now) for each in new.alerts.values())
+        return now + (RECHECK_S if is_urgent else INTERVAL_S)
+
+    def _due(self, state: _State, accepted: Collection[str], now: float) -> set[str]:
+        """Return the checks whose time has come, and those with a problem whose end somebody awaits."""
+        awaited = {
+            each.check
+            for id_, each in state.alerts.items()
+            if each.change or (each.is_told and id_ not in accepted)
+        }
+        # The runner reads the first jobs of each kind anyway.
+        if any(x.is_failing for jobs in self._common.job_runner.first_due.values() for x in jobs):
+            awaited.add(JOBS)
+        return awaited | {each.name for each in self._health.checks.all if state.is_due(each, now)}
+
+    def _checked(self, state: _State, checkup: Checkup, now: float) -> dict[str, float]:
+        return state.checked | {
+            each.name: now
+            for each in self._health.checks.all
+            if each.every_s and each.name in checkup.results and state.is_due(each, now)
+        }
+
+    async def _record(self) -> bool:
+        """Add the reports of the servers to the history. Return whether all servers are on loopback."""
+        try:
+            nodes, reports = await self._health.checks.reports()
+        except Unavailable:
+            return is_loopback(self._common.role.public_host)
+        samples = {id_: each.samples for id_, each in reports.items() if not each.error}
+        # The alerts matter more than a point in a graph.
+        with contextlib.suppress(PennCloudError):
+            await self._common.feature(ClusterFeature).history.record(nodes, samples)
+        return all(is_loopback(node.host) for node in nodes)
+
+    async def _read(self) -> tuple[_State, int]:
+        cell = await self._common.table.get(ROW, _ALERTS)
+        if cell is None:
+            return _State(), 0
+        try:
+            return msgspec.json.decode(cell.value, type=_State), cell.version
+        except msgspec.MsgspecError:
+            return (
+                _State(),
+                cell.version,
+            )  # Telling a problem twice is better than telling none again.
+
+    async def _write(self, state: _State, version: int, over: Collection[str] = ()) -> int:
+        """Store the state, and end the acceptance of the warnings that are `over`. Raises Conflict."""
+        operations = [
+            IfVersion(_ALERTS, version),
+            PutCell(_ALERTS, msgspec.json.encode(state)),
+            *(DeleteCell(ACCEPTED + each.encode()) for each in sorted(over)),
+        ]
+        return (await self._common.table.mutate(ROW, operations)).version

@@ -1,0 +1,50 @@
+"""The first page of the admin console: whether all is well, the problems, and the servers."""
+
+from __future__ import annotations
+
+from typing import Any, ClassVar, Final
+
+from penncloud.services.base.concurrency import both
+from penncloud.services.health.feature import HealthFeature
+from penncloud.services.health.status import Health, NoSuchWarning
+from penncloud.store.table import Unavailable
+from penncloud.web.admin._cluster import ClusterPages
+from penncloud.web.core.application import see_other
+from penncloud.web.core.errors import WebError
+from penncloud.web.core.request import WebRequest
+
+# Checks that take longer go on, and the next update of the page shows them.
+PATIENCE_S: Final = 1.0
+_CHANGE_PATIENCE_S: Final = 5.0
+
+
+class OverviewPages(ClusterPages):
+    done: ClassVar = {"accept": "The warning is accepted.", "reopen": "The warning counts again."}
+
+    @property
+    def _health(self) -> Health:
+        return self._cloud.feature(HealthFeature).health
+
+    async def show(self, request: WebRequest) -> bytes:
+        status, servers = await both(self._health.status(PATIENCE_S), self._known_servers(request))
+        return self._page(request, "overview", status=status, **servers)
+
+    async def change(self, request: WebRequest, action: str) -> bytes:
+        """Accept a warning, or reopen it."""
+        actor, id_ = request.login.name, request.form().text("id")
+        try:
+            if action == "accept":
+                await self._health.accept(actor, id_, _CHANGE_PATIENCE_S)
+            elif action == "reopen":
+                await self._health.reopen(actor, id_)
+            else:
+                raise WebError(404, "There is no page at this address.")
+        except NoSuchWarning:
+            return see_other(request, "/admin")  # It has changed since the page was shown.
+        return see_other(request, f"/admin?done={action}")
+
+    async def _known_servers(self, request: WebRequest) -> dict[str, Any]:
+        try:
+            return await self._server_values(request)
+        except Unavailable:
+            return {"overview": None, "machines": []}

@@ -1,0 +1,164 @@
+"""The overview in the console and the API. A mail server reports its metrics on a real port."""
+
+import re
+
+from prometheus_client import Gauge
+from twisted.internet import reactor
+from twisted.internet.defer import Deferred
+
+from penncloud.platform.config import Cluster, Smtp
+from penncloud.platform.metrics import metrics_site, process_registry
+from penncloud.services.health import checks
+from penncloud.services.mail import dkim_keys
+from penncloud.smtp.settings_metric import SettingsMetric
+from penncloud.store.client.directory import NodeInfo
+from penncloud.store.table import Unavailable
+from penncloud.web.admin import _overview
+from tests.platform.name_server import NameServer
+from tests.web.api.case import ApiCase
+
+
+def text_of(page, element):
+    html = re.search(rf'(?s)<(\w+) id="{element}".*?>(.*?)</\1>', page)[2]
+    return " ".join(re.sub("<.*?>", "", html).split())
+
+
+class OverviewCase(ApiCase):
+    async def create_accounts(self):
+        await super().create_accounts()
+        self.registry = process_registry(lambda: self.now)
+        port = reactor.listenTCP(0, metrics_site(self.registry, reactor), interface="127.0.0.1")
+        self.addCleanup(port.stopListening)
+        self.smtp = NodeInfo(
+            "smtp", "smtp-1", "127.0.0.1", 1, 1, "live",
+            metrics_port=port.getHost().port, data_version=99, machine="machine-1",
+        )  # fmt: skip
+        self.frontend.directory.set(self.smtp)
+        for feature in self.cloud.features:
+            self.patch(feature, "findings", self.no_findings)
+        self.patch(checks, "_VIEW_KEPT_S", 0)
+        self.patch(_overview, "PATIENCE_S", None)
+        self.browser = self.frontend.browser()
+        await self.browser.log_in("admin")
+
+    async def no_findings(self):
+        return []
+
+    def add_dead(self, role):
+        dead = NodeInfo(
+            role, f"{role}-2", "127.0.0.1", 1, 1, "dead", data_version=99, machine="machine-1"
+        )
+        self.frontend.directory.set(*self.frontend.directory.current.nodes, dead)
+
+    async def page(self):
+        answer = await self.browser.get("/admin")
+        self.assertEqual(answer.status, 200)
+        return answer.text
+
+    async def problems(self):
+        findings = (await self.admin.call("GET", "/overview"))["findings"]
+        return {each["id"]: each for each in findings if each["level"] != "ok"}
+
+
+class OverviewTests(OverviewCase):
+    async def test_one_sentence_and_then_each_problem_with_what_to_do(self):
+        page = await self.page()
+        self.assertEqual(text_of(page, "summary"), "All is well.")
+        self.assertRegex(page, r'(?s)data-machine="machine-1".*data-server="smtp-1"')
+        self.add_dead("smtp")
+        self.add_dead("storage")
+        page, summary = await self.page(), "it has 1 serious problem and 1 warning."
+        self.assertIn(summary, text_of(page, "summary"))
+        self.assertRegex(
+            page, r"(?s)storage-2:.*<code>penncloud node start storage-2</code>.*smtp-2:"
+        )
+        self.assertIn(summary, (await self.admin.call("GET", "/overview"))["summary"])
+
+    async def test_a_warning_is_accepted_and_reopened(self):
+        self.add_dead("smtp")
+        await self.page()
+        await self.browser.post("/admin/warnings/accept", {"id": "smtp-2:down"})
+        page = await self.page()
+        self.assertEqual(text_of(page, "summary"), "All is well.")
+        self.assertIn("1 warning accepted", page)
+        await self.admin.call("POST", "/overview/reopen", {"id": "smtp-2"})
+        self.assertFalse((await self.problems())["smtp-2:down"]["accepted"])
+        await self.admin.call("POST", "/overview/accept", {"id": " smtp-2 "})
+        self.assertTrue((await self.problems())["smtp-2:down"]["accepted"])
+        self.assertIn("reopen warning", (await self.browser.get("/admin/audit")).text)
+
+    async def test_only_administrators_accept_and_only_warnings(self):
+        self.add_dead("smtp")
+        self.add_dead("storage")
+        for id_, reason in (("storage-2", "serious"), ("smpt-2", "the cloud has smtp-2:down")):
+            refusal = await self.admin.refusal("POST", "/overview/accept", {"id": id_})
+            self.assertEqual(refusal, (404, "no_such_warning"))
+            self.assertIn(reason, self.admin.message)
+        self.assertEqual((await self.ada.refusal("GET", "/overview"))[0], 403)
+        member = self.frontend.browser()
+        await member.log_in("ada")
+        answer = await member.post("/admin/warnings/accept", {"id": "smtp-2:down"})
+        self.assertEqual(answer.status, 403)
+
+    async def test_disks_and_certificates_come_from_the_servers(self):
+        for name, value in (("free", 2e9), ("capacity", 100e9)):
+            Gauge(f"penncloud_storage_disk_{name}_bytes", "-", registry=self.registry).set(value)
+        expiry = Gauge(
+            "penncloud_certificate_expiry_seconds", "-", ["kind"], registry=self.registry
+        )
+        expiry.labels("server").set(self.now + 5 * 86400)
+        self.assertEqual(
+            {id_: each["text"] for id_, each in (await self.problems()).items()},
+            {
+                "disk of machine-1": "2.0 GB of 100.0 GB free",
+                "certificates of machine-1": "the certificate of smtp-1 expires in 5 days",
+            },
+        )
+
+    async def test_the_page_opens_without_store_and_coordinators(self):
+        async def no_view(_):
+            raise Unavailable("no coordinator answers")
+
+        self.frontend.table.unavailable = True
+        self.patch(type(self.frontend.directory), "view", no_view)
+        page = await self.page()
+        self.assertIn("1 serious problem", text_of(page, "summary"))
+        self.assertIn("no coordinator answers", page)
+        self.assertRegex(page, "not possible for .*the mail queue")
+
+    async def test_the_page_does_not_wait_for_a_check_that_hangs(self):
+        answer = Deferred()
+
+        async def hang():
+            return await answer
+
+        await self.page()
+        self.patch(self.cloud.features[0], "findings", hang)
+        self.patch(_overview, "PATIENCE_S", 0)
+        self.patch(checks, "_GRACE_S", 0)
+        page = await self.page()
+        self.assertIn("some checks are still running", text_of(page, "summary"))
+        self.assertRegex(page, "Still checking .*backups")
+        answer.callback([])
+        self.cloud.features[0].findings = self.no_findings
+        self.patch(_overview, "PATIENCE_S", None)
+        self.assertEqual(text_of(await self.page(), "summary"), "All is well.")
+
+
+class DnsTests(OverviewCase):
+    cluster = Cluster(domain="example.org")
+
+    async def test_records_are_checked_with_the_settings_of_the_mail_server(self):
+        self.patch(dkim_keys, "_RSA_BITS", 1024)
+        server = NameServer("example.org MX 10 mx.example.org.")
+        self.addCleanup(lambda: Deferred.fromCoroutine(server.stop()))
+        resolver = f"127.0.0.1:{server.listen()}"
+        SettingsMetric(self.registry, Smtp(hostname="mx.example.org", resolver=resolver))
+        text = (await self.problems())["example.org:records"]["text"]
+        self.assertIn("A mx.example.org (missing)", text)
+        self.assertNotIn("MX", text)
+
+    def test_the_metric_has_no_password(self):
+        SettingsMetric(self.registry, Smtp(rspamd="http://a:secret@h:1/?password=secret"))
+        [labels] = [x.samples[0].labels for x in self.registry.collect() if "smtp" in x.name]
+        self.assertEqual(labels["rspamd"], "http://h:1/")
