@@ -5,9 +5,11 @@ from __future__ import annotations
 import argparse
 import re
 from collections.abc import Awaitable, Callable, Sequence
+from typing import Final
 
 import msgspec
 from twisted.internet.defer import maybeDeferred
+from twisted.internet.task import deferLater
 
 from penncloud.cli._command import run_command
 from penncloud.deploy import cluster_file
@@ -20,8 +22,10 @@ from penncloud.platform.tls import ADMIN, Credentials
 from penncloud.rpc.endpoints import address_text
 from penncloud.services.identity.user_names import user_name, user_names
 from penncloud.store.client.connect import connect_directory, connect_table
-from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
+from penncloud.store.client.directory import ClusterView, CoordinatorClient, ServerDirectory
 from penncloud.store.table import Table, Unavailable
+
+_POLL_S: Final = 0.5
 
 CoordinatorCommand = Callable[[CoordinatorClient, Environment], Awaitable[int]]
 DirectoryCommand = Callable[[ServerDirectory, Environment], Awaitable[int]]
@@ -184,3 +188,29 @@ def with_table(arguments: argparse.Namespace, command: TableCommand) -> int:
             await maybeDeferred(table.stop)
 
     return run_command(run, get_credentials(arguments))
+
+
+async def wait_for_view(
+    environment: Environment,
+    coordinators: ServerDirectory,
+    progress: Callable[[ClusterView], str],
+    timeout_s: float,
+) -> None:
+    """Print `progress(view)` whenever it changes, until it is "". Raises Unavailable after `timeout_s`."""
+    clock = environment.reactor
+    deadline = clock.seconds() + timeout_s
+    printed = ""
+    while True:
+        try:
+            text = progress(await coordinators.view())
+        except Unavailable as error:
+            # Coordinators may be unavailable for a moment.
+            text = str(error)
+        if not text:
+            return
+        if text != printed:
+            printed = text
+            print(text, flush=True)
+        if clock.seconds() >= deadline:
+            raise Unavailable(f"not finished after {timeout_s:g} s, but still in progress: {text}")
+        await deferLater(clock, _POLL_S)

@@ -6,9 +6,11 @@ from collections.abc import Mapping
 from typing import Final
 
 from penncloud.services.base.declarations import Feature, RowKind
+from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.cluster.certificate_renewal import CertificateRenewal
 from penncloud.services.cluster.certificate_warnings import CertificateWarnings
+from penncloud.services.cluster.configuration import ConfigurationReport, read_report
 from penncloud.services.cluster.history import HISTORY, History
 from penncloud.services.common import Common
 from penncloud.services.mail.feature import MailFeature
@@ -73,6 +75,7 @@ class ClusterFeature(Feature):
         super().__init__(common.table)
         notices = common.feature(MailFeature).notices
         self.history = History(common.table, common.environment.now)
+        self._directory = common.directory
         self._now = common.environment.now
         self._has_certificate = bool(common.cluster.acme_names)
         self.renewal = CertificateRenewal(common.environment, common.table, common.cluster)
@@ -87,6 +90,14 @@ class ClusterFeature(Feature):
 
     def jobs(self) -> Mapping[JobKind, Handler]:
         return {CERTIFICATE: self._check_certificate} if self._has_certificate else {}
+
+    async def configuration(self) -> ConfigurationReport | None:
+        """See `read_report`."""
+        return await read_report(self._directory)
+
+    async def findings(self) -> list[Finding]:
+        report = await self.configuration()
+        return report.findings() if report is not None else []
 
     async def _check_certificate(self, _: str) -> float:
         try:

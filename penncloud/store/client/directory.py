@@ -270,9 +270,10 @@ class CoordinatorClient:
         """Start to transfer leadership to this coordinator, or to any other if the id is empty."""
         await self.call(TransferLeadership(node_id), GroupChanged)
 
-    async def drain_server(self, node_id: str, draining: bool) -> None:
+    async def drain_server(self, node_id: str, draining: bool, *, is_leaving: bool = False) -> None:
         """Start to move all tablets away from a storage server, or allow tablets on it again."""
-        await self.call(DrainServer(node_id, draining, self._new_request_id()), ServerChanged)
+        call = DrainServer(node_id, draining, self._new_request_id(), is_leaving)
+        await self.call(call, ServerChanged)
 
     async def remove_server(self, node_id: str, accept_data_loss: bool = False) -> None:
         """Remove a stopped server from the cluster."""

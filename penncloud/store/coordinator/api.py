@@ -153,7 +153,8 @@ class CoordinatorApi:
 
     async def _drain(self, connection: RpcProtocol, call: DrainServer) -> ServerChanged:
         now = self._environment.now()
-        command = DrainNode(now, call.id, call.draining, self._copies, call.request)
+        keep = 1 if call.is_leaving else self._copies
+        command = DrainNode(now, call.id, call.draining, keep, call.request)
         accepted(await self._raft.propose(command))
         return ServerChanged()
 

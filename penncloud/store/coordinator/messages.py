@@ -127,12 +127,13 @@ class DrainServer(msgspec.Struct, tag="drain-server", frozen=True):
     """Call: start or stop moving all tablets away from a storage server; the answer is ServerChanged.
 
     The tablets are moved after the reply. Errors: NO_SUCH_NODE, WRONG_ROLE, TOO_FEW (storage servers would
-    remain).
+    remain). With `is_leaving`, its machine leaves the cloud, and one other server is enough.
     """
 
     id: str
     draining: bool
     request: str = ""
+    is_leaving: bool = False
 
 
 class RemoveServer(msgspec.Struct, tag="remove-server", frozen=True):

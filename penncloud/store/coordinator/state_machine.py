@@ -168,7 +168,9 @@ class StateMachine:
     def _forget_node(self, command: ForgetNode) -> Result:
         removed = command.id
         known = self.state.nodes.get(removed)
-        if known is None or known.node.role not in DATA_ROLES:
+        # Coordinators of 0.3 forget no balancers and agents. A group that has records has none of them.
+        roles = (*DATA_ROLES, "lb", "agent") if self.state.records_version else DATA_ROLES
+        if known is None or known.node.role not in roles:
             self._node(removed, "storage")
         tablets = [one for one in self.state.tablets.values() if removed in one.members]
         if tablets and not command.accept_data_loss:

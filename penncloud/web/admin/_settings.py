@@ -1,11 +1,14 @@
-"""Admin page "Settings": who can sign up, and the default quota."""
+"""Admin page "Settings": who can sign up, the default quota, and the configuration of all machines."""
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final
 
 from penncloud.platform.sizes import BadSize, parse_quota, quota_text
+from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.identity.cloud_settings import SIGN_UP_MODES
+from penncloud.store.table import Unavailable
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError, sentence
@@ -28,7 +31,10 @@ class SettingsPages(AdminPages):
         }
         if problem:
             values = {name: request.form().text(name, "") for name in values}
-        return self._page(request, "settings", problem, settings=settings, **values)
+        report = None
+        with suppress(Unavailable):  # The form does not need the coordinators.
+            report = await self._cloud.feature(ClusterFeature).configuration()
+        return self._page(request, "settings", problem, settings=settings, report=report, **values)
 
     async def save(self, request: WebRequest) -> bytes:
         form = request.form()

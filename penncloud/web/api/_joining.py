@@ -11,6 +11,8 @@ from msgspec import UNSET, Meta, UnsetType
 from penncloud.services.base.audit import AuditKind
 from penncloud.services.base.csv_tables import NotATable, decode_table
 from penncloud.services.base.times import utc_time
+from penncloud.services.cluster.configuration import ConfigurationReport
+from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE
 from penncloud.services.identity.cloud_settings import Settings, SignUp
 from penncloud.services.joining.feature import JoiningFeature
@@ -81,6 +83,12 @@ async def import_users(call: Call, body: UserImport) -> ImportReport:
 async def get_settings(call: Call) -> Settings:
     """Return the settings that replace `sign_up` and `quota_gb` of the configuration."""
     return await call.cloud.settings.stored()
+
+
+@api.route("GET", "/configuration")
+async def get_configuration(call: Call) -> ConfigurationReport:
+    """Return the keys that all machines share, without secrets. A cloud configured by hand has none."""
+    return await call.cloud.feature(ClusterFeature).configuration() or ConfigurationReport()
 
 
 @api.route("PATCH", "/settings", UPGRADE_PENDING)

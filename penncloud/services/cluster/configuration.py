@@ -1,0 +1,67 @@
+"""What the machines report about the configuration that they share. It has no secrets."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from penncloud.rpc.errors import CallFailed
+from penncloud.services.base.findings import Finding
+from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
+from penncloud.store.coordinator.records import PUBLIC, read_record
+
+RECORD: Final = f"{PUBLIC}configuration"
+
+
+class ConfigurationReport(msgspec.Struct, frozen=True):
+    """The configuration keys of the whole cloud that do not have their default.
+
+    values: texts by `SECTION.KEY`, without secrets.
+    revision: that of the values. It increases with each change.
+    revisions: the latest revision that each machine has dealt with.
+    errors: why a machine still has earlier values.
+    restarting: the machine that restarts its servers now, or "". The others wait for it.
+    """
+
+    values: dict[str, str] = {}
+    revision: int = 0
+    revisions: dict[str, int] = {}
+    errors: dict[str, str] = {}
+    restarting: str = ""
+
+    def without(self, machine: str) -> ConfigurationReport:
+        return msgspec.structs.replace(
+            self,
+            revisions={name: one for name, one in self.revisions.items() if name != machine},
+            errors={name: one for name, one in self.errors.items() if name != machine},
+            restarting="" if self.restarting == machine else self.restarting,
+        )
+
+    def findings(self) -> list[Finding]:
+        return [
+            Finding(
+                "warn",
+                machine,
+                f"does not have the configuration of the cloud: {error}",
+                "remove the cause and restart the machine, or change the key with `penncloud settings`",
+                key="configuration",
+                url="/admin/settings",
+            )
+            for machine, error in self.errors.items()
+        ]
+
+
+def decode_report(data: bytes) -> ConfigurationReport:
+    return msgspec.json.decode(data or b"{}", type=ConfigurationReport)
+
+
+async def read_report(directory: ServerDirectory | None) -> ConfigurationReport | None:
+    """Return None if the cloud is configured by hand, or has no coordinators. Raises Unavailable."""
+    if not isinstance(directory, CoordinatorClient):
+        return None
+    try:
+        data = (await read_record(directory, RECORD)).value
+    except CallFailed:
+        return None  # Coordinators of 0.3 have no records.
+    return decode_report(data) if data else None
