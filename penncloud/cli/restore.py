@@ -12,6 +12,7 @@ from penncloud.cli._backup_target import add_target_options, open_repository
 from penncloud.cli._cluster import add_cluster_options, get_agents, get_cluster, get_credentials
 from penncloud.cli._command import DONE, add_command, run_command
 from penncloud.cli._progress import Progress
+from penncloud.cli._restore_owner import add_owner_options, check_owner_options, restore_owner
 from penncloud.deploy.agent_client import AgentControl
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
@@ -55,12 +56,16 @@ def add_to(commands: Any) -> None:
         action="store_true",
         help="restore the backup even if it lacks the contents of some files or mails",
     )
+    add_owner_options(restore)
     add_cluster_options(restore)
 
 
 def run_restore(arguments: argparse.Namespace) -> int:
+    check_owner_options(arguments)
     with open_repository(arguments) as repository, Progress() as progress:
         manifest = _find_manifest(repository, arguments.name)
+        if arguments.user is not None:
+            return restore_owner(arguments, repository, manifest, progress)
         get_cluster(arguments)  # Report a wrong option before the long check.
         _verify(repository, manifest, progress, allow_missing=arguments.allow_missing)
         return _restore(arguments, repository, manifest, progress)
