@@ -13,16 +13,20 @@ from pwd import getpwnam
 from typing import Any
 
 from penncloud.cli._command import DONE, add_command
+from penncloud.deploy import systemd_units
 from penncloud.deploy.configuration import read_topology
 from penncloud.deploy.layout import Layout, replace_file
 from penncloud.deploy.systemd_units import (
+    MACHINE,
     SERVICES,
+    SINGLE,
     USER,
     Installation,
     configured_roles,
+    enabled_units,
     listening_ports,
     plan_installation,
-    plan_single,
+    unit_path,
 )
 from penncloud.platform.config import SECTIONS, read_file, section
 from penncloud.platform.errors import ConfigurationError
@@ -48,19 +52,24 @@ def add_to(commands: Any) -> None:
     )
     add("--config", metavar="FILE", help="configuration file of the host")
     add(
+        "--data",
         "--single",
         metavar="DIR",
-        help="instead of --config: run the cloud that `penncloud up --single` has created in DIR",
+        help="instead of --config: run the machine that `penncloud up` or `join` has made in DIR",
     )
-    add(
-        "--bin",
-        default=str(Path(sys.executable).parent),
-        metavar="DIR",
-        help="directory of the programs twistd and penncloud (default: %(default)s)",
-    )
+    add_bin_option(parser)
     add("--now", action="store_true", help="start or restart the servers")
     add("--dry-run", action="store_true", help="print the files without installing them")
     add("--root", metavar="DIR", help="write the files below DIR and do not call systemd")
+
+
+def add_bin_option(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--bin",
+        default=str(Path(sys.executable).parent),
+        metavar="DIR",
+        help="directory of the programs twistd and penncloud, for systemd (default: %(default)s)",
+    )
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -69,32 +78,79 @@ def run(arguments: argparse.Namespace) -> int:
         for path, text in installation.files.items():
             print(f"# {path}\n{text}")
         return DONE
-    root = Path(arguments.root or "/").absolute()
-    for path, text in installation.files.items():
-        _write(root / path.relative_to("/"), text)
-    if arguments.root is None:
-        _configure_systemd(installation, arguments.now)
+    if arguments.root is not None:
+        _write_files(installation, Path(arguments.root).absolute())
+        return DONE
+    install(installation, start=arguments.now)
     return DONE
 
 
+def has_systemd() -> bool:
+    """Return whether this process can install services."""
+    return os.geteuid() == 0 and Path("/run/systemd/system").is_dir()
+
+
+def find_obstacle(layout: Layout, bin_: str) -> str:
+    """Return why a new service could not run a data directory, or ""."""
+    if units := enabled_units():
+        return f"it already runs {units[0].name}"
+    if any(layout.root.resolve().is_relative_to(each) for each in ("/tmp", "/var/tmp")):
+        return "services cannot use temporary directories; keep the data in /var/lib/penncloud"
+    if not Path(bin_, "penncloud").exists():
+        return f"{bin_} does not have the program penncloud; see --bin"
+    with contextlib.suppress(OSError):
+        if not os.path.samefile("/proc/1/ns/net", "/proc/self/ns/net"):
+            return "this command runs in another network namespace"
+    try:
+        plan_directory(layout, bin_)
+    except ConfigurationError as error:
+        return str(error)
+    return ""
+
+
+def plan_directory(layout: Layout, bin_: str) -> Installation:
+    """Plan the service of a data directory. Raises ConfigurationError."""
+    topology = read_topology(layout)
+    if topology is None:
+        raise ConfigurationError(
+            f"no cloud in {layout.root}: first run `penncloud up --single --data {layout.root}`"
+        )
+    ports = [topology.agent_port]
+    for server in topology.servers:
+        path = str(layout.configuration(server.id))
+        keys = read_file(path).get(server.role, {})
+        ports += listening_ports(section(SECTIONS[server.role], keys, path))
+    kind = SINGLE if topology.single else MACHINE
+    programs = PurePosixPath(os.path.abspath(bin_))
+    return systemd_units.plan_directory(kind, PurePosixPath(layout.root), ports, programs)
+
+
+def install(installation: Installation, *, start: bool) -> None:
+    """Install and enable services on this host. Raises ConfigurationError."""
+    _write_files(installation, Path("/"))
+    _configure_systemd(installation, start)
+
+
+def uninstall(unit: str) -> None:
+    """Stop a service and delete its file. Raises ConfigurationError."""
+    if unit_path(unit).exists():
+        _run("systemctl", "disable", "--now", unit)
+        unit_path(unit).unlink()
+        _run("systemctl", "daemon-reload")
+
+
+def _write_files(installation: Installation, root: Path) -> None:
+    for path, text in installation.files.items():
+        _write(root / path.relative_to("/"), text)
+
+
 def _plan(arguments: argparse.Namespace) -> Installation:
+    if arguments.data:
+        return plan_directory(Layout.at(arguments.data), arguments.bin)
     bin_ = PurePosixPath(os.path.abspath(arguments.bin))
-    if arguments.single:
-        layout = Layout.at(arguments.single)
-        topology = read_topology(layout)
-        if topology is None or not topology.single:
-            raise ConfigurationError(
-                f"no cloud in {layout.root}: first run `penncloud up --single --data {layout.root}`"
-            )
-        ports: list[int] = []
-        for server in topology.servers:
-            path = str(layout.configuration(server.id))
-            keys = read_file(path).get(server.role, {})
-            ports += listening_ports(section(SECTIONS[server.role], keys, path))
-        return plan_single(PurePosixPath(layout.root), ports, bin_)
     roles = [role.strip() for given in arguments.role for role in given.split(",") if role.strip()]
     if not arguments.config:
-        raise ConfigurationError("use --config or --single")
+        raise ConfigurationError("use --config or --data")
     config = Path(arguments.config).absolute()
     document = read_file(str(config))
     roles = roles or configured_roles(document)

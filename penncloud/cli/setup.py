@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import argparse
 import getpass
-import os
 import re
 import shlex
 import subprocess
@@ -16,11 +15,12 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from pathlib import Path, PurePosixPath
+from pathlib import PurePosixPath
 from typing import Any, Final
 
 from penncloud.cli._cluster import with_table
 from penncloud.cli._command import DONE, FAILED, add_command
+from penncloud.cli.install import has_systemd
 from penncloud.cli.mail import record_checker, records_as_text, smtp_section
 from penncloud.deploy.configuration import (
     current_value,
@@ -31,8 +31,9 @@ from penncloud.deploy.configuration import (
     read_topology,
 )
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.systemd_units import SINGLE, is_single_enabled, plan_single, unit_name
-from penncloud.deploy.topology import is_port_free
+from penncloud.deploy.systemd_units import SINGLE, enabled_unit, plan_directory
+from penncloud.deploy.topology import Topology, is_port_free
+from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import Cluster
 from penncloud.platform.dns import DnsClient, LookupFailed, configured_resolver
 from penncloud.platform.environment import Environment
@@ -54,7 +55,6 @@ from penncloud.services.identity.passwords import BadPassword, check_password
 from penncloud.services.identity.user_names import user_name
 from penncloud.store.table import Table
 
-_UNIT: Final = unit_name(SINGLE)
 # The load balancer and the servers for mail use the standard ports. Only they can be reached from outside.
 _PORTS: Final = (25, 80, 143, 443, 465, 587, 993)
 # At least two labels (RFC 1123, section 2.1). The last one is not a number, as in an IP address.
@@ -62,7 +62,7 @@ _DNS_NAME: Final = re.compile(
     r"(?=.{1,253}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]"
 )
 _OPTIONS: Final = (
-    *("--single", "--host=0.0.0.0", "--advertise=127.0.0.1"),
+    "--host=0.0.0.0",
     *("--base-port=443", "--smtp-port=25", "--imap-port=143", "--submission-port=587"),
     *("--set=lb.clear_port=80", "--set=lb.imaps_port=993", "--set=lb.submissions_port=465"),
 )
@@ -86,6 +86,11 @@ def add_to(commands: Any) -> None:
         metavar="NAME",
         help="username of the administrator, who is created if necessary (default: admin); the password is"
         " read from the terminal or from stdin",
+    )
+    add(
+        "--advertise",
+        metavar="ADDRESS",
+        help="address of this machine for other machines that join (default: none can)",
     )
     add("--email", metavar="ADDRESS", help="address for notices about the certificate (optional)")
     add(
@@ -111,11 +116,13 @@ def run(arguments: argparse.Namespace) -> int:
     if not is_new:
         _check_domain(layout, before, domain)
     needs_service = (
-        _can_use_systemd() and (is_new or is_single(layout)) and not is_single_enabled(layout.root)
+        has_systemd() and (is_new or is_single(layout)) and not enabled_unit(layout.root)
     )
     if needs_service:
         # Report directories that a service cannot use before anything is asked or written.
-        plan_single(PurePosixPath(layout.root), _PORTS, PurePosixPath(sys.executable).parent)
+        plan_directory(
+            SINGLE, PurePosixPath(layout.root), _PORTS, PurePosixPath(sys.executable).parent
+        )
     hostname, email = arguments.hostname, arguments.email
     default_hostname = f"cloud.{domain}"
     if hostname:
@@ -145,8 +152,14 @@ def run(arguments: argparse.Namespace) -> int:
     if email:
         settings.append(f"cluster.acme_email={email}")
     is_configured = domain == before.domain and all(_is_set(layout, text) for text in settings)
-    if needs_service or not is_configured:
-        options = [f"--domain={domain}", *(f"--set={text}" for text in settings)]
+    present = None if is_new else read_topology(layout)
+    is_moved = present is not None and arguments.advertise not in (None, present.advertise)
+    if needs_service or is_moved or not is_configured:
+        options = [
+            *_machine_options(present, arguments.advertise),
+            f"--domain={domain}",
+            *(f"--set={text}" for text in settings),
+        ]
         with _service_disabled(layout):
             _configure(layout, [*_OPTIONS, *options], password if is_new else None)
     elif not _is_running(layout):
@@ -166,12 +179,19 @@ def run(arguments: argparse.Namespace) -> int:
     return code
 
 
+def _machine_options(present: Topology | None, advertise: str | None) -> list[str]:
+    """Return the options for the processes and their address. A machine that others can reach keeps both."""
+    if present is None or (present.is_alone and is_loopback(present.public_host)):
+        return ["--single", f"--advertise={advertise or '127.0.0.1'}"]
+    return [f"--advertise={advertise or present.public_host}"]
+
+
 def _print_next_steps(layout: Layout, domain: str, *, is_complete: bool) -> None:
     topology = read_topology(layout)
     assert topology is not None
     print(f"\nThe cloud is at {public_url(layout, topology)}")
     data = _data_option(layout)
-    if not is_single_enabled(layout.root):
+    if not enabled_unit(layout.root):
         print(
             f"It runs in the background as the user {getpass.getuser()}, until the machine is restarted."
             f"\nStart it again: penncloud up --detach {data}\nStop it: penncloud down {data}"
@@ -262,13 +282,13 @@ def _is_set(layout: Layout, text: str) -> bool:
 @contextmanager
 def _service_disabled(layout: Layout) -> Iterator[None]:
     """Stop and disable the cloud's service, if it has one. Warn if the block does not enable it again."""
-    was_enabled = is_single_enabled(layout.root)
-    if was_enabled:
-        _run(["systemctl", "disable", "--now", "--quiet", _UNIT])
+    unit = enabled_unit(layout.root)
+    if unit:
+        _run(["systemctl", "disable", "--now", "--quiet", unit])
     try:
         yield
     finally:
-        if was_enabled and not is_single_enabled(layout.root):
+        if unit and not enabled_unit(layout.root):
             print(
                 "The cloud is stopped and does not start with the machine. Correct the problem and run"
                 " `penncloud setup` again.",
@@ -293,15 +313,15 @@ def _configure(layout: Layout, options: list[str], first_password: str | None) -
         _penncloud(*up)
     else:
         _penncloud(*up, "--admin-password-stdin", stdin=first_password)
-    if _can_use_systemd():
+    if has_systemd():
         _penncloud("down", f"--data={layout.root}")
         _penncloud("install", f"--single={layout.root}")
         _start(layout)
 
 
 def _start(layout: Layout) -> None:
-    if is_single_enabled(layout.root):
-        _run(["systemctl", "start", _UNIT])
+    if unit := enabled_unit(layout.root):
+        _run(["systemctl", "start", unit])
     else:
         _penncloud("up", "--detach", f"--data={layout.root}")
 
@@ -314,10 +334,6 @@ def _is_running(layout: Layout) -> bool:
     except DirectoryLocked:
         return True
     return False
-
-
-def _can_use_systemd() -> bool:
-    return os.geteuid() == 0 and Path("/run/systemd/system").is_dir()
 
 
 def _penncloud(*arguments: str, stdin: str = "") -> None:

@@ -6,25 +6,25 @@ The process of this command is the agent of the cluster, so its log is that of t
 from __future__ import annotations
 
 import argparse
-import contextlib
 import os
-import signal
 import sys
 from collections.abc import Sequence
-from pathlib import Path
-from typing import Any, Final
-
-from twisted.internet.defer import Deferred
-from twisted.logger import globalLogBeginner
+from typing import Any
 
 from penncloud.cli._cluster import add_data_option
-from penncloud.cli._command import DONE, FAILED, add_command, run_command
-from penncloud.deploy.child import rotated_log
+from penncloud.cli._command import DONE, add_command, run_command
+from penncloud.cli._running import (
+    continue_in_background,
+    create_cluster,
+    detach_from_terminal,
+    log_path,
+    print_line,
+    stop_on_signals,
+)
 from penncloud.deploy.configuration import Setting, current_value, is_single, parse_setting
-from penncloud.deploy.fork_client import ForkServer
 from penncloud.deploy.layout import Layout
-from penncloud.deploy.local_cluster import Launcher, LocalCluster, last_lines, lock_directory
-from penncloud.deploy.systemd_units import is_single_enabled
+from penncloud.deploy.local_cluster import lock_directory
+from penncloud.deploy.systemd_units import enabled_unit
 from penncloud.deploy.topology import (
     DEFAULT_BASE_PORT,
     DEFAULT_COUNTS,
@@ -32,10 +32,10 @@ from penncloud.deploy.topology import (
     Options,
 )
 from penncloud.platform.addresses import is_loopback
-from penncloud.platform.allocator import return_memory_when_idle
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.process import choose_reactor
+from penncloud.platform.service_manager import ServiceManager
 from penncloud.platform.typed_text import read_password
 from penncloud.services.base.addresses import BadAddress, parse_address
 from penncloud.services.identity.accounts import ADMIN
@@ -49,9 +49,6 @@ _SERVER_NAMES = {
     "imap": "servers for mail programs",
     "lb": "load balancers",
 }
-
-# The last output of a process in the background.
-_READY: Final = b"\0"
 
 
 def add_to(commands: Any) -> None:
@@ -150,11 +147,11 @@ def _mail_domain(text: str) -> str:
 def run(arguments: argparse.Namespace) -> int:
     settings = [parse_setting(text) for text in arguments.set]
     layout = Layout.at(arguments.data)
-    if is_single_enabled(layout.root):
+    if (unit := enabled_unit(layout.root)) and "NOTIFY_SOCKET" not in os.environ:
         # The user of the service could not read the files that this process would create.
         raise ConfigurationError(
-            f"systemd runs the cloud in {layout.root}: use `systemctl start penncloud-single`. To run it"
-            " without systemd, first run `systemctl disable --now penncloud-single`"
+            f"systemd runs the cloud in {layout.root}: use `systemctl start {unit}`. To run it"
+            f" without systemd, first run `systemctl disable --now {unit}`"
         )
     if arguments.single is None:
         arguments.single = is_single(layout)
@@ -166,9 +163,9 @@ def run(arguments: argparse.Namespace) -> int:
         check_password(name, password, may_be_common=is_local or not _is_new(layout))
         settings.append(Setting("http", "admin_password", password))
     if arguments.detach:
-        pid, output = _fork_into_background()
-        if pid:
-            return _wait_until_ready(pid, output, _log_path(arguments, layout))
+        code = continue_in_background(log_path(layout, arguments.single))
+        if code is not None:
+            return code
     if arguments.single:
         choose_reactor("prompt")
     return run_command(lambda environment: _run_cluster(environment, layout, arguments, settings))
@@ -208,9 +205,6 @@ def _is_new(layout: Layout) -> bool:
     return not layout.first_configuration("http").exists()
 
 
-# -- in the foreground -------------------------------------------------------------------------------
-
-
 async def _run_cluster(
     environment: Environment,
     layout: Layout,
@@ -219,115 +213,31 @@ async def _run_cluster(
 ) -> int:
     lock = lock_directory(layout)
     try:
-        log = rotated_log(str(_log_path(arguments, layout)), "text")
-        globalLogBeginner.beginLoggingTo([log], redirectStandardIO=False)
-        return_memory_when_idle(environment.reactor)
-        launcher = _create_launcher(environment, layout, arguments.single)
-        cluster = LocalCluster(environment, layout, launcher, _print)
-        stop = _stop_on_signals(environment.reactor, cluster)
+        manager = ServiceManager(environment.reactor, "penncloud")
+        manager.starting()
+        cluster = create_cluster(environment, layout, arguments.single)
+        stop = stop_on_signals(environment.reactor, cluster.kill)
         try:
             await cluster.start(cluster_options(arguments), settings)
             url = await cluster.wait_until_ready(arguments.timeout, stop)
             if url:
-                _print(f"PennCloud is ready at {url}")
+                manager.ready()
+                if cluster.is_serving:
+                    print_line(f"PennCloud is ready at {url}")
+                else:
+                    print_line(f"This machine serves at {url} as soon as enough of the others run")
                 if arguments.demo:
                     # Other clusters do not need this code in the agent.
                     from penncloud.cli._demo import add_samples
 
                     if how_to_log_in := await add_samples(environment, cluster):
-                        _print(how_to_log_in)
+                        print_line(how_to_log_in)
                 if arguments.detach:
-                    _detach_from_terminal()
+                    detach_from_terminal()
                 await stop
         finally:
+            manager.stopping()
             await cluster.stop()
     finally:
         lock.release()
     return DONE
-
-
-def _create_launcher(environment: Environment, layout: Layout, is_single: bool) -> Launcher:
-    if not is_single:
-        return ForkServer(environment.reactor, layout)
-    # Other clusters do not need this code in the agent.
-    from penncloud.taps.single import InProcessLauncher
-
-    return InProcessLauncher(environment, layout)
-
-
-def _log_path(arguments: argparse.Namespace, layout: Layout) -> Path:
-    return layout.log("penncloud" if arguments.single else layout.agent_id)
-
-
-def _print(line: str) -> None:
-    # The cluster keeps running if the reader of a pipe exits.
-    with contextlib.suppress(BrokenPipeError):
-        print(line, flush=True)
-
-
-def _stop_on_signals(reactor: Any, cluster: LocalCluster) -> Deferred[None]:
-    """Return a Deferred that fires at the first signal. A second signal kills the servers."""
-    stop: Deferred[None] = Deferred()
-
-    def handle() -> None:
-        if stop.called:
-            cluster.kill()
-        else:
-            _print("Stopping (press Ctrl-C again to kill the servers)")
-            stop.callback(None)
-
-    def on_signal(*_: object) -> None:
-        reactor.callFromThread(handle)
-
-    # Set explicitly, because shells start background commands with SIGINT ignored.
-    signal.signal(signal.SIGINT, on_signal)
-    signal.signal(signal.SIGTERM, on_signal)
-    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # nohup ignores it
-        signal.signal(signal.SIGHUP, on_signal)
-    return stop
-
-
-# -- in the background -------------------------------------------------------------------------------
-
-
-def _fork_into_background() -> tuple[int, int]:
-    """Fork a process in a new session. Return its pid, and the descriptor for reading its output.
-
-    In the new process, the pid is 0.
-    """
-    output, stdout = os.pipe()
-    sys.stdout.flush()
-    pid = os.fork()
-    if pid == 0:
-        os.setsid()
-        os.close(output)
-        os.dup2(stdout, 1)
-        os.dup2(stdout, 2)
-    os.close(stdout)
-    return pid, output
-
-
-def _detach_from_terminal() -> None:
-    """Tell the parent that the cluster is ready, and close stdin, stdout and stderr."""
-    os.write(1, _READY)
-    null = os.open(os.devnull, os.O_RDWR)
-    for descriptor in (0, 1, 2):
-        os.dup2(null, descriptor)
-    os.close(null)
-
-
-def _wait_until_ready(pid: int, output: int, log: Path) -> int:
-    """Print the output of the process in the background until the cluster is ready. Return an exit code."""
-    try:
-        with open(output, "rb") as lines:
-            for line in lines:
-                if line == _READY:
-                    return DONE
-                print(line.decode("utf-8", "replace").rstrip("\n"), flush=True)
-    except KeyboardInterrupt:
-        os.kill(pid, signal.SIGTERM)
-    code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
-    if code not in (DONE, FAILED) or not log.exists():
-        return code or FAILED
-    print(f"Last lines of {log}:", *last_lines(log), sep="\n", file=sys.stderr)
-    return FAILED

@@ -24,6 +24,7 @@ from twisted.web.client import ResponseFailed
 from twisted.web.iweb import IAgentEndpointFactory
 from zope.interface import implementer
 
+from penncloud.deploy import cluster_file
 from penncloud.deploy.agent import SupervisingAgent
 from penncloud.deploy.certificates import Renewal, agent_credentials, ensure_certificates
 from penncloud.deploy.configuration import (
@@ -55,6 +56,7 @@ from penncloud.platform.config import (
     Http,
     Store,
     cluster_section,
+    parse_address,
     read_file,
     section,
 )
@@ -75,6 +77,8 @@ _FIRST_ADMIN_KEYS: Final = ("admin_name", "admin_password")
 # The options that are checked only by starting. Each depends on the others.
 _ADDRESS_OPTIONS: Final = ("host", "advertise", "tls")
 _POLL_S: Final = 0.2
+# After a power failure, the machine that starts first cannot serve before others have started.
+OTHER_MACHINES_WAIT_S: Final = 10.0
 _CONNECT_TIMEOUT_S: Final = 2.0
 _RESPONSE_TIMEOUT_S: Final = 5.0
 _LOG_LINES: Final = 15
@@ -141,6 +145,7 @@ class LocalCluster:
         self._have_listened: set[str] = set()
         self._failed = ""
         self._is_new = False
+        self.is_serving = False
         self._settings: Sequence[Setting] = ()
         self._previous_files: dict[Path, Document] = {}
         self._previous_topology = NEW_CLUSTER
@@ -160,6 +165,8 @@ class LocalCluster:
         remove_obsolete_keys(layout)
         present = read_topology(layout)
         self._is_new = present is None
+        if present is not None and not present.is_alone:
+            present, settings = _with_given_coordinators(present, settings)
         changes = {each.key: each.value for each in settings if each.section == "store"}
         before = read_cluster(layout).store
         store = msgspec.structs.replace(before, **changes)
@@ -237,6 +244,7 @@ class LocalCluster:
 
         In a new cloud, also wait for the first administrator, whose password is then removed from the
         configuration. Returns "" if `stop` fires first. Raises NotReady, after discarding the settings.
+        If the cloud has other machines, the login page may depend on them: see `is_serving`.
         """
         clock = self._environment.reactor
         deadline = clock.seconds() + timeout_s
@@ -248,9 +256,14 @@ class LocalCluster:
         waits = [self._wait_for_port(server, cancelled) for server in topology.servers]
         await gatherResults([Deferred.fromCoroutine(wait) for wait in waits], consumeErrors=True)
         url = public_url(self._layout, topology)
+        has_others = not topology.is_alone or bool(cluster_file.other_servers(self._layout))
+        patience = clock.seconds() + OTHER_MACHINES_WAIT_S
         while not cancelled():
+            if has_others and clock.seconds() >= patience:
+                return url
             if await has_login_page(clock, topology.host, url) and await self._is_admin_set_up():
                 remove_admin_password(self._layout)
+                self.is_serving = True
                 return url
             await deferLater(clock, _POLL_S)
         if stop.called:
@@ -353,6 +366,21 @@ class LocalCluster:
             lines += [f"{node_id}: {last_end}"] if last_end else []
             lines += [f"Last lines of {path}:", *last_lines(path)] if path.exists() else []
         return "\n".join(lines)
+
+
+def _with_given_coordinators(
+    topology: Topology, settings: Sequence[Setting]
+) -> tuple[Topology, Sequence[Setting]]:
+    """Move `cluster.coordinators` from the settings to the topology. Raises ConfigurationError.
+
+    A machine needs it if all coordinators that it knows were replaced while it was stopped.
+    """
+    given = [each for each in settings if (each.section, each.key) == ("cluster", "coordinators")]
+    addresses = [address_text(*parse_address(text)) for each in given for text in each.value]
+    others = tuple(dict.fromkeys([*addresses, *topology.other_coordinators]))
+    return evolve(topology, other_coordinators=others), [
+        one for one in settings if one not in given
+    ]
 
 
 def _engines(store: Store) -> tuple[bool, bool]:

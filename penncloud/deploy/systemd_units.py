@@ -24,6 +24,8 @@ TARGET: Final = "penncloud.target"
 SERVICES: Final = (*ROLES, "agent")
 # The service of a cloud that runs in one process.
 SINGLE: Final = "single"
+# The service of a data directory whose servers have processes of their own.
+MACHINE: Final = "machine"
 
 _UNIT_DIRECTORY: Final = PurePosixPath("/etc/systemd/system")
 _SYSUSERS: Final = PurePosixPath("/etc/sysusers.d/penncloud.conf")
@@ -40,6 +42,7 @@ _DESCRIPTIONS: Final = {
     "lb": "load balancer",
     "agent": "agent, which stops and starts this host's servers",
     SINGLE: "servers in one process",
+    MACHINE: "servers of a data directory",
 }
 # The services cannot read these directories, see `ProtectHome`.
 _HOMES: Final = tuple(map(PurePosixPath, ("/home", "/root", "/run/user")))
@@ -53,7 +56,7 @@ _FIRST_UNPRIVILEGED_PORT: Final = 1024
 class Paths:
     """Paths in the units: programs, configuration file, and data directories outside /var/lib/penncloud.
 
-    The configuration of a cloud in one process is its data directory.
+    The configuration of SINGLE and MACHINE is the data directory.
     """
 
     bin: PurePosixPath = _DEFAULT_BIN
@@ -126,12 +129,14 @@ def configured_roles(document: Mapping[str, Any]) -> list[str]:
     return [*roles, "agent"] if "agent" in document else roles
 
 
-def plan_single(data: PurePosixPath, ports: Sequence[int], bin_: PurePosixPath) -> Installation:
-    """Plan the installation of the cloud that `penncloud up --single` has created in `data`."""
-    unit = unit_name(SINGLE)
+def plan_directory(
+    kind: str, data: PurePosixPath, ports: Sequence[int], bin_: PurePosixPath
+) -> Installation:
+    """Plan the service of a directory that `penncloud up` or `join` has made. `kind`: SINGLE or MACHINE."""
+    unit = unit_name(kind)
     writable = () if data.is_relative_to(_STATE_DIRECTORY) else (data,)
     files = {
-        _UNIT_DIRECTORY / unit: service(SINGLE, Paths(bin_, data, writable), ports),
+        _UNIT_DIRECTORY / unit: service(kind, Paths(bin_, data, writable), ports),
         _UNIT_DIRECTORY / TARGET: target(),
         _SYSUSERS: sysusers(),
     }
@@ -149,16 +154,29 @@ def _role_section(document: Mapping[str, Any], role: str, config: PurePosixPath)
 
 def unit_name(role: str) -> str:
     """Return the name of a role's service. Raises ConfigurationError for an unknown role."""
-    if role not in (*SERVICES, SINGLE):
+    if role not in (*SERVICES, SINGLE, MACHINE):
         raise ConfigurationError(f"unknown role {role!r}: use one of {', '.join(SERVICES)}")
     return f"penncloud-{role}.service"
 
 
-def is_single_enabled(directory: Path) -> bool:
-    """Return whether systemd starts the cloud in this data directory with the machine."""
-    link = Path(_UNIT_DIRECTORY, f"{TARGET}.wants", unit_name(SINGLE))
-    found = re.search(r" --data (.+)", link.read_text()) if link.exists() else None
-    return found is not None and Path(found[1]).resolve() == directory.resolve()
+def unit_path(unit: str) -> Path:
+    return Path(_UNIT_DIRECTORY, unit)
+
+
+def enabled_units() -> list[Path]:
+    """Return the files of the PennCloud services that systemd starts with the machine."""
+    return [
+        link for link in sorted(unit_path(f"{TARGET}.wants").glob("*.service")) if link.exists()
+    ]
+
+
+def enabled_unit(directory: Path) -> str:
+    """Return the service that runs a data directory, such as "penncloud-single", or ""."""
+    for link in enabled_units():
+        found = re.search(r" --data (.+)", link.read_text())
+        if found is not None and Path(found[1]).resolve() == directory.resolve():
+            return link.stem
+    return ""
 
 
 def service(role: str, paths: Paths, ports: Sequence[int] = ()) -> str:
@@ -186,7 +204,8 @@ def service(role: str, paths: Paths, ports: Sequence[int] = ()) -> str:
         "Type=notify",
         "NotifyAccess=main",
         f"ExecStart={_command(role, paths)}",
-        "ExecReload=/bin/kill -HUP $MAINPID",
+        # `penncloud up` stops at SIGHUP.
+        *["ExecReload=/bin/kill -HUP $MAINPID"] * (role != MACHINE),
         f"User={USER}",
         f"Group={USER}",
         "Restart=on-failure",
@@ -209,6 +228,8 @@ def service(role: str, paths: Paths, ports: Sequence[int] = ()) -> str:
 def _command(role: str, paths: Paths) -> str:
     if role == "agent":
         return f"{paths.bin}/penncloud agent --config {paths.configuration}"
+    if role == MACHINE:
+        return f"{paths.bin}/penncloud up --data {paths.configuration}"
     option = "--data" if role == SINGLE else "--config"
     return (
         f"{paths.bin}/twistd -n --pidfile= --logger penncloud.platform.json_log.to_stdout"

@@ -29,6 +29,12 @@ ROLES: Final = tuple(reversed(STOP_ORDER))
 # Coordinators need a majority: an even number tolerates no more failures than one less.
 COORDINATOR_COUNTS: Final = (1, 3, 5, 7)
 
+HOW_TO_OPEN: Final = (
+    "The cloud listens on a loopback address, which other computers cannot reach. To open it to them, run"
+    " `penncloud down` and `penncloud up --host ADDRESS --admin-password-stdin` on its machine, or"
+    " `penncloud setup DOMAIN --advertise ADDRESS` if setup has made it. Then invite again."
+)
+
 DEFAULT_BASE_PORT: Final = 8080
 DEFAULT_SMTP_PORT: Final = 2500
 DEFAULT_COUNTS: Final[Mapping[str, int]] = {
@@ -111,6 +117,15 @@ class Topology:
     @property
     def public_host(self) -> str:
         return self.advertise or self.host
+
+    def as_machine(self, number: int) -> Topology:
+        """Return the topology with the ids of another machine. Neither is the first one."""
+        shift = (number - self.number) * _IDS_PER_MACHINE
+        servers = tuple(
+            evolve(server, id=f"{server.role}-{int(server.id.rpartition('-')[2]) + shift}")
+            for server in self.servers
+        )
+        return evolve(self, number=number, servers=servers)
 
     def host_of(self, server: Server) -> str:
         """Return the address on which a server listens."""

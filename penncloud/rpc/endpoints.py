@@ -8,6 +8,7 @@ from typing import Any, Final, TypeVar
 
 from twisted.internet.defer import Deferred
 from twisted.internet.endpoints import HostnameEndpoint, TCP4ClientEndpoint, TCP6ClientEndpoint
+from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLookupError
 from twisted.internet.interfaces import IAddress, IStreamClientEndpoint
 from twisted.internet.protocol import Factory, Protocol
 
@@ -58,6 +59,17 @@ def connect(endpoint: IStreamClientEndpoint, build_protocol: Callable[[], _P]) -
     """Connect to the endpoint and fire with the connected protocol."""
     connecting: Deferred[Any] = endpoint.connect(_ClientFactory(build_protocol))
     return cancellable(connecting)
+
+
+async def can_connect(reactor: Any, host: str, port: int, timeout_s: float) -> bool:
+    """Return whether a port accepts a connection, which is closed at once."""
+    try:
+        connection = await connect(client_endpoint(reactor, host, port, timeout_s), Protocol)
+    except (ConnectError, ConnectingCancelledError, DNSLookupError, ValueError):
+        return False
+    assert connection.transport is not None
+    connection.transport.loseConnection()
+    return True
 
 
 class _ClientFactory(Factory):

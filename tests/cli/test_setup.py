@@ -4,6 +4,7 @@ import builtins
 import contextlib
 import getpass
 import io
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -33,7 +34,7 @@ class SetupTests(SynchronousTestCase):
         self.exit_code = 1
         self.patch(subprocess, "run", self.run_command)
         self.patch(setup, "is_port_free", all_free)
-        self.patch(setup, "_can_use_systemd", lambda: False)
+        self.patch(setup, "has_systemd", lambda: False)
 
     def run_command(self, command: list[str], **options: Any) -> subprocess.CompletedProcess[str]:
         self.commands.append(command)
@@ -94,9 +95,26 @@ class SetupTests(SynchronousTestCase):
             [["--set=http.sign_up=invitation"], ["--set=http.sign_up=open"]],
         )
 
+    def test_machine_that_others_reach(self) -> None:
+        """--advertise opens a cloud to other machines, and a later run does not close it."""
+        self.setup_cloud("club.example")
+        self.setup_cloud("club.example", "--advertise=192.0.2.1")
+        self.layout.create()
+        options = Options(domain="club.example", host="0.0.0.0", advertise="192.0.2.2")
+        write_configuration(self.layout, plan_topology(options, None, all_free), [])
+        self.setup_cloud("club.example")
+        self.assertEqual(
+            [[each for each in up if re.match("--(adv|single)", each)] for up in self.commands],
+            [
+                ["--single", "--advertise=127.0.0.1"],
+                ["--single", "--advertise=192.0.2.1"],
+                ["--advertise=192.0.2.2"],
+            ],
+        )
+
     def test_installation_in_a_home_directory(self) -> None:
         """Nothing is started if systemd cannot run the program, as after `pipx install`."""
-        self.patch(setup, "_can_use_systemd", lambda: True)
+        self.patch(setup, "has_systemd", lambda: True)
         self.patch(sys, "executable", "/root/.local/pipx/venvs/penncloud/bin/python")
         self.assertIn("install PennCloud in /opt/penncloud", self.setup_cloud("club.example"))
         self.assertEqual(self.commands, [])
@@ -107,8 +125,10 @@ class SetupTests(SynchronousTestCase):
         topology = plan_topology(Options(domain="club.example", single=True), None, all_free)
         settings = ["cluster.acme_names=cloud.club.example", "http.sign_up=invitation"]
         write_configuration(self.layout, topology, [parse_setting(each) for each in settings])
-        self.patch(setup, "_can_use_systemd", lambda: True)
-        self.patch(setup, "plan_single", lambda *_: None)  # The tests may be in a home directory.
+        self.patch(setup, "has_systemd", lambda: True)
+        self.patch(
+            setup, "plan_directory", lambda *_: None
+        )  # The tests may be in a home directory.
         self.patch(setup, "with_table", lambda *_: 1)
         self.exit_code = 0
         self.setup_cloud("club.example")

@@ -12,15 +12,13 @@ from collections.abc import Callable
 from typing import Final
 
 from twisted.internet.defer import Deferred, gatherResults
-from twisted.internet.error import ConnectError, ConnectingCancelledError, DNSLookupError
-from twisted.internet.protocol import Protocol
 from twisted.logger import Logger
 
 from penncloud.platform.environment import Environment
 from penncloud.platform.resources import version
 from penncloud.platform.tls import ADMIN, ANY_ROLE, PeerName
 from penncloud.platform.tls.authority import pin_of
-from penncloud.rpc.endpoints import address_text, client_endpoint, connect
+from penncloud.rpc.endpoints import address_text, can_connect
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.guests import GuestFactory
 from penncloud.rpc.protocol import Calls, RpcProtocol
@@ -165,7 +163,8 @@ class Admissions:
         invitations.find(call.secret, call.attempt, self._environment.now())
         self._authority.require()
         seen_host = connection.peer.rpartition(":")[0].removeprefix("::ffff:")
-        probes = [self._can_connect(call.host or seen_host, port) for port in call.ports]
+        reactor, host = self._environment.reactor, call.host or seen_host
+        probes = [can_connect(reactor, host, port, _PROBE_TIMEOUT_S) for port in call.ports]
         reached = await gatherResults([Deferred.fromCoroutine(probe) for probe in probes])
         configuration = await read_record(self._records, CONFIGURATION)
         return Checked(
@@ -177,16 +176,6 @@ class Admissions:
             unreachable=[port for port, ok in zip(call.ports, reached, strict=True) if not ok],
             configuration=configuration.value,
         )
-
-    async def _can_connect(self, host: str, port: int) -> bool:
-        endpoint = client_endpoint(self._environment.reactor, host, port, _PROBE_TIMEOUT_S)
-        try:
-            connection = await connect(endpoint, Protocol)
-        except (ConnectError, ConnectingCancelledError, DNSLookupError, ValueError):
-            return False
-        assert connection.transport is not None
-        connection.transport.loseConnection()
-        return True
 
     async def _admit(self, connection: RpcProtocol, call: Admit) -> Admitted:
         now = self._environment.now()
