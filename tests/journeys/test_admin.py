@@ -45,6 +45,11 @@ class AdminJourney(Journey):
         row = page.locator(f'tr[data-server="{victim}"]')
         expect(row).to_contain_text("Stopped")
         self.assertEqual(self.cluster.state(victim), "dead")
+        problem = page.locator(f'[data-finding="{victim}:down"]')
+        expect(problem).to_contain_text(f"penncloud node start {victim}")
+        expect(page.locator("#summary")).to_contain_text("serious")
+        page.get_by_role("button", name="Accept the warning about machines").click()
+        expect(page.locator("#other-checks")).to_contain_text("1 warning accepted")
 
         # Other servers become primary for its tablets, which can take a moment.
         for _ in range(60):
@@ -57,10 +62,13 @@ class AdminJourney(Journey):
         page.goto(self.origin(admin) + "/admin")
         self._start(page, victim)
         expect(page.locator(f'tr[data-server="{victim}"]')).to_contain_text("Running")
+        expect(problem).to_have_count(0)
 
         page.goto(self.origin(admin) + "/admin/audit?kind=actions")
         expect(page.locator("#audit")).to_contain_text(victim)
-        self.assertEqual(self.audited(page)[:2], [("start", victim), ("stop", victim)])
+        self.assertEqual(
+            [action for action, _ in self.audited(page)[:3]], ["start", "accept warning", "stop"]
+        )
         self.check_page(admin)
 
     @long_test

@@ -8,6 +8,7 @@ from twisted.internet.defer import Deferred
 
 from penncloud.platform.config import Cluster, Smtp
 from penncloud.platform.metrics import metrics_site, process_registry
+from penncloud.services.base.findings import Finding
 from penncloud.services.health import checks
 from penncloud.services.mail import dkim_keys
 from penncloud.smtp.settings_metric import SettingsMetric
@@ -127,22 +128,25 @@ class OverviewTests(OverviewCase):
         self.assertRegex(page, "not possible for .*the mail queue")
 
     async def test_the_page_does_not_wait_for_a_check_that_hangs(self):
-        answer = Deferred()
+        """Meanwhile it shows the last problem, and does not say that all is well."""
 
         async def hang():
             return await answer
 
-        await self.page()
-        self.patch(self.cloud.features[0], "findings", hang)
-        self.patch(_overview, "PATIENCE_S", 0)
+        async def warn():
+            return [Finding("warn", "archive", "is old")]
+
         self.patch(checks, "_GRACE_S", 0)
-        page = await self.page()
-        self.assertIn("some checks are still running", text_of(page, "summary"))
-        self.assertRegex(page, "Still checking .*backups")
-        answer.callback([])
-        self.cloud.features[0].findings = self.no_findings
-        self.patch(_overview, "PATIENCE_S", None)
-        self.assertEqual(text_of(await self.page(), "summary"), "All is well.")
+        for before, summary in ((self.no_findings, "still running"), (warn, "has 1 warning")):
+            self.cloud.features[0].findings, answer = before, Deferred()
+            self.patch(_overview, "PATIENCE_S", None)
+            await self.page()
+            self.cloud.features[0].findings = hang
+            self.patch(_overview, "PATIENCE_S", 0)
+            page = await self.page()
+            answer.callback([])
+            self.assertIn(summary, text_of(page, "summary"))
+            self.assertRegex(page, "Still checking .*backups")
 
 
 class DnsTests(OverviewCase):

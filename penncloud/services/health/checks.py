@@ -36,7 +36,7 @@ from penncloud.services.health import (
     mail_findings,
     server_findings,
 )
-from penncloud.services.health.latest import Latest
+from penncloud.services.health.latest import CALL_TIMEOUT_S, Latest
 from penncloud.services.health.reports import ServerReport, read_reports
 from penncloud.services.mail.dns_records import RecordChecker
 from penncloud.services.mail.feature import MailFeature
@@ -134,12 +134,18 @@ class Checks:
         results, failed, running = {}, [], []
         for check in checks:
             latest = self._latest[check.name]
-            if patience_s is not None and latest.age_s > check.keep_s + _GRACE_S:
+            outcome, late_s = latest.outcome, latest.age_s - check.keep_s
+            if patience_s is not None and late_s > _GRACE_S:
                 running.append(check.label)
-            elif isinstance(latest.outcome, Failure):
-                failed.append((check, latest.outcome.value))
-            elif latest.outcome is not None:
-                results[check.name] = latest.outcome
+                # A problem stays on the page while a slow check runs again, but an old success does not.
+                if late_s > CALL_TIMEOUT_S:
+                    outcome = None
+                elif isinstance(outcome, Result):
+                    outcome = Result([each for each in outcome.findings if each.level != "ok"])
+            if isinstance(outcome, Failure):
+                failed.append((check, outcome.value))
+            elif outcome is not None:
+                results[check.name] = outcome
         return Checkup(results | {FAILURES: Result(self._explain(failed))}, running)
 
     async def view(self) -> ClusterView:

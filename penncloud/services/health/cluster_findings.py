@@ -100,12 +100,12 @@ def _check_nodes(nodes: Sequence[NodeInfo]) -> Iterable[Finding]:
     for machine in lost:
         level: Level = "bad" if "bad" in map(level_of, machine.nodes) else "warn"
         since_s = min(node.seen_s for node in machine.nodes)
-        text = f"down for {since_s:.0f} s, with {', '.join(node.id for node in machine.nodes)}"
+        text = f"down for {_duration(since_s)}, with {', '.join(node.id for node in machine.nodes)}"
         advice = f"check the power and the network of {machine.host}; replace it if it is broken"
         yield Finding(level, machine.name, text, advice, "down", _SERVERS_PAGE)
     for node in missing:
         if not any(node in machine.nodes for machine in lost):
-            text = f"{node.state} for {node.seen_s:.0f} s"
+            text = f"{node.state} for {_duration(node.seen_s)}"
             advice = f"run `penncloud node start {node.id}`, or check its log on {node.host}"
             yield Finding(level_of(node), node.id, text, advice, "down", _SERVERS_PAGE)
     if not missing:
@@ -149,6 +149,13 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
         yield Finding("bad", "tablets", "none", "start the storage servers")
     elif set(by_state) == {"ok"}:
         yield Finding("ok", "tablets", f"all {len(view.tablets)} available")
+
+
+def _duration(seconds: float) -> str:
+    for unit, size in (("days", 86400), ("hours", 3600), ("minutes", 60)):
+        if seconds >= 2 * size:
+            return f"{seconds / size:.0f} {unit}"
+    return f"{seconds:.0f} s"
 
 
 def _join(ids: Sequence[int]) -> str:

@@ -28,7 +28,10 @@ _OPEN_FILES_WARN: Final = 0.8
 
 UNREACHABLE_ADVICE: Final = "check that the server is running and that no firewall blocks the port"
 _FREE_SPACE: Final = "free disk space or add a storage server"
-_RENEW: Final = "renew it with `penncloud ca issue`; servers load it without a restart"
+_RENEW: Final = (
+    "see in the log of the machine's agent why it is not renewed, or renew it with `penncloud ca issue`;"
+    " servers load it without a restart"
+)
 # By the label `kind` of the metric: its name in a finding, and the advice.
 _CERTIFICATES: Final = {
     "server": ("the certificate of {}", _RENEW),
