@@ -20,7 +20,8 @@ from penncloud.cli._cluster import (
     with_coordinators,
     with_directory,
 )
-from penncloud.cli._command import DONE, add_command, add_group
+from penncloud.cli._command import DONE, FAILED, add_command, add_group
+from penncloud.cli._last_server import may_stop
 from penncloud.cli._node_invite import add_invite_commands
 from penncloud.deploy.agent_client import NOT_SUPERVISED, AgentControl
 from penncloud.platform.config import Cluster
@@ -65,7 +66,13 @@ def add_to(commands: Any) -> None:
         return parser
 
     add_invite_commands(actions)
-    add("stop", "stop a server", details="It stays down until it is started again.")
+    stop = add(
+        "stop",
+        "stop a server",
+        details="It stays down until it is started again. On a terminal, the command asks before it stops"
+        " the last load balancer or frontend.",
+    )
+    stop.add_argument("--yes", action="store_true", help="do not ask")
     add("start", "start a server")
     add(
         "restart",
@@ -106,6 +113,10 @@ async def _control(
     arguments: argparse.Namespace, directory: ServerDirectory, environment: Environment
 ) -> int:
     """Start, stop or restart a server."""
+    if arguments.action == "stop" and not await may_stop(
+        environment, directory, arguments.id, is_confirmed=arguments.yes
+    ):
+        return FAILED
     control = AgentControl(environment, get_cluster(arguments), directory, get_agents(arguments))
     actions = {"start": control.start, "stop": control.stop, "restart": control.restart}
     await actions[arguments.action](arguments.id)

@@ -1,0 +1,58 @@
+"""`penncloud node stop` warns before it stops the last load balancer or frontend."""
+
+import io
+import sys
+
+from twisted.internet.defer import Deferred
+from twisted.internet.task import Clock
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.cli import node
+from penncloud.cli._main import parser
+from penncloud.store.client.directory import NodeInfo
+from tests.harness.environment import environment
+from tests.harness.memory_directory import MemoryDirectory
+
+
+class Terminal(io.StringIO):
+    def isatty(self):
+        return True
+
+
+class LastServerTests(SynchronousTestCase):
+    def stop(self, line, stdin):
+        """Return the exit code, the stopped servers, and what is printed."""
+        stopped, directory = [], MemoryDirectory()
+        ids = ("lb-1", "http-1", "http-2")
+        directory.set(*(NodeInfo(each[:-2], each, "127.0.0.1", 1, 1, "live") for each in ids))
+
+        async def stop(_, node_id):
+            stopped.append(node_id)
+
+        def with_directory(_, command):
+            running = Deferred.fromCoroutine(command(directory, environment(Clock())))
+            return self.successResultOf(running)
+
+        self.patch(node.AgentControl, "stop", stop)
+        self.patch(node, "with_directory", with_directory)
+        self.patch(sys, "stdin", stdin)
+        self.patch(sys, "stderr", Terminal())
+        arguments = parser().parse_args(
+            ["node", "stop", *line.split(), "--coordinators=127.0.0.1:1"]
+        )
+        return arguments.run(arguments), stopped, sys.stderr.getvalue()
+
+    def test_a_terminal_is_asked(self):
+        for answer, outcome in (("\n", (1, [])), ("", (1, [])), (" Yes\n", (0, ["lb-1"]))):
+            *found, printed = self.stop("lb-1", Terminal(answer))
+            self.assertEqual(tuple(found), outcome)
+            self.assertRegex(printed, r"(?s)lb-1 is the last running load balancer.*Stop lb-1\?")
+
+    def test_a_script_is_only_warned(self):
+        for line, stdin in (("lb-1", io.StringIO("n\n")), ("lb-1 --yes", Terminal("n\n"))):
+            code, stopped, printed = self.stop(line, stdin)
+            self.assertEqual((code, stopped, stdin.read()), (0, ["lb-1"], "n\n"))
+            self.assertIn("Warning", printed)
+
+    def test_one_of_two_frontends_stops_without_a_word(self):
+        self.assertEqual(self.stop("http-1", Terminal()), (0, ["http-1"], ""))
