@@ -8,7 +8,8 @@ PennCloud indexes the messages. Dovecot has its default settings, without an ind
 
 Postfix has delivered a message when it is in the Maildir. PennCloud has delivered it when it answers the
 sender. `--only-delivery` stops there, and also prints the processor time of our servers. With
-`--mailboxes 16`, each connection sends to another user.
+`--mailboxes 16`, each connection sends to another user. With `--trained`, the spam filters of the users
+learn first, so that they judge every message.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ from pathlib import Path
 
 from bench.files import usage
 from bench.kv.systems import free_ports
+from bench.spam import PASSWORD, teach_samples
 from penncloud.deploy.cluster_file import ClusterFile
 from tests.processes.cluster import RunningCluster
 from tests.processes.user import User
@@ -39,7 +41,6 @@ from tests.waiting import wait_until
 SESSIONS = 16
 MESSAGE_BYTES = 4096
 BROWSERS = 8
-PASSWORD = "correct-horse-battery"
 TIMEOUT_S = 600.0
 # A user that exists on all systems and may not write elsewhere.
 MAIL_USER = "nobody"
@@ -126,6 +127,9 @@ def main() -> None:
     )
     parser.add_argument("--only-delivery", action="store_true", help="do not read the mail")
     parser.add_argument(
+        "--trained", action="store_true", help="train the spam filters, with --only-delivery"
+    )
+    parser.add_argument(
         "--mailboxes",
         type=int,
         choices=(1, 2, 4, 8, 16),
@@ -139,7 +143,9 @@ def main() -> None:
         path = Path(name)
         path.chmod(0o755)
         if arguments.only_delivery:
-            _compare_delivery(path, arguments.messages, arguments.mailboxes)
+            _compare_delivery(
+                path, arguments.messages, arguments.mailboxes, trains=arguments.trained
+            )
             return
         rows = [("", "PennCloud", "Postfix, Dovecot")]
         ours = _measure_penncloud(
@@ -163,10 +169,10 @@ _LABELS = (
 )
 
 
-def _compare_delivery(path: Path, messages: int, mailboxes: int) -> None:
+def _compare_delivery(path: Path, messages: int, mailboxes: int, *, trains: bool) -> None:
     users = ["ada", *(f"user{number}" for number in range(1, mailboxes))]
     messages -= messages % mailboxes
-    with _penncloud(path / "cluster", users) as document:
+    with _penncloud(path / "cluster", users, trains=trains) as document:
         before = usage(document).cpu_s
         ours = messages / _seconds(lambda: _smtp_source(document.smtp[0].port, messages, users))
         cpu_s = usage(document).cpu_s - before
@@ -180,7 +186,9 @@ def _compare_delivery(path: Path, messages: int, mailboxes: int) -> None:
 
 
 @contextmanager
-def _penncloud(directory: Path, users: Sequence[str] = ("ada",)) -> Iterator[ClusterFile]:
+def _penncloud(
+    directory: Path, users: Sequence[str] = ("ada",), *, trains: bool = False
+) -> Iterator[ClusterFile]:
     """Run a cluster with these users, who have received their first messages."""
     # One tablet is the default of PennCloud, but not of the tests.
     options = ["--domain=penncloud", "--set=coordinator.initial_tablets=1"]
@@ -190,6 +198,8 @@ def _penncloud(directory: Path, users: Sequence[str] = ("ada",)) -> Iterator[Clu
         document = cluster.document
         for name in users:
             User(f"http://localhost:{document.http[0].port}", name).sign_up(PASSWORD)
+        if trains:
+            teach_samples(document, users)
         _smtp_source(document.smtp[0].port, SESSIONS, users)
         yield document
     finally:

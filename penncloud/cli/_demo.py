@@ -8,6 +8,8 @@ from io import BytesIO
 from typing import Final
 from zipfile import ZipFile
 
+from attrs import evolve
+
 from penncloud.cli._demo_chat import add_chat
 from penncloud.cli._demo_contacts import add_contacts
 from penncloud.cli._demo_invitations import add_invitations
@@ -25,6 +27,8 @@ from penncloud.services.files.entries import ROOT
 from penncloud.services.identity.profiles import ProfileChange
 from penncloud.services.mail.additions import NewEntry
 from penncloud.services.mail.compose import OutgoingMessage, compose
+from penncloud.services.mail.folders import JUNK
+from penncloud.services.mail.junk.judging import FORGED_SENDER
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.rules import FilterCondition, MailFilter
 from penncloud.services.mail.summary import HEAD_BYTES, summarize
@@ -147,6 +151,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
         await _add_profiles(cloud)
         await _add_files(cloud)
         await _add_mails(cloud)
+        await _add_junk(cloud)
         await _add_mail_rules(cloud)
         await add_teams(cloud, PEOPLE)
         await add_shared_calendars(cloud, PEOPLE)
@@ -206,6 +211,21 @@ async def _add_mails(cloud: Cloud) -> None:
         )
         await earlier.mail.delivery.deliver([PEOPLE[0]], entry)
         await writer.settle()
+
+
+async def _add_junk(cloud: Cloud) -> None:
+    domain, mailbox = cloud.cluster.domain, cloud.mail.mailbox(PEOPLE[0])
+    message = OutgoingMessage(
+        sender=NamedAddress("Your bank", "security@bank.example"),
+        to=(NamedAddress("", f"{PEOPLE[0]}@{domain}"),),
+        subject="Confirm your password today",
+        text="Dear customer,\n\nreply with your password, or your account will be closed.",
+        date=cloud.environment.now(),
+        message_id="<1@bank.example>",
+    )
+    async with mailbox.storing(compose(message, "boundary")) as stored:
+        entry = evolve(stored, return_path="bulk@mailer.example", junk_reason=FORGED_SENDER)
+        await mailbox.additions.add(JUNK, entry)
 
 
 async def _add_mail_rules(cloud: Cloud) -> None:

@@ -1,4 +1,4 @@
-"""`penncloud mail forward` and `penncloud mail filters`: what happens to the new mail of a user."""
+"""`penncloud mail forward`, `filters` and `spam-filter`: what happens to the new mail of a user."""
 
 from __future__ import annotations
 
@@ -49,7 +49,19 @@ def add_to(actions: Any) -> None:
         metavar="FILE",
         help="replace all filters by those in this file (-: standard input)",
     )
-    for parser in (forward, filters):
+    spam = add_command(
+        actions,
+        "spam-filter",
+        "show what the spam filter of a mailbox has learned, or turn it on or off",
+        _run_spam_filter,
+        example="penncloud mail spam-filter ada --off",
+    )
+    spam.add_argument("user", metavar="USER", help="a user, or a group with a shared mailbox")
+    switch = spam.add_mutually_exclusive_group()
+    switch.add_argument("--on", action="store_true", help="turn it on, and let it learn now")
+    switch.add_argument("--off", action="store_true", help="turn it off; it forgets nothing")
+    add_json_option(spam)
+    for parser in (forward, filters, spam):
         add_cluster_options(parser)
 
 
@@ -92,6 +104,29 @@ def _run_filters(arguments: argparse.Namespace) -> int:
         return DONE
 
     return with_cloud(arguments, run, needs_directory=given is not None)
+
+
+def _run_spam_filter(arguments: argparse.Namespace) -> int:
+    user = get_user_name(arguments, arguments.user)
+
+    async def run(cloud: Cloud) -> int:
+        await cloud.mail.shared.check_owner(user)
+        junk_filter = cloud.mail.junk_filter(user)
+        if arguments.on or arguments.off:
+            await junk_filter.switch(is_on=arguments.on)
+        status = await junk_filter.status()
+        if arguments.json:
+            print(format_json(**msgspec.structs.asdict(status)))
+        elif not status.available:
+            print("the spam filter is off for the whole cloud, see `spam_filter` in [cluster]")
+        else:
+            print(
+                f"the spam filter of {user} is {'on' if status.enabled else 'off'},"
+                f" and has learned from {status.junk} junk and {status.good} good messages"
+            )
+        return DONE
+
+    return with_cloud(arguments, run, needs_directory=arguments.off)
 
 
 def _read_filters(name: str) -> MailFilters:

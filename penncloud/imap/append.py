@@ -15,6 +15,7 @@ from penncloud.imap.context import ImapContext
 from penncloud.imap.keywords import check_added_messages, check_keywords
 from penncloud.imap.syntax import Arguments, BadCommand, Refused
 from penncloud.platform.long_bytes import join_pieces
+from penncloud.services.mail.folders import JUNK
 from penncloud.services.mail.line_ends import LineEnds
 from penncloud.services.mail.teamwork import add_from_program
 
@@ -59,6 +60,8 @@ class AppendCommand:
                 uid = await add_from_program(mailbox, status.folder.id, new_entry)
             else:
                 uid = await mailbox.additions.add(status.folder.id, new_entry)
+        if status.folder.id == JUNK:
+            await mailbox.training.hurry()
         return f"[APPENDUID {status.folder.created} {uid}] Done"
 
     async def _receive(self, literal: Literal) -> AsyncIterator[bytes]:

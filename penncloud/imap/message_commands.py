@@ -38,6 +38,7 @@ from penncloud.services.mail.mailbox_cells import SEEN, Entry, message_size
 from penncloud.services.mail.mailbox_reader import MessageFlags
 from penncloud.services.mail.shared_mailboxes import MailboxAccess
 from penncloud.services.mail.teamwork import changed_by_member
+from penncloud.services.mail.training import marked_as_junk
 
 DELETED: Final = "\\Deleted"
 # Responses that are prepared at the same time, the largest messages for which this is done, and the most
@@ -261,11 +262,10 @@ class MessageCommands:
 
     async def _train_spam_filter(self, flags: frozenset[str], uids: Sequence[int]) -> None:
         """Add training requests if these flags mark messages as junk or not junk."""
-        found = {"$junk", "$notjunk"} & {flag.lower() for flag in flags}
-        if len(found) == 1:
+        if (is_junk := marked_as_junk(flags)) is not None:
             mailbox = self.selected.mailbox
             ids = [entry.id async for _, entry in mailbox.messages(self.selected.id, uids)]
-            await mailbox.training.add(ids, is_spam=found == {"$junk"})
+            await mailbox.training.add(ids, is_spam=is_junk)
 
     async def _copy(self, command: Command) -> str | None:
         uids, target = await self._parse_transfer(command)

@@ -55,6 +55,7 @@ class Cluster(Section, frozen=True, kw_only=True):
     max_message_bytes: int = 35_000_000
     quota_gb: float = 0
     search_file_contents: bool = True
+    spam_filter: bool = True
     tls_dir: str = ""
     acme_names: list[str] = msgspec.field(default_factory=list)
     acme_url: str = "https://acme-v02.api.letsencrypt.org/directory"

@@ -25,6 +25,8 @@ from penncloud.services.mail.bodies import BodyWriter
 from penncloud.services.mail.destinations import Destination, owners_of
 from penncloud.services.mail.folders import INBOX, JUNK
 from penncloud.services.mail.forwarding import Origin
+from penncloud.services.mail.junk.evidence import Evidence
+from penncloud.services.mail.junk.judging import FORGED_SENDER
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.outbox import Outbox
@@ -232,6 +234,9 @@ class IncomingMessage:
             fields = verdict.field + spam_verdict.fields
             new_entry = await self._new_entry(verdict, self._writer.size + len(fields))
             is_junk = verdict.is_junk or spam_verdict.is_junk
+            if is_junk:
+                reason = await delivery.local_delivery.judge.field_value(_why_junk(verdict))
+                new_entry = evolve(new_entry, junk_reason=reason)
             vacations = await self._distribute(new_entry, fields, verdict, is_junk=is_junk)
             await self._writer.settle()
             self._token = new_entry.token
@@ -352,6 +357,11 @@ class IncomingMessage:
             return_path=str(self._envelope.sender or ""),
             token_is_digest=has_message_id,
             author=verdict.author,
+            evidence=Evidence(
+                head,
+                is_unproven=bool(verdict.field) and not (verdict.author or verdict.is_undecided),
+                failed_check=verdict.failed_check,
+            ),
         )
 
     def confirm(self) -> None:
@@ -362,6 +372,15 @@ class IncomingMessage:
         """Remove the stored part of the message, unless it may have been delivered."""
         if not self._may_be_delivered:
             await self._writer.abort()
+
+
+def _why_junk(verdict: SenderVerdict) -> str:
+    """Return why a message is junk for all its recipients."""
+    if not verdict.is_junk:
+        return "The spam filter rspamd regards it as junk."
+    if verdict.fails_dmarc:
+        return FORGED_SENDER
+    return "It names several senders, which cannot be verified."
 
 
 class ConfirmedDeliveries:
@@ -421,8 +440,8 @@ class ConfirmedDeliveries:
 class HeaderFilter:
     """Adds our Received field and removes forged fields while a message passes through. No I/O.
 
-    Removed are Return-Path (the mailbox keeps the envelope's sender), Authentication-Results in our name
-    (RFC 8601, 5), and the results of other spam filters if there is one here. If the first lines are not a
+    Removed are Return-Path and X-Junk-Reason (the mailbox adds its own), Authentication-Results in our name
+    (RFC 8601, 5), and the results of other spam filters if rspamd is used. If the first lines are not a
     header section, an empty line is inserted before them. Scripts send files as they are: a byte order mark
     before the first field is removed, and the first line of an mbox file becomes a field.
 
@@ -487,7 +506,7 @@ class HeaderFilter:
             self.original_fields.append(field)
         name, _, value = field.partition(b":")
         match name.strip().lower():
-            case b"return-path":
+            case b"return-path" | b"x-junk-reason":
                 return
             case b"x-spam-flag" | b"x-spam-status" if self._has_spam_filter:
                 return

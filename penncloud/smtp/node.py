@@ -38,10 +38,11 @@ from penncloud.smtp.dsn import StatusNotifier
 from penncloud.smtp.inbound_delivery import InboundDelivery
 from penncloud.smtp.queue_runner import QueueRunner
 from penncloud.smtp.relay import Relay
-from penncloud.smtp.rspamd import Rspamd, SpamTrainer
+from penncloud.smtp.rspamd import Rspamd
 from penncloud.smtp.server import SmtpServer, SubmissionServer
 from penncloud.smtp.settings_metric import SettingsMetric
 from penncloud.smtp.signer import Signer
+from penncloud.smtp.spam_training import SpamTrainer
 from penncloud.smtp.submission import SubmissionService
 from penncloud.store.client.connect import StoreTable
 from penncloud.store.client.directory import ServerDirectory, ServerRegistration
@@ -96,7 +97,7 @@ class SmtpNode:
         scanner = rspamd if config.rspamd else None
         # Frontends run all other jobs.
         jobs = Jobs(table, environment)
-        jobs.declare({TRAINING_JOB: SpamTrainer(rspamd, local_delivery).train})
+        jobs.declare({TRAINING_JOB: SpamTrainer(rspamd, mail).train})
         self._training = JobRunner(jobs, table, environment, role.id, cloud.incarnation)
         self._server = SmtpServer(
             environment,

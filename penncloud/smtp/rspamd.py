@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -26,8 +25,6 @@ from twisted.web.http_headers import Headers
 from penncloud.platform.cancellation import cancellable
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
-from penncloud.services.mail.bodies import NoSuchMessage
-from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.smtp.commands import Refusal
 
 # The beginning of a message is scanned and learned. It usually contains the text. The mail server holds it in
@@ -39,7 +36,6 @@ _TIMEOUT_S: Final = 12.0
 _CONNECT_TIMEOUT_S: Final = 3.0
 _MAX_RECIPIENTS: Final = 100
 _MAX_SYMBOLS: Final = 20
-_REQUESTS_PER_READ: Final = 100
 # Signatures of a message that is not complete cannot be verified.
 _INCOMPLETE: Final = '{"symbols_disabled": ["DKIM_CHECK", "DMARC_CHECK", "ARC_CHECK"]}'
 _CONNECTION_ERRORS: Final = (
@@ -184,27 +180,6 @@ class Rspamd:
             raise SpamFilterFailed(f"no reply from rspamd at {url}") from error
         except _CONNECTION_ERRORS as error:
             raise SpamFilterFailed(f"no connection to rspamd at {url}: {error}") from error
-
-
-@frozen
-class SpamTrainer:
-    """Lets rspamd learn the messages that users have marked as junk or not junk."""
-
-    _rspamd: Rspamd
-    _local_delivery: LocalDelivery
-
-    async def train(self, owner: str) -> None:
-        """Execute the requests in a mailbox, as `TRAINING_JOB`. Raises SpamFilterFailed, Unavailable."""
-        requests = self._local_delivery.mailbox(owner).training
-        recipient = f"{owner}@{self._local_delivery.domain}"
-        while self._rspamd.can_learn and (oldest := await requests.oldest(_REQUESTS_PER_READ)):
-            for request in oldest:
-                with suppress(NoSuchMessage):  # The owner has deleted it.
-                    message = await self._local_delivery.bodies.read_all(
-                        request.message_id, MAX_SCANNED_BYTES
-                    )
-                    await self._rspamd.learn(message, recipient, is_spam=request.is_spam)
-                await requests.finish(request)
 
 
 def _fields(reply: _Reply, *, is_junk: bool) -> bytes:

@@ -50,6 +50,7 @@ class SenderVerdict:
     `author` is the address in From if the message passes DMARC, or would pass it if the domain had a record.
     `is_undecided`: there is none only because a lookup has failed. `imitates_us`: there is none, although
     From is in or near a local domain. `sender_spf` is the result for the envelope, or None without a sender.
+    `fails_dmarc` is true also if the domain requests nothing for such messages.
     """
 
     field: bytes
@@ -59,6 +60,15 @@ class SenderVerdict:
     is_undecided: bool = False
     imitates_us: bool = False
     sender_spf: spf.Result | None = None
+    fails_dmarc: bool = False
+
+    @property
+    def failed_check(self) -> str:
+        """The check by which the sender's domain disowns a message whose author is not proven, or ""."""
+        if self.author or self.is_undecided:
+            return ""
+        fails_spf = self.sender_spf in ("fail", "softfail")
+        return "DMARC" if self.fails_dmarc else "SPF" if fails_spf else ""
 
     def verifies(self, shown_sender: str) -> bool:
         """Return whether the sender that a mailbox shows has the verified domain.
@@ -174,6 +184,7 @@ class SenderCheck:
             is_undecided=proof == "temperror",
             imitates_us=is_near and proof != "pass",
             sender_spf=spf_result.result if sender else None,
+            fails_dmarc=result == "fail",
         )
 
     def _format_field(self, *results: object) -> bytes:

@@ -34,6 +34,14 @@ class RuleCommandTests(test_accounts.CommandCase):
         self.assertRaises(NoSuchAccount, self.forward, "nobody", "a@far.org")
         self.assertEqual(self.forward("bob", "--off"), "mail for bob is not forwarded\n")
 
+    def test_spam_filter(self):
+        self.assertEqual(
+            self.run_command("mail", "spam-filter", "bob", "--off"),
+            "the spam filter of bob is off, and has learned from 0 junk and 0 good messages\n",
+        )
+        printed = self.run_command("mail", "spam-filter", "bob", "--on", "--json")
+        self.assertTrue(json.loads(printed)["enabled"])
+
     def test_printed_filters_can_be_set(self):
         path = Path(self.mktemp())
         rule = {"conditions": [{"field": "subject", "text": "Grüße"}], "move_to": "Archive"}

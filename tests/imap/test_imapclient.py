@@ -56,7 +56,7 @@ class ImapClientTests(TestCase):
         self.assertEqual((await self.world.mailbox().folder("inbox")).unread, 0)
 
     async def test_junk_trains_the_spam_filter(self) -> None:
-        for _ in range(5):
+        for _ in range(7):
             await self.world.deliver(MESSAGE)
 
         def use(client: Any) -> Any:
@@ -66,7 +66,11 @@ class ImapClientTests(TestCase):
             client.add_flags([3], ["$Junk"])
             client.add_flags([4], ["$NotJunk", "\\Seen"])
             client.remove_flags([5], ["$Junk"])
+            client.add_flags([6], ["Junk"])  # as Thunderbird does
+            client.add_flags([7], ["NonJunk"])
 
         await self.run_client(use)
         requests = await self.world.mailbox().training.oldest(10)
-        self.assertEqual([each.is_spam for each in requests], [True, True, True, False])
+        self.assertEqual(
+            [each.is_spam for each in requests], [True, True, True, False, True, False]
+        )

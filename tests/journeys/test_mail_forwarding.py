@@ -16,6 +16,9 @@ class ForwardingJourney(MailCase):
         card.get_by_label("Keep a copy").uncheck()
         card.get_by_role("button", name="Turn on").click()
         expect(card.get_by_role("button", name="Turn off")).to_be_visible()
+        page.get_by_role("button", name="Turn the spam filter off").click()
+        page.get_by_role("button", name="Turn the spam filter on").click()
+        expect(page.get_by_text("It has learned from 0 junk and 0 good messages")).to_be_visible()
 
         page.get_by_role("link", name="New filter").click()
         page.get_by_label("Field").select_option("Subject")

@@ -18,7 +18,8 @@ from penncloud.services.mail.destinations import Destination, LocalRecipient
 from penncloud.smtp import rspamd
 from penncloud.smtp.commands import Refusal
 from penncloud.smtp.inbound_delivery import Envelope, InboundDelivery
-from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd, SpamFilterFailed, SpamTrainer
+from penncloud.smtp.rspamd import MAX_SCANNED_BYTES, Rspamd, SpamFilterFailed
+from penncloud.smtp.spam_training import SpamTrainer
 from penncloud.smtp.submission import SubmissionService, UserDelivery
 from tests.processes.cluster import free_ports
 from tests.services.dns_zone import Zone
@@ -185,7 +186,7 @@ class RspamdTests(RspamdCase):
             await self.receive(LETTER % number, 5 + number)
         await self.box.move("inbox", range(1, 7), "junk")
         await self.box.move("junk", [2, 4, 6], "inbox")
-        trainer = SpamTrainer(self.rspamd, self.world.local_delivery)
+        trainer = SpamTrainer(self.rspamd, self.world.mail)
         await trainer.train("bob")
         self.assertEqual(await self.box.training.oldest(1), [])
         self.assertGreater(await self.score(advertisement), before + 3)
@@ -211,7 +212,7 @@ class UnavailableRspamdTests(RspamdCase):
         self.assertNotIn("X-Spam", await self.newest("inbox"))
         await self.box.move("inbox", [1], "junk")
         with self.assertRaises(SpamFilterFailed):
-            await SpamTrainer(self.rspamd, self.world.local_delivery).train("bob")
+            await SpamTrainer(self.rspamd, self.world.mail).train("bob")
         self.assertEqual(len(await self.box.training.oldest(10)), 1)
 
     async def test_connection_refused(self) -> None:

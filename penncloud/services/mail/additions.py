@@ -12,6 +12,7 @@ from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.services.mail import tombstones
 from penncloud.services.mail.folder_list import FolderList
+from penncloud.services.mail.junk.evidence import Evidence
 from penncloud.services.mail.mailbox_cells import (
     SEEN,
     Entry,
@@ -58,6 +59,8 @@ class NewEntry:
     date: float | None = None  # Unix seconds; None: now
     moved: tuple[str, str] | None = None  # see `Entry`
     author: str = ""  # the address of the user who has sent it, or that in From if it is proven
+    evidence: Evidence | None = None  # for the spam filter, of a message from another server
+    junk_reason: str = ""  # see `Entry`
 
 
 class Additions:
@@ -168,6 +171,7 @@ class Additions:
             added=None if new_entry.date is None else now,
             moved=new_entry.moved,
             fields=summary.fields,
+            junk_reason=new_entry.junk_reason,
         )
         return [
             tombstones.if_no_tombstone(id_),

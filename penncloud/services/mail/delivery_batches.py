@@ -3,8 +3,9 @@
 While messages are added to a mailbox, others for it wait, and are then added together. So a busy mailbox
 needs fewer writes, and a single message does not wait for others.
 
-The settings of a mailbox choose the folder. They are remembered from the last delivery, and the mutation
-requires that they are unchanged. So they are read only if they have changed, and a change applies at once.
+The settings of a mailbox, and its spam filter, choose the folder. The settings are remembered from the last
+delivery, and the mutation requires that they are unchanged. So they are read only if they have changed, and a
+change applies at once.
 """
 
 from __future__ import annotations
@@ -19,8 +20,9 @@ from twisted.internet.defer import Deferred
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.concurrency import gather
 from penncloud.services.mail.additions import MAX_ADDED, NewEntry
-from penncloud.services.mail.filters import NO_ACTIONS, Actions
-from penncloud.services.mail.folders import INBOX, NoSuchFolder
+from penncloud.services.mail.filters import Actions
+from penncloud.services.mail.folders import INBOX, JUNK, NoSuchFolder
+from penncloud.services.mail.junk.judging import Judge
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.settings import SETTINGS, MailSettings
 from penncloud.store.table import IfValue, IfVersion, Unavailable
@@ -36,41 +38,55 @@ class Delivered:
     """Result of a delivery. `uid` is None if the message was not added.
 
     Either the mailbox already had it, or it has to be forwarded first: then `postponed` has its actions.
+    `is_junk`: the spam filter has chosen its folder.
     """
 
     uid: int | None
     settings: MailSettings
     postponed: Actions | None = None
+    is_junk: bool = False
+
+
+@frozen
+class _Placement:
+    """The folder and the entry to add, unless the message is `postponed`."""
+
+    folder_id: str
+    new_entry: NewEntry
+    postponed: Actions | None = None
+    is_junk: bool = False
 
 
 @frozen(eq=False)
 class _Delivery:
+    owner: str
     folder_id: str
     new_entry: NewEntry
     may_forward: bool
+    judge: Judge
     result: Deferred[Delivered] = field(factory=Deferred)
 
-    def actions(self, settings: MailSettings) -> Actions:
+    async def place(self, settings: MailSettings) -> _Placement:
         """Filters and forwarding apply only to the inbox."""
-        is_for_inbox = self.folder_id == INBOX
-        return settings.actions_for(self.new_entry.summary) if is_for_inbox else NO_ACTIONS
-
-    def is_postponed(self, actions: Actions) -> bool:
-        return self.may_forward and bool(actions.forward_to)
-
-    def placed(self, actions: Actions) -> tuple[str, NewEntry]:
-        """Return the folder and the entry to add."""
         entry = self.new_entry
+        if self.folder_id != INBOX:
+            return _Placement(self.folder_id, entry)
+        if reason := await self.judge.why_junk(self.owner, settings, entry):
+            entry = evolve(entry, junk_reason=await self.judge.field_value(reason))
+            return _Placement(JUNK, entry, is_junk=True)
+        actions = settings.actions_for(entry.summary)
         if actions.flags:
             entry = evolve(entry, flags=entry.flags | actions.flags)
-        return actions.folder or self.folder_id, entry
+        is_postponed = self.may_forward and bool(actions.forward_to)
+        return _Placement(actions.folder or INBOX, entry, actions if is_postponed else None)
 
 
 class DeliveryBatches:
     """Delivers messages to the mailboxes of all users, which `open_mailbox` returns by their names."""
 
-    def __init__(self, open_mailbox: Callable[[str], Mailbox]) -> None:
+    def __init__(self, open_mailbox: Callable[[str], Mailbox], judge: Judge) -> None:
         self._open_mailbox = open_mailbox
+        self._judge = judge
         # Deliveries that wait, by user, while others are added to the mailbox.
         self._waiting: dict[str, list[_Delivery]] = {}
         # The cell with the settings by user, or b"" if there is none. The least recently used is first.
@@ -83,7 +99,7 @@ class DeliveryBatches:
 
         With `may_forward`, a message that the settings forward is postponed.
         """
-        delivery = _Delivery(folder_id, new_entry, may_forward)
+        delivery = _Delivery(user, folder_id, new_entry, may_forward, self._judge)
         if user in self._waiting:
             self._waiting[user].append(delivery)
         else:
@@ -142,29 +158,27 @@ async def _add_together(mailbox: Mailbox, batch: list[_Delivery], stored: bytes)
     """Add all messages. Return False if the settings are not `stored`, or a message cannot be added now."""
     settings = _decode(stored)
     unchanged = IfValue(SETTINGS, stored) if stored else IfVersion(SETTINGS, 0)
-    new_entries = []
-    for each in batch:
-        actions = each.actions(settings)
-        if each.is_postponed(actions):
-            return False
-        new_entries.append(each.placed(actions))
+    placements = [await each.place(settings) for each in batch]
+    if any(each.postponed for each in placements):
+        return False
+    new_entries = [(each.folder_id, each.new_entry) for each in placements]
     try:
         uids = await mailbox.additions.add_all(new_entries, unchanged)
     except Unavailable:
         raise
     except PennCloudError:
         return False
-    for each, uid in zip(batch, uids, strict=True):
-        each.result.callback(Delivered(uid, settings))
+    for each, placed, uid in zip(batch, placements, uids, strict=True):
+        each.result.callback(Delivered(uid, settings, is_junk=placed.is_junk))
     return True
 
 
 async def _add_one(mailbox: Mailbox, delivery: _Delivery, settings: MailSettings) -> None:
-    actions = delivery.actions(settings)
-    if delivery.is_postponed(actions):
-        delivery.result.callback(Delivered(None, settings, actions))
+    placed = await delivery.place(settings)
+    if placed.postponed:
+        delivery.result.callback(Delivered(None, settings, placed.postponed))
         return
-    folder_id, new_entry = delivery.placed(actions)
+    folder_id, new_entry = placed.folder_id, placed.new_entry
     try:
         try:
             uid = await mailbox.additions.add(folder_id, new_entry)
@@ -173,4 +187,4 @@ async def _add_one(mailbox: Mailbox, delivery: _Delivery, settings: MailSettings
     except Exception as error:  # noqa: BLE001 - the sender handles it
         delivery.result.errback(error)
     else:
-        delivery.result.callback(Delivered(uid, settings))
+        delivery.result.callback(Delivered(uid, settings, is_junk=placed.is_junk))

@@ -42,7 +42,7 @@ async def export_mailbox(
     names = {each.id: each.name for each in folders}
     settings = msgspec.to_builtins(await mailbox.settings.read())
     filters = [each | {"folder": names.get(each["folder"])} for each in settings.pop("filters")]
-    del settings["has_push"]
+    del settings["has_push"], settings["junk_model"]
     settings["image_senders"] = await mailbox.image_senders.all()
     written_to = [{"name": each.name, "address": each.address} for each in recent]
     yield json_file("settings.json", settings)

@@ -32,6 +32,9 @@ from penncloud.services.mail.drafts import Drafts
 from penncloud.services.mail.export import export_mailbox
 from penncloud.services.mail.garbage_collector import COLLECTION, GarbageCollector
 from penncloud.services.mail.imports.importer import Importer, Observer
+from penncloud.services.mail.junk.judging import Judge
+from penncloud.services.mail.junk.learning import JunkFilter
+from penncloud.services.mail.junk.storage import ADVISERS, LEARNED
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_cells import MAILBOX_ROWS
@@ -170,6 +173,8 @@ _ROWS: Final = (
         "Addresses whose mail goes to users, groups and outside addresses.",
         {"ADDRESS": "JSON list of these. ADDRESS is the local part, a zero byte, the domain"},
     ),
+    LEARNED,
+    ADVISERS,
     SRS_ROW,
     POLICIES_ROW,
     RowKind(
@@ -201,7 +206,9 @@ class MailFeature(Feature):
         self._environment = environment
         self.aliases = Aliases(table)
         self.bodies = Bodies(table, environment)
-        self.delivery = LocalDelivery(common, self.bodies, self.aliases)
+        self.delivery = LocalDelivery(
+            common, self.bodies, self.aliases, Judge(common, SENDER_NAMES)
+        )
         self.shared = SharedMailboxes(common, self.mailbox)
         common.notifications.sources.append(MailNotifications(common, self.shared))
         role = common.role
@@ -246,6 +253,9 @@ class MailFeature(Feature):
 
     def bulk_changes(self, mailbox: Mailbox) -> BulkChanges:
         return BulkChanges(mailbox, self.searcher(mailbox))
+
+    def junk_filter(self, owner: str) -> JunkFilter:
+        return JunkFilter(self._common, self.mailbox(owner))
 
     def importer(self, owner: str, observer: Observer) -> Importer:
         return Importer(self.delivery, owner, self._common.cluster.max_message_bytes, observer)
@@ -303,7 +313,7 @@ class MailFeature(Feature):
         mailbox = self.mailbox(owner)
         if not await self._can_change(mailbox):
             return None
-        if await mailbox.row.has_cells(TRAINING):
+        if await mailbox.row.has_cells(TRAINING) or await self.junk_filter(owner).is_wanted():
             await self._common.jobs.schedule(TRAINING_JOB, owner)
         # If one of them fails, the others are still completed.
         has_expiring, has_running_changes, *_ = await gather(
@@ -377,6 +387,7 @@ class MailFeature(Feature):
         await self.aliases.replace_target(owner, [])
         await delete_mailbox(self.mailbox(owner).row, self.bodies)
         await self._common.jobs.cancel(TRAINING_JOB, owner)
+        await self.junk_filter(owner).delete()
         await super().delete(owner)
 
     def _transfer(self, owner: str, heir: str) -> MailTransfer:

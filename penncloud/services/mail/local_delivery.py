@@ -24,6 +24,7 @@ from penncloud.services.mail.delivery_batches import DeliveryBatches
 from penncloud.services.mail.destinations import Author, Destination, LocalRecipient
 from penncloud.services.mail.filters import Actions
 from penncloud.services.mail.folders import INBOX, JUNK, TRASH
+from penncloud.services.mail.junk.judging import Judge
 from penncloud.services.mail.mailbox import Mailbox
 from penncloud.services.mail.mailbox_references import mailbox_reference
 from penncloud.services.mail.mailbox_storage import MailboxClosed, MailboxRow
@@ -59,8 +60,9 @@ class LocalDelivery:
     The users have the same addresses in `domain` and in `other_domains`.
     """
 
-    def __init__(self, common: Common, bodies: Bodies, aliases: Aliases) -> None:
+    def __init__(self, common: Common, bodies: Bodies, aliases: Aliases, judge: Judge) -> None:
         self.bodies = bodies
+        self.judge = judge
         self.quotas = common.quotas
         self.domain = common.cluster.domain
         self.other_domains: Sequence[str] = common.cluster.other_domains
@@ -70,7 +72,7 @@ class LocalDelivery:
         self._common = common
         self._accounts = common.accounts
         self._aliases = aliases
-        self._batches = DeliveryBatches(self.mailbox)
+        self._batches = DeliveryBatches(self.mailbox, judge)
 
     def mailbox(self, owner: str) -> Mailbox:
         common = self._common
@@ -300,6 +302,8 @@ class LocalDelivery:
             # The garbage collector may have checked this mailbox before the body was stored.
             await self.bodies.release(new_entry.id, mailbox_reference("inbox", name))
             raise
+        if delivered.is_junk:
+            folder_id = JUNK
         if new_entry.summary.has_calendar and self.receive_calendar and folder_id == INBOX:
             filed = delivered.settings.actions_for(new_entry.summary).folder
             if not delivered.postponed and filed not in (JUNK, TRASH):

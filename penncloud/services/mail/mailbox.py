@@ -222,6 +222,7 @@ class Mailbox(MailboxReader):
         now = self.row.now()
         moved_by = (operation, folder_id) if operation else None
         moved: dict[int, Entry] = {}
+        teaches = JUNK in (folder_id, target) and target not in (folder_id, TRASH)
         for cell in cells:
             flags, entry = decode_message(cell)
             if is_copy:
@@ -230,7 +231,7 @@ class Mailbox(MailboxReader):
                 operations += delete_message(folder_id, cell, entry)
             moved_entry = msgspec.structs.replace(entry, added=now, moved=moved_by)
             operations += add_message(target, moved_entry, flags)
-            if JUNK in (folder_id, target) and target not in (folder_id, TRASH):
+            if teaches:
                 operations.append(self.training.put(entry.id, is_spam=target == JUNK))
             moved[uid_of(cell)] = entry
         if not cells:
@@ -243,6 +244,8 @@ class Mailbox(MailboxReader):
             operations += change_counters(folder_id, -len(cells), -unread)
             operations.append(self._log_removal(folder_id, moved, operation))
         sums = (await self.row.change(operations)).sums
+        if teaches:
+            await self.training.hurry()
         return dict(zip(moved, sums, strict=False))
 
     async def delete(self, folder_id: str, uids: Iterable[int]) -> list[int]:

@@ -78,6 +78,7 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     added: float | None = None  # when it was added to its folder; None: at `date`
     moved: tuple[str, str] | None = None  # the `BulkChange` that moved it, and its previous folder
     fields: str = ""  # see `Summary`
+    junk_reason: str = ""  # why it was delivered to Junk, as the value of a header field
 
 
 class ThreadedMessage(msgspec.Struct, frozen=True):
@@ -120,7 +121,8 @@ def added_fields(entry: Entry) -> bytes:
     """Return the header fields that are in front of the stored body when a message is read."""
     if entry.return_path is None:
         return b""
-    return f"Return-Path: <{entry.return_path}>\r\n".encode()
+    reason = f"X-Junk-Reason: {entry.junk_reason}\r\n" if entry.junk_reason else ""
+    return f"Return-Path: <{entry.return_path}>\r\n{reason}".encode()
 
 
 def message_prefix(folder_id: str) -> bytes:

@@ -11,7 +11,8 @@ from attrs import field, frozen
 
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import chunks, paced
-from penncloud.services.mail.folders import INBOX, Folder, find_folder
+from penncloud.services.mail.folders import INBOX, JUNK, Folder, find_folder
+from penncloud.services.mail.headers import decode_text
 from penncloud.services.mail.mailbox_cells import (
     CHANGE,
     CHANGE_START,
@@ -113,6 +114,12 @@ class MailboxMessage:
     @property
     def is_starred(self) -> bool:
         return FLAGGED in self.flags
+
+    @property
+    def junk_reason(self) -> str:
+        """Why the message was delivered to Junk, while it is there."""
+        value = self.entry.junk_reason.replace("\r\n", "")
+        return decode_text(value.encode()) if self.folder == JUNK else ""
 
     @property
     def position(self) -> str:

@@ -75,7 +75,7 @@ class MailboxRow:
         self.now = environment.now
         self.owner = owner
         self.key = mailbox_row(owner)
-        self._jobs = jobs
+        self.jobs = jobs
 
     async def get(self, column: bytes) -> Cell | None:
         return await self.table.get(self.key, column)
@@ -100,10 +100,10 @@ class MailboxRow:
 
     async def change(self, operations: Sequence[SubOperation]) -> MutationResult:
         """Execute a mutation that leaves work for `UPKEEP`, like `write`."""
-        await self._jobs.expect_change(UPKEEP, self.owner)
+        await self.jobs.expect_change(UPKEEP, self.owner)
         result = await self.write(operations)
         if any(uid % INDEXED_TOGETHER == 0 for uid in added_uids(operations, result)):
-            await self._jobs.report_change(INDEXING, self.owner)
+            await self.jobs.report_change(INDEXING, self.owner)
         return result
 
     async def open(self) -> None:

@@ -44,6 +44,10 @@ class MailSettings(msgspec.Struct, frozen=True):
     forwarding: AutoForward = AutoForward()
     # A reader gets push messages. It is here because delivery knows the settings without a read.
     has_push: bool = False
+    finds_junk: bool = True  # the spam filter is on
+    junk_model: str = (
+        ""  # the version of what it has learned; here for the same reason as `has_push`
+    )
 
     @property
     def forwarding_targets(self) -> frozenset[str]:

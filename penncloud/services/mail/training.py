@@ -1,14 +1,14 @@
 """Messages that the spam filter has to learn, because a user has marked them as junk or not junk.
 
 The mutation that moves a message to or from the folder Junk adds a request `training/DAY/ID` to the mailbox,
-so this needs no further write. ID is the message and DAY is in days since 1970. The upkeep of the mailbox
-passes them on as a job for the mail servers, which know the spam filter. Without a filter, requests are
-deleted after `KEEP_DAYS`.
+so this needs no further write. ID is the message and DAY is in days since 1970. A job of the mail servers
+passes them to the spam filters. The upkeep of the mailbox makes sure that it runs. Without a filter, requests
+are deleted after `KEEP_DAYS`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from typing import Final
 
@@ -29,13 +29,26 @@ from penncloud.store.table import (
 
 KEEP_DAYS: Final = 7
 TRAINING_JOB: Final = JobKind(
-    "mail-training", "Lets the spam filter learn the messages that were marked as junk or not junk."
+    "mail-training",
+    "Lets the spam filter learn from the junk and the good mail of a mailbox.",
+    delay_s=20.0,
+    runs=1,  # A training holds all examples of a mailbox in memory.
 )
 
 TRAINING: Final = b"training/"
 _SPAM, _HAM = b"spam", b"ham"
 # One mutation may have 256 sub-operations.
 _ADDED_AT_ONCE: Final = 200
+# Thunderbird uses the keywords without $, and sets NonJunk.
+_JUNK_KEYWORDS: Final = frozenset({"$junk", "junk"})
+_GOOD_KEYWORDS: Final = frozenset({"$notjunk", "notjunk", "nonjunk"})
+
+
+def marked_as_junk(flags: Iterable[str]) -> bool | None:
+    """Return whether keywords mark a message as junk or as not junk, or None if they do neither or both."""
+    keywords = {each.lower() for each in flags}
+    is_junk, is_good = bool(keywords & _JUNK_KEYWORDS), bool(keywords & _GOOD_KEYWORDS)
+    return None if is_junk == is_good else is_junk
 
 
 @frozen
@@ -60,6 +73,11 @@ class TrainingRequests:
         puts = [self.put(each, is_spam=is_spam) for each in message_ids]
         for start in range(0, len(puts), _ADDED_AT_ONCE):
             await self._row.change(puts[start : start + _ADDED_AT_ONCE])
+        await self.hurry()
+
+    async def hurry(self) -> None:
+        """Let the filter learn soon after a change, before the owner empties the folder Junk."""
+        await self._row.jobs.report_change(TRAINING_JOB, self._row.owner)
 
     async def oldest(self, limit: int) -> list[TrainingRequest]:
         page = await self._row.table.scan(

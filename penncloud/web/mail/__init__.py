@@ -111,6 +111,7 @@ def _mount_settings(places: Places, context: WebContext) -> None:
     post("/settings/name")(settings.change_name)
     post("/settings/signature")(settings.change_signature)
     post("/settings/vacation")(settings.change_vacation)
+    post("/settings/junk")(settings.change_junk_filter)
     rules = RulePages(context)
     post("/settings/forwarding", is_personal=True)(rules.change_forwarding)
     get("/settings/filter", is_for_readers=False)(rules.edit_filter)

@@ -84,11 +84,15 @@ class MessageInfo(msgspec.Struct):
 
 
 class MessageText(MessageInfo):
-    """A message with its plain text, which `is_cut` if it is very long, and the names of its files."""
+    """A message with its plain text, which `is_cut` if it is very long, and the names of its files.
+
+    In the folder Junk, `junk_reason` tells why it was delivered there.
+    """
 
     text: str
     is_cut: bool
     attachments: list[str]
+    junk_reason: str | None
 
 
 class MessageMarks(Body, frozen=True):
@@ -157,7 +161,8 @@ async def get_message(call: Call, owner: Name, folder: Name, uid: _Uid) -> Messa
     text, is_cut = await messages.text(parsed)
     names = [each.part.download_name for each in parsed.contents.attachments]
     fields = msgspec.structs.asdict(message_info(parsed.message))
-    return MessageText(**fields, text=text, is_cut=is_cut, attachments=names)
+    reason = parsed.message.junk_reason or None
+    return MessageText(**fields, text=text, is_cut=is_cut, attachments=names, junk_reason=reason)
 
 
 @api.route("PATCH", _MESSAGE, NOT_FOUND[0], NOT_FOUND[2], READ_ONLY)

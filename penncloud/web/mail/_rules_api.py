@@ -1,10 +1,11 @@
-"""Endpoints of the JSON API for forwarding and filters."""
+"""Endpoints of the JSON API for forwarding, filters and the spam filter."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from penncloud.services.identity.api_tokens import FORWARDING_SCOPE
+from penncloud.services.mail.junk.learning import JunkStatus
 from penncloud.services.mail.rules import BadRule, MailFilters, TypedAddresses
 from penncloud.services.mail.settings import AutoForward
 from penncloud.web.core.api import UPGRADE_PENDING, Call, Endpoints
@@ -25,6 +26,10 @@ class NewForwarding(Body, frozen=True):
 
     addresses: TypedAddresses
     keep_copy: bool = True
+
+
+class SpamFilterChange(Body, frozen=True):
+    enabled: bool
 
 
 @api.route("GET", "/mail/forwarding")
@@ -66,6 +71,20 @@ async def set_mailbox_filters(call: Call, owner: Name, body: MailFilters) -> Mai
     """Replace all filters of a mailbox. Those of a group cannot forward."""
     await call.cloud.mail.rules.set_filters(call.user, await _editable(call, owner), body.filters)
     return await get_mailbox_filters(call, owner)
+
+
+@api.route("GET", MAILBOX + "/spam-filter", NOT_FOUND[0], READ_ONLY)
+async def get_spam_filter(call: Call, owner: Name) -> JunkStatus:
+    """Get the state of the spam filter of a mailbox that you can edit."""
+    return await call.cloud.mail.junk_filter(await _editable(call, owner)).status()
+
+
+@api.route("PUT", MAILBOX + "/spam-filter", NOT_FOUND[0], READ_ONLY, UPGRADE_PENDING)
+async def set_spam_filter(call: Call, owner: Name, body: SpamFilterChange) -> JunkStatus:
+    """Turn the spam filter of a mailbox on or off. It learns when you move messages to or from Junk."""
+    junk_filter = call.cloud.mail.junk_filter(await _editable(call, owner))
+    await junk_filter.switch(is_on=body.enabled)
+    return await junk_filter.status()
 
 
 async def _editable(call: Call, owner: str) -> str:

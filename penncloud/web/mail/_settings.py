@@ -7,9 +7,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.base.times import day_ending_at, end_of_day
 from penncloud.services.identity.profiles import MAX_FULL_NAME_CHARS, BadProfile
 from penncloud.services.mail.folders import MAX_NAME_CHARS, BadFolder, NoSuchFolder
+from penncloud.services.mail.junk.model import MIN_GOOD, MIN_JUNK
 from penncloud.services.mail.settings import Vacation
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import sentence
@@ -39,6 +41,9 @@ class SettingsPages(MailPages):
             "mail/settings.html",
             **await self._frame(request),
             settings=settings,
+            junk=await self._cloud.mail.junk_filter(mailbox.name).status(),
+            min_junk=MIN_JUNK,
+            min_good=MIN_GOOD,
             entered=entered,
             is_away=vacation is not None and today < vacation.until,
             last_day=day_ending_at(until, time_zone(request)).isoformat(),
@@ -59,6 +64,15 @@ class SettingsPages(MailPages):
         except BadProfile as error:
             return await self.show(request, sentence(error))
         return to_settings(request)
+
+    async def change_junk_filter(self, request: WebRequest) -> bytes:
+        """Turn the spam filter on, or `off`."""
+        junk_filter = self._cloud.mail.junk_filter(place_of(request).owner)
+        try:
+            await junk_filter.switch(is_on=not request.form().text("off", ""))
+        except UpgradePending as error:
+            return await self.show(request, sentence(error))
+        return to_settings(request, "junk")
 
     async def change_reading_pane(self, request: WebRequest) -> bytes:
         """Switch the reading pane on if the field `show` is not empty, or off."""

@@ -3,6 +3,8 @@
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
+from attrs import evolve
+
 from tests.web.api.case import ApiCase, basic
 
 INFO = "/mail/mailboxes/info"
@@ -71,6 +73,29 @@ class MailboxTests(ApiCase):
         moved = await self.ada.call("POST", f"{INBOX}/1/move", move | {"folder": "archive"})
         self.assertEqual((moved["read"], moved["starred"]), (False, True))
         self.assertEqual(await self.counts(self.ada), {"ada": {"archive": 1}, "info": {}})
+
+    async def test_editors_turn_the_spam_filter_off(self):
+        path, off = f"{INFO}/spam-filter", {"enabled": False}
+        self.assertEqual(await self.grace.refusal("PUT", path, off), (403, "read_only"))
+        self.assertEqual(await self.admin.refusal("GET", path), (404, "no_such_mailbox"))
+        self.assertTrue((await self.ada.call("GET", path))["enabled"])
+        self.assertFalse((await self.ada.call("PUT", path, off))["enabled"])
+
+    async def test_junk_tells_why_while_it_is_in_junk(self):
+        async def content():
+            yield b"X-Junk-Reason: forged\r\n\r\nBuy"
+
+        box = self.cloud.mail.mailbox("ada")
+        async with box.storing(content()) as stored:
+            reason = "=?utf-8?q?K=C3=A4se?=\r\n <b>"
+            await box.additions.add("junk", evolve(stored, return_path="", junk_reason=reason))
+        path = "/mail/mailboxes/ada/folders/{}/messages/1".format
+        self.assertEqual((await self.ada.call("GET", path("junk")))["junk_reason"], "Käse <b>")
+        browser = self.frontend.browser()
+        await browser.log_in("ada")
+        self.assertIn("Junk?</strong> Käse &lt;b&gt;", (await browser.get("/mail/junk/1")).text)
+        await self.ada.call("POST", path("junk") + "/move", {"folder": "inbox"})
+        self.assertIsNone((await self.ada.call("GET", path("inbox")))["junk_reason"])
 
     async def test_readers_only_read(self):
         await self.admin.call("POST", "/mail/send", {"to": ["grace"]})

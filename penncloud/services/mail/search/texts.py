@@ -117,8 +117,8 @@ def header_lines(headers: Headers) -> Iterator[str]:
 
 def is_indexed_whole(name: str) -> bool:
     """Return whether the index has all words of the header fields with this name."""
-    # Each copy of a message has its own Return-Path, see `added_fields`.
-    return name != "return-path" and not _ENCODED_FIELD.fullmatch(name)
+    # Each copy of a message has its own `added_fields`.
+    return name not in ("return-path", "x-junk-reason") and not _ENCODED_FIELD.fullmatch(name)
 
 
 def _decode(value: bytes, charset: str) -> str:

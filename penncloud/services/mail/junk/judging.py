@@ -1,0 +1,142 @@
+"""Decides whether a new message is junk for one of its recipients, and tells why.
+
+The recipient's own model comes first. While it has learned little, the models of the advisers vote. Only the
+result of the vote leaves them, and no single adviser decides it.
+
+Models are remembered by their versions, and the settings of a mailbox name the current one. So a delivery
+usually needs no further read.
+"""
+
+from __future__ import annotations
+
+from email.header import Header
+from typing import Final
+
+from twisted.logger import Logger
+
+from penncloud.services.base.addresses import parse_address_list
+from penncloud.services.base.migrations import Migration
+from penncloud.services.common import Common
+from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.filters import NO_ACTIONS, apply_filters
+from penncloud.services.mail.junk.evidence import Evidence
+from penncloud.services.mail.junk.model import Model, hashed
+from penncloud.services.mail.junk.storage import Adviser, Knowledge, Learned, read_advisers
+from penncloud.services.mail.junk.tokens import SENDER, Tokens
+from penncloud.services.mail.settings import MailSettings
+
+# With so many examples of each kind, a model needs no advice and can give some.
+EXPERIENCED: Final = 100
+MIN_ADVISERS: Final = 3
+MAX_REMEMBERED_MODELS: Final = 100
+ADVISERS_REFRESH_S: Final = 60.0
+FORGED_SENDER: Final = "Its sender is probably forged: it fails the DMARC check."
+
+# Added to the score of a message that fails SPF or DMARC.
+_FAILED_CHECK: Final = 0.15
+# Advisers do not know the recipient's good mail, so they have to be surer.
+_ADVICE_MARGIN: Final = 0.15
+# Below this score, the recipient's own model overrules the advisers.
+_CLEARLY_GOOD: Final = -0.8
+_READ_DEADLINE_S: Final = 2.0
+_SHOWN_WORDS: Final = 5
+_MAX_WORD_CHARS: Final = 20
+
+_log = Logger()
+
+
+class Judge:
+    """`upgraded` is a migration that is done only when no server of version 0.3 is left."""
+
+    def __init__(self, common: Common, upgraded: Migration) -> None:
+        self._common = common
+        self._upgraded = upgraded
+        # By owner and version. The least recently used is first.
+        self._remembered: dict[tuple[str, str], Knowledge] = {}
+        self._advisers: list[Adviser] = []
+        self._advisers_until = 0.0
+
+    async def why_junk(self, owner: str, settings: MailSettings, entry: NewEntry) -> str:
+        """Return why a message for the inbox is junk, or "" if it is not. Raises nothing."""
+        if entry.evidence is None or not (self._common.cluster.spam_filter and settings.finds_junk):
+            return ""
+        if settings.only_forwards:
+            return ""  # Nobody would look for a good message in the folder Junk.
+        try:
+            reason = await self._judge(owner, settings.junk_model, entry, entry.evidence)
+        except Exception as error:  # noqa: BLE001 - mail is delivered also without the filter
+            _log.warn("{id}: not checked for spam: {error}", id=entry.id, error=repr(error))
+            return ""
+        is_ruled = reason and apply_filters(settings.filters, entry.summary) != NO_ACTIONS
+        return "" if is_ruled else reason
+
+    async def field_value(self, reason: str) -> str:
+        """Return a reason as `Entry.junk_reason`, or "" while servers of 0.3 would drop that."""
+        if not await self._common.migrations.is_done(self._upgraded):
+            return ""
+        return Header(reason, header_name="X-Junk-Reason").encode(linesep="\r\n")
+
+    async def _judge(self, owner: str, version: str, entry: NewEntry, evidence: Evidence) -> str:
+        own = await self._knowledge(owner, version) if version else Knowledge()
+        model = own.model
+        if own.has_written_to(entry.author):
+            return ""
+        needs_advice = model is None or min(model.junk, model.good) < EXPERIENCED
+        advisers = await self._adviser_models(owner) if needs_advice else []
+        if model is None and not advisers:
+            return ""
+        tokens, slots = await evidence.split(self._common.environment)
+        doubt = _doubt(own, entry, evidence)
+        distrusted = hashed(x for x in tokens.header if x.startswith(SENDER)) if doubt else ()
+        penalty = _FAILED_CHECK if evidence.failed_check else 0.0
+        if model is not None:
+            score = model.score(slots, distrusted) + penalty
+            if score > model.threshold:
+                return f"It resembles earlier junk in this mailbox{_words(model, tokens)}.{doubt}"
+            if score < _CLEARLY_GOOD:
+                return ""
+        votes = sum(
+            each.score(slots, distrusted) + penalty > each.threshold + _ADVICE_MARGIN
+            for each in advisers
+        )
+        if 2 * votes > len(advisers):
+            return f"It resembles what several other users have marked as junk.{doubt}"
+        return ""
+
+    async def _adviser_models(self, owner: str) -> list[Model]:
+        """Return the models of the advisers, or none if they are too few."""
+        now = self._common.environment.now()
+        if not 0 < self._advisers_until - now <= ADVISERS_REFRESH_S:
+            self._advisers_until = now + ADVISERS_REFRESH_S
+            self._advisers = await read_advisers(self._common.table, _READ_DEADLINE_S)
+        others = [each for each in self._advisers if each.owner != owner]
+        if len(others) < MIN_ADVISERS:
+            return []
+        found = [(await self._knowledge(each.owner, each.version)).model for each in others]
+        models = [each for each in found if each is not None]
+        return models if len(models) >= MIN_ADVISERS else []
+
+    async def _knowledge(self, owner: str, version: str) -> Knowledge:
+        found = self._remembered.pop((owner, version), None)
+        if found is None:
+            found = await Learned(self._common.table, owner).knowledge(_READ_DEADLINE_S)
+        self._remembered[owner, version] = found
+        if len(self._remembered) > MAX_REMEMBERED_MODELS:
+            del self._remembered[next(iter(self._remembered))]
+        return found
+
+
+def _doubt(own: Knowledge, entry: NewEntry, evidence: Evidence) -> str:
+    """Return a sentence if the address in From may be forged."""
+    if evidence.failed_check:
+        return f" Its sender fails the {evidence.failed_check} check."
+    claimed = parse_address_list(entry.summary.sender, 1) if evidence.is_unproven else []
+    if any(own.has_written_to(each.address) for each in claimed):
+        return " It names a known sender, but neither SPF nor DKIM confirms that."
+    return ""
+
+
+def _words(model: Model, tokens: Tokens) -> str:
+    words = (x for x in tokens.text if x.isalpha() and 1 < len(x) <= _MAX_WORD_CHARS)
+    worst = model.worst(words, _SHOWN_WORDS)
+    return ", with words such as " + ", ".join(f'"{x}"' for x in worst) if worst else ""

@@ -1,0 +1,316 @@
+"""Collects the examples of a mailbox, and trains its model.
+
+Examples are the messages that were marked, see `training`, and those found in the folders:
+
+- Junk: what somebody has put into the folder Junk. What a filter has put there teaches nothing.
+- Good: what was imported, uploaded, filed or answered, and what was read and is still there after a day.
+
+A message is one example however often it is found, and the latest statement about it counts. That it is
+merely kept changes no earlier one. So a run can be interrupted and repeated.
+"""
+
+from __future__ import annotations
+
+import heapq
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from penncloud.platform.long_work import Pace
+from penncloud.services.common import Common
+from penncloud.services.identity.names import is_reserved
+from penncloud.services.mail.bodies import NoSuchMessage
+from penncloud.services.mail.folders import DRAFTS, JUNK, SENT, SEPARATOR, TRASH
+from penncloud.services.mail.headers import parse_headers
+from penncloud.services.mail.junk.judging import EXPERIENCED, MIN_ADVISERS
+from penncloud.services.mail.junk.model import MIN_GOOD, MIN_JUNK, Training, slots_of
+from penncloud.services.mail.junk.storage import (
+    Adviser,
+    Learned,
+    Lesson,
+    Progress,
+    address_digest,
+    change_adviser,
+    read_advisers,
+)
+from penncloud.services.mail.junk.tokens import digest_of, tokens_of
+from penncloud.services.mail.mailbox import Mailbox
+from penncloud.services.mail.mailbox_cells import FLAGGED, SEEN, Entry
+from penncloud.services.mail.mailbox_reader import FolderStatus
+from penncloud.services.mail.summary import HEAD_BYTES
+from penncloud.services.mail.training import TRAINING_JOB, TrainingRequest, marked_as_junk
+
+# Of each kind.
+MAX_EXAMPLES: Final = 2500
+# Messages that one run reads in the folders.
+MESSAGES_PER_RUN: Final = 2000
+KEPT_S: Final = 86_400.0
+
+_KEPT_FLAGS: Final = frozenset({SEEN, FLAGGED, "\\Answered"})
+_DELETED: Final = "\\Deleted"
+_MAX_RECIPIENTS: Final = 50
+# Good mail alone causes a training when it has grown by this part, or once a day.
+_GROWTH: Final = 0.05
+
+
+class JunkStatus(msgspec.Struct, frozen=True):
+    """The spam filter of a mailbox, and the numbers of messages from which it has learned.
+
+    `ready`: they are enough to recognize junk. `advised`: the filters of other users help meanwhile.
+    `available` is false if the filter is turned off for the whole cloud.
+    """
+
+    enabled: bool
+    available: bool
+    junk: int
+    good: int
+    ready: bool
+    advised: bool
+
+
+class JunkFilter:
+    """The spam filter of one mailbox."""
+
+    def __init__(self, common: Common, mailbox: Mailbox) -> None:
+        self._common = common
+        self._mailbox = mailbox
+        self._learned = Learned(common.table, mailbox.name)
+
+    async def status(self) -> JunkStatus:
+        progress = await self._learned.progress() or Progress()
+        junk, good = progress.junk, progress.good
+        return JunkStatus(
+            (await self._mailbox.settings.read()).finds_junk,
+            self._common.cluster.spam_filter,
+            junk,
+            good,
+            ready=junk >= MIN_JUNK and good >= MIN_GOOD,
+            advised=min(junk, good) < EXPERIENCED and await self._has_advisers(),
+        )
+
+    async def switch(self, *, is_on: bool) -> None:
+        """Turn the filter on or off. It keeps what it has learned. Raises UpgradePending."""
+        if not is_on:
+            await self._common.migrations.require_upgrade("the setting")
+        await self._mailbox.settings.change(lambda old: replace(old, finds_junk=is_on))
+        if is_on:
+            await self._common.jobs.schedule(TRAINING_JOB, self._mailbox.name)
+        else:
+            await change_adviser(self._common.table, self._mailbox.name, None)
+
+    async def delete(self) -> None:
+        await change_adviser(self._common.table, self._mailbox.name, None)
+        await self._learned.delete()
+
+    async def is_wanted(self) -> bool:
+        """Return whether to read the folders. Without junk and advisers, that would be of no use."""
+        if not self._common.cluster.spam_filter:
+            return False
+        has_junk = (await self._mailbox.folder(JUNK)).last_uid > 0
+        return has_junk or await self._learned.progress() is not None or await self._has_advisers()
+
+    async def _has_advisers(self) -> bool:
+        return len(await read_advisers(self._common.table)) >= MIN_ADVISERS
+
+    async def begin(self) -> Course | None:
+        """Return a run of the learning, or None if the filter is off or the owner is leaving."""
+        mailbox = self._mailbox
+        if not self._common.cluster.spam_filter or await _is_gone(mailbox):
+            return None
+        if not (await mailbox.settings.read()).finds_junk:
+            return None
+        progress = await self._learned.progress() or Progress()
+        return Course(self._common, mailbox, self._learned, progress)
+
+
+class Course:
+    """One run of the learning: `read_folders`, `learn` for each request, and `finish`."""
+
+    def __init__(
+        self, common: Common, mailbox: Mailbox, learned: Learned, progress: Progress
+    ) -> None:
+        self._common = common
+        self._environment = common.environment
+        self._mailbox = mailbox
+        self._learned = learned
+        self._progress = progress
+        self._remaining = MESSAGES_PER_RUN
+        self._written_to: list[bytes] = []
+        self._has_young = False
+
+    async def read_folders(self) -> None:
+        progress, now = self._progress, self._environment.now()
+        folders = [x for x in await self._mailbox.folders() if _name(x) not in (DRAFTS, TRASH)]
+        # Junk is last, because a message that is also in another folder was copied there.
+        folders.sort(key=_has_junk)
+        progress.new = {x.folder.id: _start(x, progress.new) for x in folders}
+        kept = [each for each in folders if each.folder.id != SENT and not _has_junk(each)]
+        progress.aged = {x.folder.id: _start(x, progress.aged) for x in kept}
+        for each in folders:
+            if progress.new[each.folder.id] < each.last_uid:
+                await self._read_new(each.folder.id, is_junk=_has_junk(each))
+        if now >= progress.aged_at + KEPT_S:
+            for each in kept:
+                if progress.aged[each.folder.id] < each.last_uid:
+                    await self._read_aged(each.folder.id, now - KEPT_S)
+            if self._remaining:
+                progress.aged_at, progress.is_urgent = now, True
+        self._has_young = any(progress.aged[x.folder.id] < x.last_uid and x.messages for x in kept)
+
+    async def _read_new(self, folder_id: str, *, is_junk: bool) -> None:
+        last, sent = self._progress.new, 0
+        async for known, entry in self._mailbox.messages_after(folder_id, last[folder_id]):
+            if not self._remaining:
+                break
+            is_upload = entry.return_path is None
+            added = entry.added or entry.date
+            if folder_id == SENT:
+                await self._read_sent(entry)
+                sent = known.uid
+                continue
+            if _DELETED not in known.flags and (is_upload or entry.added is not None):
+                if is_junk:
+                    await self._learn(entry.id, entry.date, is_junk=True, stated=added)
+                elif marked_as_junk(known.flags):  # The keyword can be older than a correction.
+                    await self._learn(entry.id, entry.date, is_junk=True)
+                elif entry.reference == "inbox":
+                    # Some programs move a message out of Junk by uploading it again.
+                    stated = added if is_upload else None
+                    await self._learn(entry.id, entry.date, is_junk=False, stated=stated)
+            last[folder_id] = known.uid
+        if sent:
+            await self._learned.change_correspondents(self._written_to, ())
+            last[folder_id] = sent
+
+    async def _read_aged(self, folder_id: str, until: float) -> None:
+        last = self._progress.aged
+        async for known, entry in self._mailbox.messages_after(folder_id, last[folder_id]):
+            if entry.return_path is not None and entry.added is None:  # else see `_read_new`
+                if entry.date > until or not self._remaining:
+                    return
+                is_kept = known.flags & _KEPT_FLAGS and _DELETED not in known.flags
+                if is_kept and not marked_as_junk(known.flags):
+                    await self._learn(entry.id, entry.date, is_junk=False)
+            last[folder_id] = known.uid
+
+    async def _read_sent(self, entry: Entry) -> None:
+        fields = entry.fields.encode("latin-1") or await self._head(entry.id)
+        headers, _ = parse_headers(fields)
+        for name in ("to", "cc", "bcc"):
+            found = headers.addresses(name, _MAX_RECIPIENTS)
+            self._written_to += [address_digest(each.address) for each in found if each.address]
+        if entry.parent != "0" and headers.raw("in-reply-to"):
+            await self._learn(entry.parent, entry.date, is_junk=False)
+
+    async def learn(self, request: TrainingRequest) -> None:
+        now = self._environment.now()
+        await self._learn(request.message_id, now, is_junk=request.is_spam, stated=now)
+
+    async def _learn(
+        self, message_id: str, date: float, *, is_junk: bool, stated: float | None = None
+    ) -> None:
+        """Make a message an example. Only what was `stated` at a later time replaces an existing one."""
+        progress = self._progress
+        if not is_junk and date < progress.oldest_good:
+            return
+        self._remaining = max(0, self._remaining - 1)
+        if not (head := await self._head(message_id)):
+            return
+        digest = digest_of(head)
+        old = await self._learned.lesson(digest)
+        if old is not None and (old.is_junk == is_junk or stated is None or stated < old.stated):
+            return
+        slots = await self._environment.run_in_thread(lambda: slots_of(tokens_of(head)))
+        if is_junk:
+            senders = parse_headers(head)[0].addresses("from", 1)
+            await self._learned.change_correspondents(
+                (), [address_digest(each.address) for each in senders]
+            )
+        progress.untrained += 1
+        progress.is_urgent |= stated is not None
+        lesson = Lesson.of(slots, date, stated or 0.0, is_junk=is_junk)
+        await self._learned.set_lesson(digest, lesson, progress)
+
+    async def _head(self, message_id: str) -> bytes:
+        with suppress(NoSuchMessage):  # The owner has deleted it.
+            return await self._mailbox.bodies.read_all(message_id, HEAD_BYTES)
+        return b""
+
+    async def finish(self) -> float | None:
+        """Train the model if that is due, and put it to use. Return the time of the next run."""
+        progress = self._progress
+        if progress.untrained > (0 if progress.is_urgent else _GROWTH * progress.good):
+            await self._train()
+        progress.is_urgent = False
+        await self._learned.set_progress(progress)
+        await self._publish()
+        if not self._remaining:
+            return self._environment.now()
+        return progress.aged_at + KEPT_S if self._has_young or progress.untrained else None
+
+    async def _train(self) -> None:
+        progress = self._progress
+        # By kind, heaps of the newest examples.
+        kinds: dict[bool, list[tuple[float, str, Lesson]]] = {True: [], False: []}
+        forgotten: list[str] = []
+        async for digest, lesson in self._learned.lessons():
+            heapq.heappush(kinds[lesson.is_junk], (lesson.time, digest, lesson))
+            if len(kinds[lesson.is_junk]) > MAX_EXAMPLES:
+                forgotten.append(heapq.heappop(kinds[lesson.is_junk])[1])
+        await self._learned.delete_lessons(forgotten)
+        progress.oldest_good = kinds[False][0][0] if len(kinds[False]) == MAX_EXAMPLES else 0.0
+        counts = len(kinds[True]), len(kinds[False])
+        # With more junk than good mail, the model would take unknown good mail for junk.
+        kinds[True] = heapq.nlargest(max(MIN_GOOD, len(kinds[False])), kinds[True])
+        pace = Pace(self._environment)
+        examples = []
+        for _, _, lesson in sorted((*kinds[True], *kinds[False]), key=lambda each: each[1]):
+            examples.append(lesson.example)
+            await pace.step()
+        kinds.clear()
+        training = Training(examples)
+        for _ in training.steps():
+            await pace.step()
+        await self._learned.set_model(training.model)
+        progress.junk, progress.good, progress.untrained = *counts, 0
+
+    async def _publish(self) -> None:
+        mailbox, table = self._mailbox, self._common.table
+        version, settings = await self._learned.version(), await mailbox.settings.read()
+        experience = min(self._progress.junk, self._progress.good)
+        # With the mailboxes of groups, one person could have several votes.
+        advises = experience >= EXPERIENCED and await self._common.accounts.exists(mailbox.name)
+        candidate = Adviser(mailbox.name, version, experience)
+        await change_adviser(
+            table, mailbox.name, candidate if advises and settings.finds_junk else None
+        )
+        if await _is_gone(mailbox):  # The deletion of the owner may have overtaken this run.
+            await JunkFilter(self._common, mailbox).delete()
+        elif settings.junk_model != version:
+            await mailbox.settings.change(lambda old: replace(old, junk_model=version))
+
+
+async def _is_gone(mailbox: Mailbox) -> bool:
+    is_leaving = await is_reserved(mailbox.row.table, mailbox.name)
+    return is_leaving or not await mailbox.row.open_existing()
+
+
+def _name(status: FolderStatus) -> str:
+    """Return the role of a folder, or its name. Inherited mail has its own Junk and Trash in a folder."""
+    return status.folder.role or status.folder.name.rpartition(SEPARATOR)[2].lower()
+
+
+def _has_junk(status: FolderStatus) -> bool:
+    return _name(status) in (JUNK, "spam")
+
+
+def _start(status: FolderStatus, last: dict[str, int]) -> int:
+    """Return the UID after which to go on in a folder. Of a long backlog, only the end is read."""
+    known = last.get(status.folder.id, 0)
+    return (
+        known
+        if status.messages <= 2 * MAX_EXAMPLES
+        else max(known, status.last_uid - 2 * MAX_EXAMPLES)
+    )

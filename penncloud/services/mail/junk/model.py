@@ -1,0 +1,180 @@
+"""The model that tells junk from good mail, and its training. No I/O.
+
+It is a linear support vector machine on hashed tokens, each scaled by how much more often it occurs in one
+kind of mail than in the other. Training always begins anew with all examples, so their order does not matter,
+and an example that is removed leaves no trace.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from array import array
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
+from typing import Final, NamedTuple, TypeAlias
+
+import mmh3
+from attrs import frozen
+
+from penncloud.platform.long_work import chunks
+from penncloud.services.mail.junk.tokens import Tokens
+
+# Tokens are hashed to this many weights, of one byte each.
+SLOTS: Final = 2**18
+MAX_GROUP_SLOTS: Final = 1200
+# With fewer examples, a model calls nothing junk.
+MIN_GOOD: Final = 20
+MIN_JUNK: Final = 5
+
+# For each group of `Tokens`: its share, and a number added to its size so that a tiny group counts less.
+_GROUPS: Final = ((1.0, 1), (0.8, 5), (1.0, 30), (0.7, 1))
+_SMOOTHING: Final = 0.005
+_POWER: Final = 1.3
+_SOFTNESS: Final = 0.05  # 1/2C of the squared hinge loss
+_MAX_ROUNDS: Final = 12
+_TOLERANCE: Final = 0.1
+# Examples that score this well are left out until the others have settled.
+_SAFE_SCORE: Final = 1.2
+_SLOTS_PER_STEP: Final = 500
+# Training puts good mail at -1 or below, and junk at 1 or above. Unknown mail leans towards the kind with
+# more examples, so the threshold follows their ratio.
+_EVEN_THRESHOLD: Final = 0.71
+_THRESHOLD_SLOPE: Final = 0.35
+_MIN_THRESHOLD: Final = 0.25
+
+# The slots of each group of tokens.
+Slots: TypeAlias = "Sequence[array[int]]"
+
+
+class Example(NamedTuple):
+    is_junk: bool
+    slots: Slots
+
+
+def slots_of(tokens: Tokens) -> Slots:
+    return [array("I", sorted(hashed(group))[:MAX_GROUP_SLOTS]) for group in tokens]
+
+
+def hashed(tokens: Iterable[str]) -> set[int]:
+    return {mmh3.hash(each.encode("utf-8", "replace")) % SLOTS for each in tokens}
+
+
+def _factors(slots: Slots) -> list[float]:
+    return [
+        share / math.sqrt(len(group) + padding)
+        for group, (share, padding) in zip(slots, _GROUPS, strict=True)
+    ]
+
+
+def _score(weights: Sequence[float], slots: Slots, factors: Sequence[float]) -> float:
+    weight = weights.__getitem__
+    return sum(x * sum(map(weight, group)) for group, x in zip(slots, factors, strict=True))
+
+
+@frozen
+class Model:
+    """`junk` and `good` are the numbers of its examples. `weights` are multiples of `unit`."""
+
+    junk: int
+    good: int
+    unit: float
+    weights: Sequence[int]
+
+    @property
+    def threshold(self) -> float:
+        """The score above which a message is junk."""
+        if self.good < MIN_GOOD or self.junk < MIN_JUNK:
+            return math.inf
+        return max(
+            _MIN_THRESHOLD, _EVEN_THRESHOLD + _THRESHOLD_SLOPE * math.log(self.junk / self.good)
+        )
+
+    def score(self, slots: Slots, distrusted: Iterable[int] = ()) -> float:
+        """Return the score of a message. The `distrusted` slots of its header cannot lower it."""
+        factors = _factors(slots)
+        credit = factors[0] * sum(min(0, self.weights[each]) for each in distrusted)
+        return self.unit * (_score(self.weights, slots, factors) - credit)
+
+    def worst(self, tokens: Iterable[str], count: int) -> list[str]:
+        """Return the tokens that speak most for junk."""
+        weighed = [(self.weights[slot], each) for each in tokens for slot in hashed([each])]
+        return [each for weight, each in sorted(weighed, reverse=True)[:count] if weight > 0]
+
+
+class Training:
+    """Dual coordinate descent (Hsieh and others, 2008), in steps of less than a millisecond."""
+
+    def __init__(self, examples: Sequence[Example]) -> None:
+        self._examples = examples
+        self._junk = sum(each.is_junk for each in examples)
+        self._good = len(examples) - self._junk
+        self._weights = [0.0] * SLOTS
+        self._scales = [0.0] * SLOTS  # squared
+        self._unit = 0.0
+        self._used = array("I")  # the slots of the examples
+        self._rounded = array("b", bytes(SLOTS))
+
+    def steps(self) -> Iterator[None]:
+        """Do the work. The caller can do other things between the steps."""
+        yield from self._find_scales()
+        yield from self._descend()
+        weights = self._weights
+        for part in chunks(self._used, _SLOTS_PER_STEP):
+            self._unit = max(self._unit, max(abs(weights[slot]) for slot in part) / 127)
+            yield
+        for part in chunks(self._used if self._unit else (), _SLOTS_PER_STEP):
+            for slot in part:
+                self._rounded[slot] = round(weights[slot] / self._unit)
+            yield
+
+    @property
+    def model(self) -> Model:
+        """The result, after all steps."""
+        return Model(self._junk, self._good, self._unit, self._rounded)
+
+    def _find_scales(self) -> Iterator[None]:
+        in_junk: Counter[int] = Counter()
+        in_good: Counter[int] = Counter()
+        for is_junk, slots in self._examples:
+            (in_junk if is_junk else in_good).update(chain(*slots))
+            yield
+        for part in chunks(chain(in_junk, in_good), _SLOTS_PER_STEP):
+            self._used.extend(part)
+            for slot in part:
+                junk = in_junk.get(slot, 0) / max(1, self._junk) + _SMOOTHING
+                good = in_good.get(slot, 0) / max(1, self._good) + _SMOOTHING
+                self._scales[slot] = abs(math.log(junk / good)) ** (2 * _POWER)
+            yield
+
+    def _descend(self) -> Iterator[None]:
+        weights, scales, count = self._weights, self._scales, len(self._examples)
+        duals = [0.0] * count
+        active = list(range(count))
+        shuffle = random.Random(0).shuffle
+        for _ in range(_MAX_ROUNDS):
+            shuffle(active)
+            remaining, worst = [], 0.0
+            for number in active:
+                yield
+                is_junk, slots = self._examples[number]
+                sign, factors = 1 if is_junk else -1, _factors(slots)
+                score = sign * _score(weights, slots, factors)
+                gradient = score - 1 + _SOFTNESS * duals[number]
+                if duals[number] or score < _SAFE_SCORE:
+                    remaining.append(number)
+                error = abs(gradient) if duals[number] else -gradient
+                worst = max(worst, error)
+                if error < _TOLERANCE / 4:
+                    continue
+                curvature = _score(scales, slots, [x * x for x in factors]) + _SOFTNESS
+                change = max(-duals[number], -gradient / curvature)
+                duals[number] += change
+                for group, factor in zip(slots, factors, strict=True):
+                    step = sign * change * factor
+                    for slot in group:
+                        weights[slot] += step * scales[slot]
+            if worst < _TOLERANCE and len(active) == count:
+                return
+            active = remaining if worst >= _TOLERANCE else list(range(count))
