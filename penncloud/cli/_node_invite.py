@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import Any
 
+from penncloud.cli._cloud import actor
 from penncloud.cli._cluster import add_cluster_options, with_directory
 from penncloud.cli._command import DONE, add_command, add_json_option, format_json, format_table
 from penncloud.platform.environment import Environment
@@ -65,7 +66,7 @@ def _invite(arguments: argparse.Namespace) -> int:
         raise ConfigurationError(f"--minutes {arguments.minutes}: must be from 1 to {MAX_MINUTES}")
 
     async def act(invitations: MachineInvitations) -> str:
-        made = await invitations.create("command line", arguments.minutes)
+        made = await invitations.create(actor(), arguments.minutes)
         if arguments.json:
             return format_json(invitation=made)
         lines = [
@@ -94,7 +95,7 @@ def _list(arguments: argparse.Namespace) -> int:
 
 def _revoke(arguments: argparse.Namespace) -> int:
     async def act(invitations: MachineInvitations) -> str:
-        await invitations.revoke(arguments.id)
+        await invitations.revoke(actor(), arguments.id)
         return f"Revoked {arguments.id}"
 
     return _run(arguments, act)

@@ -5,8 +5,9 @@ from __future__ import annotations
 import argparse
 import time
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
+from penncloud.cli._cluster import with_directory
 from penncloud.cli._command import (
     DONE,
     add_command,
@@ -16,11 +17,18 @@ from penncloud.cli._command import (
     format_table,
 )
 from penncloud.deploy.layout import Layout
+from penncloud.deploy.rotation import rotate_everywhere
+from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.tls import ROLES
-from penncloud.platform.tls.authority import SERVER_DAYS, CertificateAuthority, all_issued
-
-_STEPS: Final = ("begin", "switch", "finish")
+from penncloud.platform.tls.authority import (
+    SERVER_DAYS,
+    STEPS,
+    CertificateAuthority,
+    all_issued,
+    is_grown,
+)
+from penncloud.store.client.directory import ServerDirectory
 
 
 def add_to(commands: Any) -> None:
@@ -73,9 +81,9 @@ def add_to(commands: Any) -> None:
         "replace the certificate authority",
         _rotate,
         details="Run the steps begin, switch and finish. After each step copy the certificates to all hosts."
-        " With --data, all steps run at once.",
+        " With --data, all steps run at once, on all machines that have joined.",
     )
-    rotate.add_argument("step", nargs="?", choices=_STEPS, metavar="STEP", help=", ".join(_STEPS))
+    rotate.add_argument("step", nargs="?", choices=STEPS, metavar="STEP", help=", ".join(STEPS))
     rotate.add_argument("--out", metavar="DIR", help="directory of the certificates to replace")
     add_json_option(add("show", "list certificates and their expiry", _show))
 
@@ -90,8 +98,19 @@ def _authority(arguments: argparse.Namespace) -> tuple[CertificateAuthority, Pat
     return CertificateAuthority(directory, time.time), Path(out) if out else directory / "issued"
 
 
-def _init(arguments: argparse.Namespace) -> int:
+def _present_authority(arguments: argparse.Namespace) -> tuple[CertificateAuthority, Path]:
+    """Like `_authority`. Raises ConfigurationError if the authority is on other machines."""
     authority, out = _authority(arguments)
+    if is_grown(authority.directory.parent) and not authority.exists:
+        raise ConfigurationError(
+            "only machines with a coordinator have the certificate authority: run the command on one of"
+            " them, see `penncloud status`"
+        )
+    return authority, out
+
+
+def _init(arguments: argparse.Namespace) -> int:
+    authority, out = _present_authority(arguments)
     authority.init()
     authority.publish(out)
     print(
@@ -101,7 +120,7 @@ def _init(arguments: argparse.Namespace) -> int:
 
 
 def _issue(arguments: argparse.Namespace) -> int:
-    authority, out = _authority(arguments)
+    authority, out = _present_authority(arguments)
     issued = authority.issue(out, arguments.role, arguments.id, arguments.host, arguments.days)
     print(
         f"Issued {out / arguments.id}.pem for {issued.name}, valid until {issued.expires:%Y-%m-%d}"
@@ -110,18 +129,37 @@ def _issue(arguments: argparse.Namespace) -> int:
 
 
 def _rotate(arguments: argparse.Namespace) -> int:
-    authority, out = _authority(arguments)
+    authority, out = _present_authority(arguments)
+    if is_grown(authority.directory.parent):
+        return _rotate_everywhere(arguments)
     if arguments.step is None and arguments.data is None:
-        raise ConfigurationError(f"STEP is missing: {', '.join(_STEPS)}")
-    for step in _STEPS if arguments.step is None else (arguments.step,):
+        raise ConfigurationError(f"STEP is missing: {', '.join(STEPS)}")
+    for step in STEPS if arguments.step is None else (arguments.step,):
         authority.rotate(step, out)
         print(f"{step}: done; updated the certificates in {out}")
     return DONE
 
 
+def _rotate_everywhere(arguments: argparse.Namespace) -> int:
+    if arguments.data is None:
+        raise ConfigurationError(
+            "several machines share this authority: use --data instead of --dir"
+        )
+
+    async def run(directory: ServerDirectory, environment: Environment) -> int:
+        await rotate_everywhere(
+            environment, Layout.at(arguments.data), directory, arguments.step, print
+        )
+        return DONE
+
+    local = argparse.Namespace(data=arguments.data, coordinators=None, config=None, timeout=15.0)
+    return with_directory(local, run)
+
+
 def _show(arguments: argparse.Namespace) -> int:
     authority, out = _authority(arguments)
-    signing = authority.signing
+    is_elsewhere = is_grown(out) and not authority.exists
+    signing = 0 if is_elsewhere else authority.signing
     rows = []
     authorities, certificates = [], []
     for number in authority.numbers:

@@ -26,6 +26,7 @@ from penncloud.platform.plain_files import replace_file
 from penncloud.platform.tls import ADMIN, Credentials, PeerName
 from penncloud.platform.tls.authority import (
     CertificateAuthority,
+    delete_authority,
     file_stem,
     is_current,
     is_grown,
@@ -43,6 +44,7 @@ from penncloud.store.coordinator.admission_messages import (
     Certify,
     server_id,
 )
+from penncloud.store.table import Unavailable
 
 # How often a machine checks whether certificates need renewal. They have months left then.
 CHECK_INTERVAL_S: Final = 6 * 3600.0
@@ -111,8 +113,18 @@ async def renew_certificates(
 
 
 def forget_authority(layout: Layout) -> None:
-    """Delete this machine's copy of the keys that sign certificates. Raises ConfigurationError."""
-    CertificateAuthority(layout.authority, float).delete()
+    """Delete this machine's copy of the authority, and the keys that could fetch it again.
+
+    Raises ConfigurationError.
+    """
+    if not layout.authority.exists():
+        return
+    try:
+        for path in layout.tls.glob("coordinator-*"):
+            path.unlink()
+    except OSError as error:
+        raise ConfigurationError(f"{error.filename}: {error.strerror}") from error
+    delete_authority(layout.authority)
 
 
 def _is_usable(environment: Environment, layout: Layout, name: PeerName) -> bool:
@@ -129,7 +141,10 @@ def _is_usable(environment: Environment, layout: Layout, name: PeerName) -> bool
 async def _request(
     environment: Environment, layout: Layout, topology: Topology, names: Sequence[PeerName]
 ) -> None:
-    """Let the coordinators sign the keys of these servers. Raises ConfigurationError."""
+    """Let the coordinators sign the keys of these servers. Raises ConfigurationError.
+
+    Without names, this only finds out whether the machine was removed.
+    """
     tls = layout.tls
     if not _is_usable(environment, layout, _holders(topology)[-1]):
         raise ConfigurationError(
@@ -147,6 +162,8 @@ async def _request(
         for start in range(0, max(1, len(names)), MAX_CERTIFICATES):
             await _certify(client, layout, topology, names[start : start + MAX_CERTIFICATES])
     except PennCloudError as error:
+        if isinstance(error, Unavailable) and not names:
+            return
         if isinstance(error, CallFailed) and error.code == "REMOVED":
             forget_authority(layout)
         reason = error.text if isinstance(error, CallFailed) else str(error)

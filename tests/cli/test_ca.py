@@ -9,6 +9,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.cli._main import run
 from penncloud.platform.tls import Credentials
+from penncloud.platform.tls.authority import mark_grown
 
 
 class CaTests(SynchronousTestCase):
@@ -44,6 +45,14 @@ class CaTests(SynchronousTestCase):
         self.assertNotIn("ca-1", shown)
         member = Credentials.at(str(self.root / "issued"), "storage-1")
         self.assertEqual(member.name.id, "storage-1")
+
+    def test_machine_without_the_authority(self) -> None:
+        """A machine that has joined makes no second authority, and says where the cloud's is."""
+        mark_grown(self.root / "tls")
+        for command in (["init"], ["rotate"], ["issue", "--role=monitor", "--id=prometheus"]):
+            code, text = self.penncloud(*command, f"--data={self.root}")
+            self.assertEqual((code, "only machines with a coordinator" in text), (2, True))
+        self.assertEqual(self.penncloud("show", f"--data={self.root}")[0], 0)
 
     def test_errors(self) -> None:
         """Errors are one line, with exit code 2."""

@@ -6,7 +6,12 @@ from cryptography import x509
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
-from penncloud.deploy.certificates import admin_certificate, agent_credentials, ensure_certificates
+from penncloud.deploy.certificates import (
+    Renewal,
+    admin_certificate,
+    agent_credentials,
+    ensure_certificates,
+)
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import Server, Topology
 from penncloud.platform.errors import ConfigurationError
@@ -16,6 +21,7 @@ from penncloud.platform.tls.authority import (
     CertificateAuthority,
     Step,
     all_issued,
+    pin_of,
     read_issued,
 )
 from tests.harness.environment import environment
@@ -144,6 +150,30 @@ class LocalClusterTests(SynchronousTestCase):
         agent = agent_credentials(layout, topology)
         assert agent is not None
         self.assertEqual(agent.name, PeerName("agent", "agent-1"))
+
+    def test_root_is_renewed(self) -> None:
+        """The root gets a new lifetime long before its end, and certificates and tokens stay valid."""
+        layout, clock = Layout.at(self.mktemp()), Clock()
+        now = environment(clock)
+        self.successResultOf(ensure_certificates(now, layout, self.topology(tls=True)))
+        old = x509.load_pem_x509_certificate((layout.tls / "ca.pem").read_bytes())
+        clock.advance(7 * 365 * _DAY)
+        self.successResultOf(ensure_certificates(now, layout, self.topology(tls=True)))
+        new = x509.load_pem_x509_certificate((layout.tls / "ca.pem").read_bytes())
+        self.assertEqual((new.not_valid_after_utc - old.not_valid_after_utc).days, 7 * 365)
+        self.assertEqual(pin_of(new), pin_of(old))
+        read_issued(layout.tls / "admin.pem").certificate.verify_directly_issued_by(old)
+
+    def test_renewal_while_running(self) -> None:
+        layout, clock = Layout.at(self.mktemp()), Clock()
+        renewal = Renewal(environment(clock), layout, lambda: self.topology(tls=True))
+        renewal.start()
+        clock.advance(0)
+        first = read_issued(layout.tls / "admin.pem").expires
+        clock.advance(250 * _DAY)
+        self.assertEqual((read_issued(layout.tls / "admin.pem").expires - first).days, 250)
+        self.successResultOf(renewal.stop())
+        self.assertEqual(clock.getDelayedCalls(), [])
 
     def test_without_tls(self) -> None:
         layout = Layout.at(self.mktemp())

@@ -67,6 +67,10 @@ EXECUTED_BY = {
     r"penncloud (mail (forward|filters) ada.*|alias set info sales \S+|group set sales --outside .*)": (
         "tests.cli.test_mail_rules.RuleCommandTests"
     ),
+    r"penncloud node (invite|password|invitations|revoke ID)": (
+        "tests.journeys.test_add_machine.AddMachineJourney"
+    ),
+    r"penncloud ca rotate --data \S+": "tests.store.coordinator.test_admission.RotationTests",
     r"penncloud room (set|list|remove).*": "tests.cli.test_rooms.RoomCommandTests",
     r"penncloud mail delete ID\.\.\.": "tests.cli.test_mail.QueueTests.test_delete",
     r"penncloud node (add|(drain|remove) storage-2)": (

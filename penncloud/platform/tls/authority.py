@@ -41,6 +41,7 @@ from penncloud.platform.tls.credentials import ADMIN, ORGANIZATION, InvalidName,
 Step = Literal["begin", "switch", "finish"]
 PrivateKey = ec.EllipticCurvePrivateKey
 
+STEPS: Final[tuple[Step, ...]] = ("begin", "switch", "finish")
 AUTHORITY_DAYS: Final = 3650
 SERVER_DAYS: Final = 365
 # Certificates are valid from a little earlier, because the hosts' clocks differ.
@@ -157,15 +158,6 @@ class CertificateAuthority:
         latest = f"ca-{self.numbers[-1]}.key"
         return files.get(latest) != self.export()[latest] or int(files["signing"]) < self.signing
 
-    def delete(self) -> None:
-        """Delete this copy of the authority, if there is one."""
-        try:
-            (self.directory / "signing").unlink(missing_ok=True)
-            if self.directory.exists():
-                shutil.rmtree(self.directory)
-        except OSError as error:
-            raise ConfigurationError(f"{self.directory}: {error.strerror}") from error
-
     # -- the servers' files ----------------------------------------------------------------------
 
     def publish(self, out: Path) -> None:
@@ -211,6 +203,12 @@ class CertificateAuthority:
         if not is_valid:
             self.issue(out, role, node_id, hosts)
         return not is_valid
+
+    @property
+    def remaining_steps(self) -> tuple[Step, ...]:
+        """The steps that complete the rotation in progress, or a new one."""
+        numbers = self.numbers
+        return STEPS[0 if len(numbers) == 1 else 1 if numbers[-1] != self.signing else 2 :]
 
     def rotate(self, step: Step, out: Path | None = None) -> None:
         """Run one step of a rotation and update the servers' files in `out`."""
@@ -315,6 +313,16 @@ class CertificateAuthority:
 
     def _key(self, number: int) -> PrivateKey:
         return read_key(self.directory / f"ca-{number}.key")
+
+
+def delete_authority(directory: Path) -> None:
+    """Delete a copy of an authority. Raises ConfigurationError."""
+    try:
+        # First, so that what a crash leaves does not count as an authority.
+        (directory / "signing").unlink(missing_ok=True)
+        shutil.rmtree(directory)
+    except OSError as error:
+        raise ConfigurationError(f"{directory}: {error.strerror}") from error
 
 
 def new_key() -> PrivateKey:

@@ -12,6 +12,7 @@ from penncloud.platform.config import parse_address
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.rpc.errors import CallFailed
+from penncloud.services.base.audit import AuditLog
 from penncloud.services.identity.passwords import check_password
 from penncloud.store.client.directory import CoordinatorClient, ServerDirectory
 from penncloud.store.coordinator.admission_messages import (
@@ -19,7 +20,6 @@ from penncloud.store.coordinator.admission_messages import (
     MAX_INVITATION_S,
     SECRET_BYTES,
     Done,
-    InvitationInfo,
     InvitationList,
     Invite,
     Invited,
@@ -30,8 +30,6 @@ from penncloud.store.coordinator.admission_messages import (
     digest_of,
 )
 
-__all__ = ["InvitationInfo", "InvitationList", "MachineInvitations", "NewInvitation", "NotInvited"]
-
 DEFAULT_MINUTES: Final = DEFAULT_INVITATION_S // 60
 MAX_MINUTES: Final = MAX_INVITATION_S // 60
 
@@ -39,11 +37,11 @@ _T = TypeVar("_T")
 
 
 class NotInvited(PennCloudError):
-    """The coordinators refuse. The text says what to do; `code` is that of the call."""
+    """The coordinators refuse. The text says what to do."""
 
-    def __init__(self, code: str, text: str) -> None:
-        super().__init__(text)
-        self.code = code
+
+class NoSuchInvitation(NotInvited):
+    """No invitation that is still valid has this id."""
 
 
 class NewInvitation(msgspec.Struct, frozen=True):
@@ -63,15 +61,16 @@ class MachineInvitations:
 
     _environment: Environment
     _directory: ServerDirectory
+    # Commands have none, because they also invite machines while the table is unavailable.
+    _audit: AuditLog | None = None
 
     async def create(
         self, by: str, minutes: int = DEFAULT_MINUTES, password: str = ""
     ) -> NewInvitation:
-        """Make a token. Only frontends need the `password`."""
-        if not 1 <= minutes <= MAX_MINUTES:
-            raise NotInvited("BAD_TIME", f"a token is valid for 1 to {MAX_MINUTES} minutes")
+        """Make a token for up to MAX_MINUTES. Only frontends need the `password`."""
         secret = self._environment.entropy(SECRET_BYTES)
         made = await self._call(Invite(digest_of(secret), minutes * 60, by, password), Invited)
+        await self._record(by, "invite machine", made.invitation.id)
         token = Token(tuple(made.coordinators), made.pin, secret).text
         return NewInvitation(
             made.invitation.id,
@@ -85,11 +84,12 @@ class MachineInvitations:
     async def list(self) -> InvitationList:
         return await self._call(ListInvitations(), InvitationList)
 
-    async def revoke(self, invitation_id: str) -> None:
+    async def revoke(self, by: str, invitation_id: str) -> None:
         invitation_id = invitation_id.strip().lower()
         if all(one.id != invitation_id for one in (await self.list()).invitations):
-            raise NotInvited("NOT_FOUND", f"there is no invitation {invitation_id}")
+            raise NoSuchInvitation(f"there is no invitation {invitation_id}")
         await self._call(RevokeInvitation(invitation_id), Done)
+        await self._record(by, "revoke machine invitation", invitation_id)
 
     async def set_password(self, password: str | None) -> None:
         """Set the password with which the admin console can invite, or remove it. Raises BadPassword."""
@@ -97,10 +97,13 @@ class MachineInvitations:
             check_password("", password)
         await self._call(SetInvitePassword(password or ""), Done)
 
+    async def _record(self, by: str, action: str, target: str) -> None:
+        if self._audit is not None:
+            await self._audit.record(by, action, target)
+
     async def _call(self, call: msgspec.Struct, answer: type[_T]) -> _T:
         if not isinstance(self._directory, CoordinatorClient):
             raise NotInvited(
-                "NO_COORDINATORS",
                 "this cloud stores its data in PostgreSQL, so it has no coordinators that admit"
                 " machines: add them with `penncloud ca issue` and `penncloud install`",
             )
@@ -109,5 +112,5 @@ class MachineInvitations:
         except CallFailed as error:
             if error.code == "BAD_MESSAGE" and "Invalid value" in error.text:
                 text = "a coordinator runs an earlier version: upgrade all coordinators first"
-                raise NotInvited("OLD_COORDINATOR", text) from error
-            raise NotInvited(error.code, error.text) from error
+                raise NotInvited(text) from error
+            raise NotInvited(error.text) from error

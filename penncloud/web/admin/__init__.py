@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from penncloud.services.base.migrations import UpgradePending
 from penncloud.services.cluster.admin import NotApplicable
@@ -11,6 +12,7 @@ from penncloud.services.identity.accounts import AccountLeaving, NoSuchAccount
 from penncloud.services.identity.administration import AlwaysAdministrator, OwnAccount
 from penncloud.services.identity.groups import NoSuchGroup
 from penncloud.store.client.directory import NoSuchNode
+from penncloud.web.admin._add_machine import AddMachinePages
 from penncloud.web.admin._addresses import AddressPages
 from penncloud.web.admin._audit import AuditPages
 from penncloud.web.admin._cluster import ClusterPages
@@ -26,6 +28,8 @@ from penncloud.web.admin._settings import SettingsPages
 from penncloud.web.admin._users import UserPages
 from penncloud.web.core.application import Application
 from penncloud.web.core.context import WebContext
+
+_Route = Callable[..., Any]
 
 _ERRORS: Final = {
     NoSuchAccount: 404,
@@ -43,6 +47,11 @@ def mount(app: Application, context: WebContext) -> None:
     context.navigation.add("Admin", "/admin", icon="admin", admin_only=True)
     get = partial(app.route, access="admin", errors=_ERRORS)
     post = partial(get, methods=["POST"])
+    _mount_machines(get, post, context)
+    _mount_data(get, post, context)
+
+
+def _mount_machines(get: _Route, post: _Route, context: WebContext) -> None:
 
     overview, cluster = OverviewPages(context), ClusterPages(context)
     get("/admin")(overview.show)
@@ -54,6 +63,13 @@ def mount(app: Application, context: WebContext) -> None:
     get("/admin/cells")(cluster.cells)
     get("/admin/cells/value")(cluster.value)
 
+    machines = AddMachinePages(context)
+    get("/admin/add-machine")(machines.show)
+    post("/admin/add-machine")(machines.invite)
+    post("/admin/add-machine/revoke")(machines.revoke)
+
+
+def _mount_data(get: _Route, post: _Route, context: WebContext) -> None:
     audit, settings = AuditPages(context), SettingsPages(context)
     get("/admin/audit")(audit.show)
     get("/admin/audit.csv")(audit.download)

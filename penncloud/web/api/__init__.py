@@ -13,6 +13,7 @@ from penncloud.web.api import (
     _groups,
     _joining,
     _links,
+    _machine_invitations,
     _oidc,
     _operations,
     _tokens,
@@ -35,6 +36,7 @@ def mount(app: Application, context: WebContext) -> None:
         _joining.api,
         _addresses.api,
         _links.api,
+        _machine_invitations.api,
         _operations.api,
     ):
         api.mount(app, context)

@@ -11,10 +11,12 @@ from zipfile import ZipFile
 
 from attrs import frozen
 
+from penncloud.deploy.admission import Token, parse_token
 from penncloud.imap import append, binary, fetch, listing, search, sorting, structure, threads
 from penncloud.imap.command import parse_command
 from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
+from penncloud.platform.errors import ConfigurationError
 from penncloud.services.base import addresses, csv_tables, rtf
 from penncloud.services.base.file_tree import File
 from penncloud.services.base.sources import Unreadable
@@ -414,6 +416,12 @@ def document(given):
         assert b"\n" not in text
 
 
+def join_token(data):
+    with suppress(ConfigurationError):
+        token = parse_token(data.decode("utf-8", "replace"))
+        assert parse_token(token.text) == token
+
+
 def push_endpoint(data: bytes) -> None:
     text = data.decode("utf-8", "replace")
     assert push.retry_after_s(text, 1_700_000_000.0) >= 0
@@ -467,6 +475,7 @@ TARGETS = {
             ],
             64 * _KIB,
         ),
+        Target(join_token, [Token(("a.org:8600",), bytes(32), bytes(16)).text.encode()], 4 * _KIB),
         Target(push_endpoint, samples.PUSH_ENDPOINTS, 4 * _KIB),
         Target(mbox, samples.MBOXES, 64 * _KIB),
     )

@@ -17,11 +17,14 @@ from twisted.internet.testing import StringTransport
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
 from penncloud.deploy.admission import Admission, AdmissionFailed, Token, parse_token
+from penncloud.deploy.agent import HostAgent
+from penncloud.deploy.agent_client import RenewCertificates, Servers
 from penncloud.deploy.certificates import ensure_certificates, renew_certificates
 from penncloud.deploy.layout import Layout
+from penncloud.deploy.rotation import rotate_everywhere
 from penncloud.deploy.topology import Server, Topology
 from penncloud.platform.config import Cluster, Coordinator
-from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.listening import listen_internal, port_of
 from penncloud.platform.tls import Credentials, PeerName
 from penncloud.platform.tls.authority import (
@@ -201,7 +204,7 @@ class JoinTests(Cloud):
         self.assertIn("has expired", await check())
         self.assertEqual((await self.invitations.list()).invitations, [])
         self.ahead_s = 0
-        await self.invitations.revoke((await self.invitations.list()).invitations[0].id)
+        await self.invitations.revoke("test", (await self.invitations.list()).invitations[0].id)
         self.assertIn("it was revoked", await check())
 
     async def test_wrong_clock(self):
@@ -343,6 +346,63 @@ class RenewalTests(Cloud):
         self.assertEqual(admitted.machine, 3)
         await ensure_certificates(self.environment(), self.first, evolve(self.topology, servers=()))
         self.assertFalse(self.first.authority.exists())
+        self.assertEqual(list(self.first.tls.glob("coordinator-*")), [])
+
+
+class RotationTests(Cloud):
+    async def agent(self, layout, topology):
+        environment = self.environment(layout, topology.agent_id)
+        cluster = Cluster(coordinators=self.addresses)
+        agent = HostAgent(
+            environment,
+            cluster,
+            {},
+            node_id=topology.agent_id,
+            host="127.0.0.1",
+            advertise="",
+            port=0,
+        )
+
+        async def renew(*_):
+            if layout in self.broken:
+                raise ConfigurationError("the disk is full")
+            await renew_certificates(environment, layout, topology, everything=True)
+            return Servers([])
+
+        agent.calls.on_call(RenewCertificates, renew)
+        await agent.start()
+        self.addCleanup(agent.close_connections)
+        self.addCleanup(lambda: ensureDeferred(agent.stop()))
+
+    async def test_all_machines(self):
+        """Machines with and without a coordinator get the new root. A failed rotation is continued."""
+        self.broken = []
+        server = Server("coordinator", "coordinator-201", _free_port())
+        machines = [(self.first, self.topology), await self.join(server), await self.join()]
+        await self.coordinator(machines[1][0], server, machines[1][1].coordinators)
+        for machine in machines:
+            await self.agent(*machine)
+        while sum(node.state == "live" for node in (await self.admin.view()).nodes) < 5:
+            await deferLater(reactor, 0.01)
+        steps = []
+
+        def rotate(report):
+            environment = self.environment(self.first, "admin")
+            return rotate_everywhere(environment, self.first, self.admin, None, report)
+
+        text = await self.refusal(
+            rotate(lambda _: self.broken.append(machines[2][0])), PennCloudError
+        )
+        self.assertEqual(text, "agent-301: the disk is full")
+        self.broken = []
+        await rotate(steps.append)
+        self.assertEqual([line.partition(":")[0] for line in steps], ["finish"])
+        authority = CertificateAuthority(machines[1][0].authority, time.time)
+        self.assertEqual(sorted(authority.export()), ["ca-2.key", "ca-2.pem", "signing"])
+        for layout, _ in machines:
+            self.assertEqual((layout.tls / "ca.pem").read_bytes(), authority.roots)
+            for issued in all_issued(layout.tls):
+                issued.certificate.verify_directly_issued_by(authority.certificate(2))
 
 
 class GuestLimitTests(SynchronousTestCase):

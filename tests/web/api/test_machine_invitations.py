@@ -1,0 +1,58 @@
+"""Inviting machines through the API and the admin console."""
+
+import html
+import re
+
+from penncloud.rpc.errors import CallFailed
+from penncloud.store.client.directory import CoordinatorClient
+from penncloud.store.coordinator import admission_messages as messages
+from penncloud.store.coordinator.invitations import Invitation, Invitations
+from tests.web.api.case import ApiCase
+
+PATH = "/machine-invitations"
+
+
+class _Coordinators(CoordinatorClient):
+    def __init__(self):
+        self.record = Invitations()
+
+    async def call(self, call, answer):
+        record = self.record
+        if isinstance(call, messages.Invite):
+            if call.password != "right":
+                raise CallFailed("WRONG_PASSWORD", "this is not the password")
+            record.add(call.digest, Invitation(call.by, 0, call.valid_s))
+            return messages.Invited(record.describe(call.digest), ["10.0.0.1:8600"], bytes(32))
+        if isinstance(call, messages.RevokeInvitation):
+            record.revoke(call.id)
+        return messages.InvitationList([record.describe(key) for key in record.by_digest], True)
+
+
+class MachineInvitationTests(ApiCase):
+    def use_coordinators(self):
+        object.__setattr__(self.frontend.context, "directory", _Coordinators())
+
+    async def test_invite_list_and_revoke(self):
+        self.use_coordinators()
+        refusal = await self.admin.refusal("POST", PATH, {"password": "wrong"})
+        self.assertEqual(refusal, (409, "invitation_refused"))
+        made = await self.admin.call("POST", PATH, {"password": "right", "minutes": 2})
+        self.assertEqual(messages.parse_token(made["token"]).coordinators, ("10.0.0.1:8600",))
+        [listed] = (await self.admin.call("GET", PATH))["invitations"]
+        self.assertEqual((listed["id"], listed["expires"]), (made["id"], "1970-01-01T00:02:00Z"))
+        await self.admin.call("DELETE", f"{PATH}/{made['id']}")
+        refusal = await self.admin.refusal("DELETE", f"{PATH}/{made['id']}")
+        self.assertEqual(refusal, (404, "no_such_invitation"))
+        actions = [entry.action for entry in (await self.cloud.audit.page("", 2, "all")).entries]
+        self.assertEqual(actions, ["revoke machine invitation", "invite machine"])
+
+    async def test_page(self):
+        browser = self.frontend.browser()
+        await browser.log_in("admin")
+        self.assertIn("PostgreSQL", (await browser.get("/admin/add-machine")).text)
+        self.use_coordinators()
+        self.assertEqual((await browser.post("/admin/add-machine", {"password": "no"})).status, 409)
+        page = (await browser.post("/admin/add-machine", {"password": "right"})).text
+        [command] = re.findall(r'<code class="secret">(penncloud join \w+)<', html.unescape(page))
+        self.assertEqual(messages.parse_token(command).pin, bytes(32))
+        self.assertNotIn(command, (await browser.get("/admin/add-machine")).text)
