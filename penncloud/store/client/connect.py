@@ -118,5 +118,5 @@ def connect_directory(
     from penncloud.store.client.table_directory import TableDirectory
 
     return TableDirectory(
-        environment, table or connect_table(environment, cluster), cluster.machine
+        environment, table or connect_table(environment, cluster), machine=cluster.machine
     )

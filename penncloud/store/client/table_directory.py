@@ -122,7 +122,7 @@ class TableDirectory:
 
     _environment: Environment
     _table: StoreTable
-    _machine: str = ""
+    _machine: str = field(default="", kw_only=True)
     _callbacks: CallbackList = field(factory=CallbackList)
     _nodes: Sequence[NodeInfo] | None = None
     # Version of each server's cell, and when it was read first.
