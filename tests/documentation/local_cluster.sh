@@ -18,6 +18,8 @@ penncloud down --data=single
 
 scripts/up --demo --detach --domain=example.org --set=http.workers=0 --set=coordinator.initial_tablets=8
 eventually penncloud doctor
+penncloud doctor --accept machines
+penncloud doctor --reopen machines
 penncloud status
 
 # Accounts and mail
