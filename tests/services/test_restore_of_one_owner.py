@@ -1,6 +1,7 @@
 """The files and mail of one owner come back from a backup, and nothing else changes."""
 
 import copy
+import tarfile
 from pathlib import Path
 
 from twisted.trial.unittest import SynchronousTestCase
@@ -14,6 +15,8 @@ from penncloud.services.files.file_tree import Item
 from penncloud.services.identity.accounts import NoSuchAccount
 from tests.services.leaving_world import LARGE, LeavingWorld
 from tests.services.test_backups import MemorySnapshot
+
+RELEASES = Path(__file__).parents[1] / "compatibility/releases"
 
 
 class RestoreTests(SynchronousTestCase):
@@ -112,4 +115,18 @@ class RestoreTests(SynchronousTestCase):
         self.wait(self.world.cloud.accounts.create("later", "correct horse"))
         self.assertRaisesRegex(NoSuchAccount, "backup has no", self.restore, "later")
         self.wait(self.world.delete("leavy"))
-        self.assertRaisesRegex(NoSuchAccount, "has been deleted", self.restore)
+        self.assertRaisesRegex(NoSuchAccount, "create it first", self.restore)
+
+    def test_backups_of_releases(self):
+        for release, count in (("0.1", 36), ("0.2", 36), ("0.3", 41)):
+            directory = Path(self.mktemp())
+            with tarfile.open(RELEASES / f"{release}.tar.xz") as archive:
+                archive.extractall(directory, [each for each in archive if "backup/" in each.name])
+            self.repository = Repository(directory / "backup")
+            self.manifest = self.repository.latest()
+            self.world = LeavingWorld()
+            self.wait = self.world.run
+            self.wait(self.world.cloud.accounts.create("alice", "correct horse"))
+            restored = self.restore("alice")
+            self.assertLessEqual({"INBOX: Grüße", "Sent: Lunch?", "Work/notes.txt"}, set(restored))
+            self.assertEqual((len(restored), self.restore("alice")), (count, []))

@@ -29,7 +29,8 @@ async def check_owner(cloud: Cloud, saved: Cloud, owner: str) -> None:
         raise NoSuchAccount(f"the backup has no user or group {owner}; an older one may have it")
     if not await _exists(cloud, owner):
         raise NoSuchAccount(
-            f"{owner} has been deleted; release the name, and create the user or group again first"
+            f"the cloud has no user or group {owner}; create it first, after `penncloud user release`"
+            " if it was deleted"
         )
 
 
