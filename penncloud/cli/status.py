@@ -1,4 +1,4 @@
-"""`penncloud status`: show servers, coordinators and tablets."""
+"""`penncloud status`: show servers, coordinators, tablets and machines, and what the cloud survives."""
 
 from __future__ import annotations
 
@@ -17,13 +17,14 @@ from penncloud.store.client.directory import (
     TabletInfo,
     Worker,
 )
+from penncloud.store.coordinator.machines import Machine, by_machine, machine_of, survival
 
 
 def add_to(commands: Any) -> None:
     parser = add_command(
         commands,
         "status",
-        "show servers, coordinators and tablets",
+        "show servers, tablets, machines, and what the cloud survives",
         lambda arguments: with_directory(
             arguments, lambda directory, _: show(directory, arguments)
         ),
@@ -43,8 +44,20 @@ async def show(directory: ServerDirectory, arguments: argparse.Namespace) -> int
 
 def as_document(view: ClusterView) -> dict[str, object]:
     """Return the JSON document, whose keys scripts rely on."""
+    survives = survival(view)
     return {
         "balanced": view.balanced,
+        "survives": {"level": survives.level, "text": survives.sentence, "needed": survives.needed},
+        "machines": [
+            {
+                "name": machine.name,
+                "host": machine.host,
+                "state": machine.state,
+                "copies": _copies(machine, view),
+                "servers": [node.id for node in machine.nodes],
+            }
+            for machine in by_machine(view.nodes)
+        ],
         "nodes": [
             {
                 "role": node.role,
@@ -53,6 +66,7 @@ def as_document(view: ClusterView) -> dict[str, object]:
                 "port": node.port,
                 "pid": node.pid,
                 "state": node.state,
+                "machine": machine_of(node),
                 "mail": node.mail,
                 "workers": [
                     {"number": one.number, "pid": one.pid, "state": one.state}
@@ -88,6 +102,22 @@ def as_document(view: ClusterView) -> dict[str, object]:
             for tablet in view.tablets
         ],
     }
+
+
+def _copies(machine: Machine, view: ClusterView) -> int:
+    """Return the number of up-to-date copies of tablets on a machine."""
+    servers = {node.id for node in machine.nodes}
+    return sum(len(servers.intersection(tablet.members)) for tablet in view.tablets)
+
+
+def _machines_text(view: ClusterView) -> str:
+    machines = by_machine(view.nodes)
+    rows = [
+        (one.name, one.host, one.state, _copies(one, view), " ".join(node.id for node in one.nodes))
+        for one in machines
+    ]
+    table = format_table(("MACHINE", "HOST", "STATE", "COPIES", "SERVERS"), rows)
+    return f"{table}\n\n{survival(view).sentence}"
 
 
 def _node_state(node: NodeInfo) -> str:
@@ -148,4 +178,4 @@ def as_text(view: ClusterView) -> str:
                 ("TABLET", "RANGE", "EPOCH", "PRIMARY", "SECONDARIES", "LAG", "STATE"), tablets
             ),
         ]
-    return "\n\n".join(parts)
+    return "\n\n".join([*parts, _machines_text(view)])

@@ -313,13 +313,13 @@ class SupervisingAgent:
         self.log.info("{id}: added by {peer}", id=server.id, peer=connection.peer)
         return Servers([await self._servers[server.id].describe()])
 
-    async def add_server(self, role: str) -> Server:
+    async def add_server(self, role: str, node_id: str = "") -> Server:
         """Configure and start another server of a role in SCALABLE. Raises ConfigurationError."""
         async with self._adding:
-            planned, _ = add_server(self.topology, role, is_port_free)
+            planned, _ = add_server(self.topology, role, is_port_free, node_id)
             await ensure_certificates(self._environment, self._layout, planned)
             # The addresses of the coordinators may have changed meanwhile.
-            topology, server = add_server(self.topology, role, is_port_free)
+            topology, server = add_server(self.topology, role, is_port_free, node_id)
             write_configuration(self._layout, topology, ())
             self.topology = topology
         self._supervise(server).start()

@@ -52,6 +52,11 @@ class Layout:
         return self.root / "etc"
 
     @property
+    def deleted_coordinator(self) -> Path:
+        """The file with the highest number of a deleted coordinator."""
+        return self.etc / "deleted-coordinator"
+
+    @property
     def logs(self) -> Path:
         return self.root / "logs"
 

@@ -40,6 +40,7 @@ from penncloud.deploy.configuration import (
     restore_configuration,
     write_configuration,
 )
+from penncloud.deploy.coordinator_keeper import AgentCoordinators, CoordinatorKeeper
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.processes import end_orphans
 from penncloud.deploy.topology import (
@@ -192,7 +193,12 @@ class LocalCluster:
             duty.start()
 
     def _create_duties(self) -> list[Duty]:
+        agent = self.agent
+        coordinators = AgentCoordinators(agent, self._layout)
         return [
+            CoordinatorKeeper(
+                self._environment, agent.topology.machine, agent.directory, coordinators
+            ),
             Renewal(self._environment, self._layout, lambda: self.agent.topology),
         ]
 

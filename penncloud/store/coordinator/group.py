@@ -2,7 +2,8 @@
 
 `CoordinatorGroup.reconcile` is called periodically and after each event that may require an action: a new
 status of another coordinator, an applied command, a new leader. It takes the next bootstrap step or
-registers this coordinator's address; on the leader it also promotes learners that have caught up.
+registers this coordinator's address; on the leader it also makes the next change of the plan (`seating`), or
+without a plan promotes learners that have caught up.
 """
 
 from __future__ import annotations
@@ -49,6 +50,7 @@ from penncloud.store.coordinator.peers import Peers
 from penncloud.store.coordinator.raft_driver import PROPOSAL_TIMEOUT_S, RaftDriver, accepted
 from penncloud.store.coordinator.raft_store import PersistentState, RaftStore
 from penncloud.store.coordinator.state import FORMAT, RECORDS_FORMAT
+from penncloud.store.placement.seats import Change, GroupPlan
 from penncloud.store.raft.messages import Membership
 from penncloud.store.raft.node import InvalidMembershipChange
 
@@ -70,7 +72,8 @@ LOG_INTERVAL_S: Final = 30.0
 class CoordinatorGroup:
     """This coordinator's part in the group. `store` must be open.
 
-    `prepare` fetches what a member needs besides the log, and returns whether it has succeeded.
+    `prepare` fetches what a member needs besides the log, and returns whether it has succeeded. `plan` is
+    `Seating.plan`.
     """
 
     log = Logger()
@@ -84,8 +87,10 @@ class CoordinatorGroup:
         peers: Peers,
         *,
         prepare: Callable[[], Awaitable[bool]],
+        plan: Callable[[], GroupPlan | None],
     ) -> None:
         self._prepare = prepare
+        self._plan = plan
         self._environment = environment
         self._clock = environment.reactor
         self._cluster = cluster
@@ -355,8 +360,11 @@ class CoordinatorGroup:
         if self._identity.id in members.everyone and self._raft.leader_id:
             await self._register()
         if self._raft.is_leader:
-            await self._promote_learner(members)
-            await self._forget_removed(members)
+            await self._forget_removed()
+            if (plan := self._plan()) is None:
+                await self._promote_learner(self._raft.membership)
+            elif plan.change is not None:
+                await self._follow(plan.change)
 
     async def _ask_to_join(self) -> None:
         own = self._identity
@@ -400,8 +408,26 @@ class CoordinatorGroup:
                 self._is_requested = True
                 return
 
-    async def _forget_removed(self, members: Membership) -> None:
+    async def _follow(self, change: Change) -> None:
+        members, changed = self._raft.membership, frozenset({change.member})
+        voters, learners = members.voters - changed, members.learners - changed
+        if change.action == "lead":
+            self._transfer_leadership(change.member)
+            self._retry_at = self._clock.seconds() + RETRY_S
+            return
+        if change.action == "promote":
+            voters |= changed
+        elif change.action == "demote":
+            learners |= changed
+        await self._raft.change_membership(Membership(voters, learners))
+        self.log.info(
+            "following the machines: {action} {id}", action=change.action, id=change.member
+        )
+        self._is_requested = True
+
+    async def _forget_removed(self) -> None:
         for record in list(self._raft.state.nodes.values()):
+            members = self._raft.membership
             if record.node.role == "coordinator" and record.node.id not in members.everyone:
                 command = ForgetCoordinator(self._environment.now(), record.node.id)
                 await self._raft.propose_locally(command)

@@ -29,11 +29,13 @@ from penncloud.store.coordinator.peers import Peers
 from penncloud.store.coordinator.raft_driver import RaftDriver, Timing
 from penncloud.store.coordinator.raft_store import RaftStore, RaftStoreDamaged
 from penncloud.store.coordinator.records_api import CoordinatorRecords
+from penncloud.store.coordinator.seating import Seating
 from penncloud.store.coordinator.servers import Servers
 from penncloud.store.coordinator.shared_authority import SharedAuthority
 from penncloud.store.coordinator.tablet_manager import TabletManager
 from penncloud.store.coordinator.text_protocol import TextFactory, locate
 from penncloud.store.coordinator.view import ClusterMetrics, ViewBuilder
+from penncloud.store.placement.seats import GroupPlan
 from penncloud.store.shared_port import SharedPortFactory
 from penncloud.store.wire.messages import Map, Reply, Where
 
@@ -88,6 +90,7 @@ class CoordinatorNode:
             self.raft,
             self._peers,
             prepare=self._authority.obtain,
+            plan=self._plan_group,
         )
         self.records = CoordinatorRecords(environment, self.raft, self._peers)
         self._servers = Servers(
@@ -98,6 +101,7 @@ class CoordinatorNode:
             self._peers,
             on_change=self._on_change,
         )
+        self._seating = Seating(environment, role, self.raft, self._servers)
         copies = cluster.replication_factor
         assignments = Assignments(environment, copies, self.raft, self._servers)
         self.tablet_manager = TabletManager(
@@ -142,7 +146,7 @@ class CoordinatorNode:
         except (RaftStoreDamaged, DiskError) as error:
             raise ConfigurationError(f"{directory}: {error}") from error
         calls = Calls()
-        for part in (self._servers, self.group, self._api, self.records):
+        for part in (self._servers, self.group, self._api, self._seating, self.records):
             part.serve(calls)
         self._authority.serve(calls)
         self._admissions.serve(calls)
@@ -225,7 +229,11 @@ class CoordinatorNode:
             self.group.status(),
             self._cluster.replication_factor,
             self.tablet_manager.is_balanced,
+            self._seating.is_regrouping,
         )
+
+    def _plan_group(self) -> GroupPlan | None:
+        return self._seating.plan()
 
     def _locate(self, request: Where | Map) -> Reply:
         return locate(request, self.raft.state_machine.tablet_map, self.view_builder().address)

@@ -55,13 +55,14 @@ class Seating:
             for record in nodes.values()
             if record.node.role == "agent" and record.node.machine
         }
-        members = [
-            self._member(one) for one in sorted(self._raft.membership.everyone, key=natural_order)
-        ]
-        known = [one for one in members if one.id in nodes]
-        if any(not one.machine or (one.is_live and one.machine not in agents) for one in known):
+        # A learner is recorded a moment after it was added.
+        if not self._raft.membership.voters <= nodes.keys():
             return None
-        if len({*agents, *(one.machine for one in known)}) < 2:
+        ids = sorted(self._raft.membership.everyone & nodes.keys(), key=natural_order)
+        members = [self._member(node_id) for node_id in ids]
+        if any(not one.machine or (one.is_live and one.machine not in agents) for one in members):
+            return None
+        if len({*agents, *(one.machine for one in members)}) < 2:
             return None
         # A machine that leaves the cloud drains all its storage servers.
         staying = {
@@ -88,11 +89,11 @@ class Seating:
 
     def _member(self, node_id: str) -> Member:
         assert self._raft.node is not None
-        record, detector = self._raft.state.nodes.get(node_id), self._servers.detector
+        detector = self._servers.detector
         is_live = node_id == self._raft.id or detector.liveness(node_id) != "dead"
         return Member(
             node_id,
-            record.node.machine if record is not None else "",
+            self._raft.state.nodes[node_id].node.machine,
             is_voter=node_id in self._raft.membership.voters,
             is_live=is_live,
             is_lost=not is_live and detector.seen_s(node_id, self._clock.seconds()) >= LOST_AFTER_S,
