@@ -8,6 +8,8 @@ from typing import Final
 
 from penncloud.cli._cluster import get_cluster
 from penncloud.cli._progress import Progress
+from penncloud.deploy.layout import Layout
+from penncloud.deploy.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.services.backup_plan.plans import BackupPlans
@@ -42,6 +44,7 @@ class Source:
         """Write a backup to a repository that is open to write, and print its summary."""
         cluster_id = await get_cluster_id(self._table, self._environment)
         plan, _ = await self.plans.read()
+        configuration = self._read_configuration() if repository.key else ""
         take = partial(take_snapshot, self._environment, self._cluster, self._table)
         for attempts_left in reversed(range(_ATTEMPTS)):
             snapshot = await take()
@@ -55,6 +58,7 @@ class Source:
                     take_snapshot=take,
                     allow_missing=allow_missing,
                     is_full=is_full,
+                    configuration=configuration,
                     plan=plan,
                     progress=self._progress.show,
                 )
@@ -72,3 +76,15 @@ class Source:
             f" ({manifest.new_bytes:,} bytes new)"
         )
         return manifest
+
+    def _read_configuration(self) -> str:
+        """A problem with the configuration does not prevent a backup of the data."""
+        try:
+            if self._arguments.coordinators:
+                raise ConfigurationError("it is known only with --data or --config")
+            if self._arguments.config:
+                return SavedSetup.of_file(self._arguments.config).text
+            return SavedSetup.of_directory(Layout.at(self._arguments.data)).text
+        except ConfigurationError as error:
+            self._progress.print(f"The backup lacks the configuration: {error}")
+            return ""

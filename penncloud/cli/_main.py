@@ -51,6 +51,8 @@ _MODULES: Final = (
     "import_mail",
     "job",
     "backup",
+    "backup_plan",
+    "restore",
     "node",
     "lb",
     "coordinator",
@@ -86,7 +88,8 @@ def parser(command: str = "") -> argparse.ArgumentParser:
     commands = top.add_subparsers(metavar="COMMAND", required=True)
     top.set_defaults(top_parser=top)
     is_completion = command == "completion"
-    for name in [command] if command in _MODULES and not is_completion else _MODULES:
+    module = command.replace("-", "_")
+    for name in [module] if module in _MODULES and not is_completion else _MODULES:
         import_module(f"penncloud.cli.{name}").add_to(commands)
     if not is_completion:
         _old_names.add_to(commands)

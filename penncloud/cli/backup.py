@@ -10,7 +10,6 @@ from typing import Any
 
 from twisted.internet.defer import maybeDeferred
 
-from penncloud.cli import restore
 from penncloud.cli._backup_source import Source
 from penncloud.cli._backup_target import (
     add_target_options,
@@ -60,7 +59,6 @@ def add_to(commands: Any) -> None:
     )
     backup.add_argument("--json", action="store_true", help="with --list: print JSON")
     add_cluster_options(backup)
-    restore.add_to(commands)
 
 
 def run_backup(arguments: argparse.Namespace) -> int:

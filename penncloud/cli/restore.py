@@ -4,21 +4,25 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
+from functools import partial
 from typing import Any, Final
 
 from twisted.internet.defer import maybeDeferred
 
+from penncloud.cli import _restore_new
 from penncloud.cli._backup_target import add_target_options, open_repository
 from penncloud.cli._cluster import add_cluster_options, get_agents, get_cluster, get_credentials
 from penncloud.cli._command import DONE, add_command, run_command
 from penncloud.cli._progress import Progress
 from penncloud.cli._restore_owner import add_owner_options, check_owner_options, restore_owner
 from penncloud.deploy.agent_client import AgentControl
+from penncloud.deploy.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.rpc.errors import RpcError
 from penncloud.services.backups.contents import ContentsMissing, describe_gaps, verify_backup
 from penncloud.services.backups.files import BackupDamaged
+from penncloud.services.backups.planned import made_of
 from penncloud.services.backups.repository import Manifest, Repository
 from penncloud.services.backups.restore import (
     Target,
@@ -39,9 +43,10 @@ def add_to(commands: Any) -> None:
         "restore",
         "restore a backup",
         run_restore,
-        details="The cluster can have another number of servers than the original one. --replace is required"
-        " unless the cluster is empty. A new cluster is not empty: it contains the admin account.",
-        example="penncloud restore /srv/backups --stop-frontends --replace",
+        details="If --data is an empty directory, this starts a new cloud there, with the domain and the"
+        " settings in an encrypted backup. A running cluster needs --replace, even a new one, which contains"
+        " the admin account. It can have another number of servers than the original one.",
+        example="penncloud restore /srv/backups --key-file recovery-key.txt --data /srv/cloud",
     )
     add_target_options(restore, "file with the recovery key of encrypted backups (-: stdin)")
     restore.add_argument("--name", metavar="NAME", help="name of the backup (default: the latest)")
@@ -58,6 +63,7 @@ def add_to(commands: Any) -> None:
     )
     add_owner_options(restore)
     add_cluster_options(restore)
+    _restore_new.add_options(restore)
 
 
 def run_restore(arguments: argparse.Namespace) -> int:
@@ -66,9 +72,22 @@ def run_restore(arguments: argparse.Namespace) -> int:
         manifest = _find_manifest(repository, arguments.name)
         if arguments.user is not None:
             return restore_owner(arguments, repository, manifest, progress)
-        get_cluster(arguments)  # Report a wrong option before the long check.
+        is_new = _restore_new.is_new(arguments)
+        if not is_new:
+            get_cluster(arguments)  # Report a wrong option before the long check.
         _verify(repository, manifest, progress, allow_missing=arguments.allow_missing)
-        return _restore(arguments, repository, manifest, progress)
+        restore = partial(_restore, arguments, repository, manifest, progress, is_new=is_new)
+        if not is_new:
+            return restore()
+        arguments.replace = arguments.stop_frontends = True
+        if not manifest.configuration:
+            progress.print(
+                "The backup has no configuration, so the cloud gets the default settings."
+            )
+        _restore_new.restore_into_new_cloud(
+            arguments, SavedSetup.parse(manifest.configuration), restore
+        )
+        return DONE
 
 
 def _find_manifest(repository: Repository, name: str | None) -> Manifest:
@@ -100,7 +119,12 @@ def _verify(
 
 
 def _restore(
-    arguments: argparse.Namespace, repository: Repository, manifest: Manifest, progress: Progress
+    arguments: argparse.Namespace,
+    repository: Repository,
+    manifest: Manifest,
+    progress: Progress,
+    *,
+    is_new: bool,
 ) -> int:
     cluster = get_cluster(arguments)
 
@@ -138,8 +162,10 @@ def _restore(
             try:
                 await restore_backup(repository, manifest, target, replace=arguments.replace)
                 progress.print(f"Restored {manifest.name}")
+                await _adopt_plan(cloud, repository, manifest, progress)
             finally:
-                for node_id in writers:
+                # Without its settings, a new cloud would send the waiting mail the wrong way.
+                for node_id in () if is_new else writers:
                     progress.print(f"Starting {node_id}")
                     await control.start(node_id)
         finally:
@@ -148,6 +174,17 @@ def _restore(
         return DONE
 
     return run_command(run, get_credentials(arguments))
+
+
+async def _adopt_plan(
+    cloud: Cloud, repository: Repository, manifest: Manifest, progress: Progress
+) -> None:
+    if await cloud.backup_plans.adopt(manifest.plan):
+        await cloud.backup_plans.record_backup(made_of(repository, manifest))
+        progress.print(
+            "Automatic backups are paused, because the original cloud may still make them."
+            " To continue them here: penncloud backup-plan resume"
+        )
 
 
 async def _running_writers(directory: ServerDirectory, control: AgentControl) -> Sequence[str]:

@@ -60,7 +60,8 @@ class BackupProcess(ProcessProtocol):
             self.transport.signalProcess("KILL")
 
     def outReceived(self, data: bytes) -> None:
-        self.log.info("backup: {output}", output=data.decode("utf-8", "replace").strip())
+        for line in filter(None, data.decode("utf-8", "replace").splitlines()):
+            self.log.info("backup: {line}", line=line)
 
     def errReceived(self, data: bytes) -> None:
         self._errors = (self._errors + data)[-_MAX_OUTPUT_BYTES:]

@@ -10,6 +10,7 @@ from argon2 import PasswordHasher
 
 from penncloud.platform.config import Cluster, Role
 from penncloud.platform.environment import Environment
+from penncloud.services.backup_plan.feature import BackupPlanFeature
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.feature import BaseFeature
 from penncloud.services.base.migrator import Migrator
@@ -44,6 +45,7 @@ FEATURES: Final = (
     NotificationsFeature,
     PushFeature,
     ClusterFeature,
+    BackupPlanFeature,
     HealthFeature,
     JoiningFeature,
     LeavingFeature,
@@ -95,6 +97,7 @@ class Cloud(Common):
             post.pass_on, self.scheduling.reception.receive_mail
         )
         self.feature(ContactsFeature).show_birthdays = partial(show_birthdays, self.calendars)
+        self.backup_plans = self.feature(BackupPlanFeature).plans
         self.deletions = self.feature(LeavingFeature).deletions
         self.exports = self.feature(LeavingFeature).exports
         self.sharing = Sharing(self, self.files, self.mail.notices.send_to_user)

@@ -56,15 +56,6 @@ class ClusterFeature(Feature):
             },
         ),
         RowKind(
-            "backup/cluster",
-            "What backups know about this cloud. It is not in backups.",
-            {
-                "id": "a random id",
-                "restored": "time of the latest restore",
-                "bucket": "empty; the blobs are in S3",
-            },
-        ),
-        RowKind(
             "restore/{number}",
             "Written while a restore advances the version of a tablet.",
             {"version": "empty"},

@@ -15,6 +15,7 @@ from penncloud.store.client.directory import NoSuchNode
 from penncloud.web.admin._add_machine import AddMachinePages
 from penncloud.web.admin._addresses import AddressPages
 from penncloud.web.admin._audit import AuditPages
+from penncloud.web.admin._backups import BackupPages
 from penncloud.web.admin._cluster import ClusterPages
 from penncloud.web.admin._deletions import DeletionPages
 from penncloud.web.admin._groups import GroupPages
@@ -86,6 +87,11 @@ def _mount_data(get: _Route, post: _Route, context: WebContext) -> None:
     get("/admin/users/<name>")(users.user)
     post("/admin/users/<name>/reset")(users.create_reset_link)
     post("/admin/users/<name>/<action>")(users.change)
+
+    backups = BackupPages(context)
+    get("/admin/backups")(backups.show)
+    post("/admin/backups")(backups.save)
+    post("/admin/backups/<action>")(backups.act)
 
     rooms = RoomPages(context)
     get("/admin/rooms")(rooms.show)

@@ -10,6 +10,7 @@ from typing import Any
 
 from penncloud.web.api import (
     _addresses,
+    _backups,
     _groups,
     _joining,
     _links,
@@ -38,6 +39,7 @@ def mount(app: Application, context: WebContext) -> None:
         _links.api,
         _machine_invitations.api,
         _operations.api,
+        _backups.api,
     ):
         api.mount(app, context)
     _oidc.own_api.mount(app, context)

@@ -1,0 +1,69 @@
+"""The configuration that an encrypted backup carries, so that a new machine can become the same cloud.
+
+It has no certificate between servers and no key of their authority: a new cloud makes its own. It also lacks
+[store], because a restored cloud must not overwrite the database or bucket of the original.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from penncloud.deploy import cloud_configuration as shared
+from penncloud.deploy.cloud_configuration import CloudConfiguration
+from penncloud.deploy.configuration import read_cluster, read_topology
+from penncloud.deploy.layout import Layout
+from penncloud.platform.config import Store, cluster_section, read_file
+from penncloud.platform.errors import ConfigurationError
+
+
+class SavedSetup(msgspec.Struct, frozen=True):
+    """What all machines share, and the options of `penncloud up` on the one that has made the backup."""
+
+    cloud: CloudConfiguration = msgspec.field(default_factory=CloudConfiguration)
+    host: str = ""
+    advertise: str = ""
+    single: bool = False
+    has_external_store: bool = False
+
+    @property
+    def text(self) -> str:
+        return msgspec.json.encode(self).decode()
+
+    @classmethod
+    def parse(cls, text: str) -> SavedSetup:
+        """No text is the defaults. Raises ConfigurationError."""
+        try:
+            return msgspec.json.decode(text or "{}", type=cls)
+        except msgspec.MsgspecError as error:
+            raise ConfigurationError(
+                f"the backup's configuration is of a later release: {error}"
+            ) from error
+
+    @classmethod
+    def of_directory(cls, layout: Layout) -> SavedSetup:
+        """Raises ConfigurationError."""
+        topology = read_topology(layout)
+        if topology is None:
+            raise ConfigurationError(f"{layout.etc} has no configuration")
+        return cls(
+            shared.read_local(layout),
+            topology.host,
+            topology.advertise,
+            topology.single,
+            read_cluster(layout).store != Store(),
+        )
+
+    @classmethod
+    def of_file(cls, path: str) -> SavedSetup:
+        """Read the file of a host that is configured by hand. Raises ConfigurationError."""
+        document = read_file(path)
+        values = {
+            name: shared.read_named_file(name, value) if shared.is_file(name) else value
+            for role, keys in document.items()
+            for key, value in keys.items()
+            if shared.is_shared(name := f"{role}.{key}") and (value or not shared.is_file(name))
+        }
+        has_external_store = cluster_section(document, f"{path}: ").store != Store()
+        return cls(
+            CloudConfiguration(shared.changed({}, values)), has_external_store=has_external_store
+        )

@@ -1,0 +1,123 @@
+"""Admin page "Backups": the state and the plan of automatic backups, and their recovery key."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+from penncloud.services.backup_plan.plan import HOURS, BadPlan, Plan, is_bucket
+from penncloud.services.backup_plan.plans import NoPlan
+from penncloud.services.backup_plan.recovery_key import BadKey, RecoveryKey
+from penncloud.store.table import Unavailable
+from penncloud.web.admin._layout import AdminPages
+from penncloud.web.core.application import see_other
+from penncloud.web.core.errors import WebError, sentence
+from penncloud.web.core.forms import Form, parse_number
+from penncloud.web.core.request import WebRequest
+
+_DONE: Final = {
+    "saved": "Plan saved.",
+    "pause": "Automatic backups are paused.",
+    "resume": "Automatic backups continue.",
+    "remove": "Automatic backups have ended. The backups are still in their target.",
+    "test-key": "This is the right recovery key.",
+}
+_TEXTS: Final = ("target", "machine", "at", "zone")
+_NUMBERS: Final = ("keep_latest", "keep_daily", "keep_weekly", "keep_monthly", "check_days")
+
+
+class BackupPages(AdminPages):
+    tab = "backups"
+    done = _DONE
+
+    async def show(self, request: WebRequest, problem: str = "") -> bytes:
+        """Show state and plan. After a problem with the plan, the form still has what was entered."""
+        plans = self._cloud.backup_plans
+        status = await plans.status()
+        plan = status.plan
+        if plan is None:
+            zone = (await self._cloud.people.get_many([request.login.name]))[
+                request.login.name
+            ].zone
+            plan = Plan(target="", machine=self._context.cluster.machine, zone=str(zone))
+        values = msgspec.structs.asdict(plan) | {"access_key_id": status.access_key_id}
+        is_entered = bool(problem and request.form().all("target"))
+        if is_entered:
+            values = {name: request.form().text(name, "") for name in values}
+        try:
+            machines = await plans.machines()
+        except Unavailable:
+            machines = []
+        return self._page(
+            request,
+            "backups",
+            problem,
+            status=status,
+            values=values,
+            is_entered=is_entered,
+            machines=sorted({*machines, plan.machine} - {""}),
+        )
+
+    async def save(self, request: WebRequest) -> bytes:
+        form, plans = request.form(), self._cloud.backup_plans
+        try:
+            typed_key, before = form.text("key", "").strip(), await plans.status()
+            credentials = form.text("access_key_id", "").strip(), form.text("secret_access_key", "")
+            key = await plans.set(
+                request.login.name,
+                _read_plan(form, is_paused=before.plan is not None and before.plan.paused),
+                key=RecoveryKey.parse(typed_key) if typed_key else None,
+                is_new_key=bool(form.text("new_key", "")),
+                credentials=None if credentials == (before.access_key_id, "") else credentials,
+            )
+        except (BadPlan, BadKey) as error:
+            return await self.show(request, sentence(error))
+        if key is None:
+            return see_other(request, "/admin/backups?done=saved")
+        # Nothing may fail from here on, so the page is made of the form.
+        plan = _read_plan(form, is_paused=False)
+        return self._page(
+            request,
+            "recovery_key",
+            key=key,
+            plan=plan,
+            is_bucket=is_bucket(plan.target.strip().lower()),
+            domain=self._context.cluster.domain,
+            now=self._context.environment.now(),
+        )
+
+    async def act(self, request: WebRequest, action: str) -> bytes:
+        plans, actor = self._cloud.backup_plans, request.login.name
+        try:
+            match action:
+                case "run" | "check":
+                    await plans.request(actor, is_check=action == "check")
+                case "pause" | "resume":
+                    await plans.pause(actor, is_paused=action == "pause")
+                case "remove":
+                    await plans.remove(actor)
+                case "test-key":
+                    if not await plans.is_key(RecoveryKey.parse(request.form().text("key"))):
+                        return await self.show(
+                            request, "This is the recovery key of other backups."
+                        )
+                case _:
+                    raise WebError(404, "There is no such action.")
+        except (NoPlan, BadKey) as error:
+            return await self.show(request, sentence(error))
+        return see_other(request, f"/admin/backups?done={action}")
+
+
+def _read_plan(form: Form, *, is_paused: bool) -> Plan:
+    """Raises BadPlan."""
+    values: dict[str, Any] = {name: text for name in _TEXTS if (text := form.text(name, ""))}
+    for name in _NUMBERS:
+        if form.all(name):
+            values[name] = parse_number(form.text(name).strip())
+            if values[name] is None:
+                raise BadPlan(f"“{form.text(name)}” is not a whole number")
+    values["every"] = form.text("every", "day")
+    if values["every"] not in HOURS:
+        raise WebError(400, "Invalid request.")
+    return Plan(**{"target": "", "paused": is_paused} | values)

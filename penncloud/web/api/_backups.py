@@ -1,0 +1,80 @@
+"""Endpoints for automatic backups."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+import msgspec
+
+from penncloud.services.backup_plan.plan import BadPlan, Plan
+from penncloud.services.backup_plan.plans import BackupStatus, NoPlan
+from penncloud.services.backup_plan.recovery_key import BadKey, RecoveryKey
+from penncloud.services.base.migrations import UpgradePending
+from penncloud.services.identity.api_tokens import ADMIN_SCOPE
+from penncloud.web.core.api import Call, Endpoints
+from penncloud.web.core.endpoints import Refusal
+
+api = Endpoints(ADMIN_SCOPE)
+
+_NO_PLAN: Final = Refusal(409, "no_plan", NoPlan)
+
+
+class NewPlan(Plan, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A plan with its secrets. Those that are null stay as they are.
+
+    `recovery_key` is that of backups which the target has already; `new_key` makes one, for a new target.
+    With an empty access key, a bucket gets the AWS credentials of the machines.
+    """
+
+    recovery_key: str | None = None
+    new_key: bool = False
+    access_key_id: str | None = None
+    secret_access_key: str | None = None
+
+
+class PlanSaved(msgspec.Struct):
+    """`recovery_key` is null unless this request has made it. It is never returned again."""
+
+    recovery_key: str | None
+
+
+@api.route("GET", "/backups")
+async def get_backups(call: Call) -> BackupStatus:
+    """Return the plan of automatic backups, and their state."""
+    return await call.cloud.backup_plans.status()
+
+
+@api.route(
+    "PUT",
+    "/backups/plan",
+    Refusal(409, "bad_plan", BadPlan),
+    Refusal(409, "bad_key", BadKey),
+    Refusal(409, "upgrade_pending", UpgradePending),
+)
+async def set_backup_plan(call: Call, body: NewPlan) -> PlanSaved:
+    """Set the plan of automatic backups. With a new target, a backup begins at once."""
+    has_credentials = (body.access_key_id, body.secret_access_key) != (None, None)
+    credentials = body.access_key_id or "", body.secret_access_key or ""
+    key = await call.cloud.backup_plans.set(
+        call.user,
+        Plan(**{name: getattr(body, name) for name in Plan.__struct_fields__}),
+        key=None if body.recovery_key is None else RecoveryKey.parse(body.recovery_key),
+        is_new_key=body.new_key,
+        credentials=credentials if has_credentials else None,
+    )
+    return PlanSaved(key.text if key else None)
+
+
+@api.route("DELETE", "/backups/plan")
+async def remove_backup_plan(call: Call) -> None:
+    """End automatic backups, and forget their keys. The backups stay in the target."""
+    await call.cloud.backup_plans.remove(call.user)
+
+
+@api.route("POST", "/backups/plan/{action}", _NO_PLAN)
+async def control_backups(call: Call, action: Literal["run", "check", "pause", "resume"]) -> None:
+    """Let a backup or a check of the latest one begin, or pause or resume the schedule."""
+    if action in ("run", "check"):
+        await call.cloud.backup_plans.request(call.user, is_check=action == "check")
+    else:
+        await call.cloud.backup_plans.pause(call.user, is_paused=action == "pause")
