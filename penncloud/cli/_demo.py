@@ -12,6 +12,7 @@ from attrs import evolve
 
 from penncloud.cli._demo_chat import add_chat
 from penncloud.cli._demo_contacts import add_contacts
+from penncloud.cli._demo_history import add_history
 from penncloud.cli._demo_invitations import add_invitations
 from penncloud.cli._demo_shared_calendars import add_shared_calendars
 from penncloud.cli._demo_team import add_teams, set_back
@@ -158,6 +159,7 @@ async def add_samples(environment: Environment, cluster: LocalCluster) -> str:
         await add_chat(cloud, PEOPLE, _picture(2))
         await add_invitations(cloud, PEOPLE)
         await add_contacts(cloud, PEOPLE[0])
+        await add_history(cloud)
     return f"Log in as {PEOPLE[0]} with the password {PASSWORD}"
 
 

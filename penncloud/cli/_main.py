@@ -29,6 +29,7 @@ _MODULES: Final = (
     "down",
     "status",
     "doctor",
+    "history",
     "user",
     "group",
     "alias",

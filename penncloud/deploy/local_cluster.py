@@ -67,6 +67,7 @@ from penncloud.platform.lockfile import DirectoryLock
 from penncloud.platform.supervisor import Launch, SupervisedProcess
 from penncloud.platform.tls import ADMIN, Credentials, UnverifiedTls
 from penncloud.rpc.endpoints import address_text, client_endpoint
+from penncloud.rpc.registration import PROBE_AGENT
 from penncloud.services.common import Common
 from penncloud.services.identity.user_names import user_name
 from penncloud.store.client.connect import check_store, connect_table
@@ -432,7 +433,7 @@ async def has_login_page(reactor: Any, host: str, url: str) -> bool:
     client = HTTPClient(HttpAgent.usingEndpointFactory(reactor, endpoints))
 
     async def load() -> bool:
-        response = await client.get(url)
+        response = await client.get(url, headers={b"user-agent": PROBE_AGENT})
         return response.code == 200 and b"<form" in await treq.content(response)
 
     try:

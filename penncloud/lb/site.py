@@ -23,6 +23,7 @@ from penncloud.platform.addresses import is_loopback
 from penncloud.platform.connection_table import ConnectionTable
 from penncloud.platform.errors import PennCloudError
 from penncloud.platform.http_server import ClientChannel, ClientSite
+from penncloud.rpc.registration import PROBE_AGENT
 from penncloud.store.client.directory import NodeInfo
 
 # Seconds after which a client may try again. A frontend that was restarted is ready by then.
@@ -163,7 +164,8 @@ class Balancer(Resource):
             return _page(request, 400, "Bad request", f"{error}.")
         frontend = self._frontends.next() if self._redirects else None
         if frontend is None:
-            self.count("unavailable")
+            is_probe = request.getHeader(b"user-agent") == PROBE_AGENT
+            self.count("health" if is_probe else "unavailable")
             request.setHeader(b"retry-after", b"%d" % RETRY_AFTER_S)
             reason = self._frontends.unavailable_reason()
             return _page(request, 503, "PennCloud is not available", reason, RETRY_AFTER_S)

@@ -40,6 +40,8 @@ PROXY_TOKEN_HEADER: Final = b"x-penncloud-proxy-token"
 BALANCER_HOST_HEADER: Final = b"x-penncloud-balancer-host"
 # Address at which balancers get the public certificate, with that token as the bearer token.
 CERTIFICATE_PATH: Final = "/balancer/certificate"
+# User-Agent of the requests with which `up` waits for the cloud. Balancers count them as health checks.
+PROBE_AGENT: Final = b"penncloud-probe"
 _RANDOM_BITS: Final = 10
 
 

@@ -212,6 +212,12 @@ class SiteTests(SynchronousTestCase):
         self.assertEqual([value(outcome) for outcome in outcomes], [1, 1, 1, 1])
         self.assertEqual(self.registry.get_sample_value("penncloud_lb_frontends"), 2)
 
+    def test_start_of_a_cloud_is_no_error(self) -> None:
+        self.ask(b"GET / HTTP/1.1\r\nHost: localhost\r\nUser-Agent: penncloud-probe\r\n\r\n")
+        count = self.registry.get_sample_value
+        self.assertIsNone(count("penncloud_lb_answers_total", {"outcome": "unavailable"}))
+        self.assertEqual(count("penncloud_lb_answers_total", {"outcome": "health"}), 1)
+
     def test_incomplete_request(self) -> None:
         """The connection of a client that never finishes its request is closed."""
         transport, protocol = self.connect()

@@ -312,7 +312,8 @@ class ConnectionTests(SynchronousTestCase):
             request.write(b"last")
 
         channel, transport = self.connect()
-        channel.dataReceived(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        for polled in (b"/healthz", b"/admin?live=1"):
+            channel.dataReceived(b"GET %s HTTP/1.1\r\nHost: localhost\r\n\r\n" % polled)
         channel.dataReceived(
             b"GET /stream HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n"
         )

@@ -18,6 +18,7 @@ from penncloud.web.admin._audit import AuditPages
 from penncloud.web.admin._backups import BackupPages
 from penncloud.web.admin._cluster import ClusterPages
 from penncloud.web.admin._deletions import DeletionPages
+from penncloud.web.admin._graphs import HistoryPages
 from penncloud.web.admin._groups import GroupPages
 from penncloud.web.admin._import import MAX_BODY_BYTES, ImportPages
 from penncloud.web.admin._jobs import JobPages
@@ -60,6 +61,7 @@ def _mount_machines(get: _Route, post: _Route, context: WebContext) -> None:
     get("/admin/servers")(cluster.servers)
     get("/admin/servers/<node_id>/<action>")(cluster.ask)
     post("/admin/servers/<node_id>/<action>")(cluster.act)
+    get("/admin/history")(HistoryPages(context).show)
     get("/admin/tablets")(cluster.tablets)
     get("/admin/cells")(cluster.cells)
     get("/admin/cells/value")(cluster.value)

@@ -1,4 +1,4 @@
-"""The first page of the admin console: whether all is well, the problems, and the servers."""
+"""The first page of the admin console: whether all is well, the problems, servers and graphs."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from penncloud.services.health.feature import HealthFeature
 from penncloud.services.health.status import Health, NoSuchWarning
 from penncloud.store.table import Unavailable
 from penncloud.web.admin._cluster import ClusterPages
+from penncloud.web.admin._graphs import Graphs, graphs_of
 from penncloud.web.core.application import see_other
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -26,8 +27,9 @@ class OverviewPages(ClusterPages):
         return self._cloud.feature(HealthFeature).health
 
     async def show(self, request: WebRequest) -> bytes:
-        status, servers = await both(self._health.status(PATIENCE_S), self._known_servers(request))
-        return self._page(request, "overview", status=status, **servers)
+        state = both(self._health.status(PATIENCE_S), self._known_servers(request))
+        (status, servers), graphs = await both(state, self._graphs(request))
+        return self._page(request, "overview", status=status, graphs=graphs, **servers)
 
     async def change(self, request: WebRequest, action: str) -> bytes:
         """Accept a warning, or reopen it."""
@@ -42,6 +44,10 @@ class OverviewPages(ClusterPages):
         except NoSuchWarning:
             return see_other(request, "/admin")  # It has changed since the page was shown.
         return see_other(request, f"/admin?done={action}")
+
+    async def _graphs(self, request: WebRequest) -> Graphs | None:
+        """The updates by admin.js leave the graphs as they are."""
+        return None if request.query.text("live", "") else await graphs_of(self._context, request)
 
     async def _known_servers(self, request: WebRequest) -> dict[str, Any]:
         try:

@@ -11,6 +11,8 @@ from penncloud.services.base.job_administration import JobInfo
 from penncloud.services.base.jobs import NoSuchJob
 from penncloud.services.base.times import utc_time
 from penncloud.services.cluster.admin import Action, ActionFailed, NotApplicable, NotConfirmed
+from penncloud.services.cluster.feature import ClusterFeature
+from penncloud.services.cluster.history import DEFAULT_RANGE, RangeName, Series
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.health.status import NoSuchWarning, Status
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE
@@ -130,6 +132,12 @@ async def change_server(call: Call, id: Name, action: Action, confirm: str = "")
     the effect. A frontend that stops or restarts itself responds first.
     """
     await call.context.administration.request(call.user, id, action, confirm)
+
+
+@api.route("GET", "/history")
+async def get_history(call: Call, range: RangeName = DEFAULT_RANGE) -> Series:
+    """Get the requests, response times, errors, mail and storage of the last hours or days."""
+    return await call.cloud.feature(ClusterFeature).history.series(range)
 
 
 @api.route("GET", "/queue", items="messages")

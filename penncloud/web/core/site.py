@@ -36,6 +36,8 @@ _METHODS: Final = frozenset(
 )
 # Programs ask for these all the time, also if nobody uses the cloud.
 _POLLED_PATHS: Final = (b"/healthz", CERTIFICATE_PATH.encode())
+# The console updates itself with this query. Looking at the graphs must not change them.
+_CONSOLE_UPDATE: Final = b"?live=1"
 
 
 class WebChannel(ClientChannel):
@@ -206,7 +208,7 @@ class WebSite(ClientSite):
             request.channel.trust_balancer()
 
     def response_begins(self, request: WebRequest) -> None:
-        if request.path not in _POLLED_PATHS:
+        if request.path not in _POLLED_PATHS and not request.uri.endswith(_CONSOLE_UPDATE):
             self._wait.observe(self.reactor.seconds() - request.heard_at_s)
 
     def log(self, request: WebRequest) -> None:  # type: ignore[override]
