@@ -31,6 +31,7 @@ from penncloud.deploy.agent_client import (
 )
 from penncloud.deploy.backup_process import BackupProcess
 from penncloud.deploy.certificates import admin_certificate, ensure_certificates, renew_certificates
+from penncloud.deploy.cloud_configuration import agreed_settings
 from penncloud.deploy.cluster_file import ClusterFile, ServerEntry
 from penncloud.deploy.configuration import Setting, has_workers, write_configuration
 from penncloud.deploy.layout import Layout
@@ -320,7 +321,7 @@ class SupervisingAgent:
             await ensure_certificates(self._environment, self._layout, planned)
             # The addresses of the coordinators may have changed meanwhile.
             topology, server = add_server(self.topology, role, is_port_free, node_id)
-            write_configuration(self._layout, topology, ())
+            write_configuration(self._layout, topology, agreed_settings(self._layout, role))
             self.topology = topology
         self._supervise(server).start()
         return server

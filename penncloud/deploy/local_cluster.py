@@ -27,6 +27,7 @@ from zope.interface import implementer
 from penncloud.deploy import cluster_file
 from penncloud.deploy.agent import SupervisingAgent
 from penncloud.deploy.certificates import Renewal, agent_credentials, ensure_certificates
+from penncloud.deploy.cloud_configuration import undo_trial
 from penncloud.deploy.configuration import (
     Document,
     Setting,
@@ -40,8 +41,10 @@ from penncloud.deploy.configuration import (
     restore_configuration,
     write_configuration,
 )
+from penncloud.deploy.configuration_duty import ConfigurationDuty
 from penncloud.deploy.coordinator_keeper import AgentCoordinators, CoordinatorKeeper
 from penncloud.deploy.layout import Layout
+from penncloud.deploy.machine_removal import require_member
 from penncloud.deploy.processes import end_orphans
 from penncloud.deploy.topology import (
     NEW_CLUSTER,
@@ -93,6 +96,7 @@ class NotReady(PennCloudError):
 
 def lock_directory(layout: Layout) -> DirectoryLock:
     """Create and lock the data directory. Raises ConfigurationError if a cluster is running in it."""
+    require_member(layout)
     layout.create()
     try:
         return DirectoryLock(str(layout.root))
@@ -152,6 +156,7 @@ class LocalCluster:
         self._previous_files: dict[Path, Document] = {}
         self._previous_topology = NEW_CLUSTER
         self._duties: list[Duty] = []
+        self._configuration: ConfigurationDuty | None = None
 
     @property
     def agent(self) -> SupervisingAgent:
@@ -165,6 +170,7 @@ class LocalCluster:
         starting = Deferred.fromCoroutine(self._launcher.start())
         await end_orphans(layout, environment.reactor, Agent().stop_wait_s)
         remove_obsolete_keys(layout)
+        undo_trial(layout)
         present = read_topology(layout)
         self._is_new = present is None
         if present is not None and not present.is_alone:

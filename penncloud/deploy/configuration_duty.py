@@ -1,0 +1,350 @@
+"""The agent's duty to keep its machine's configuration equal to the cloud's (`cloud_configuration`).
+
+Changes that were made on this machine go to the cloud when the machine has started with them. Changes of the
+cloud are written to the files, and the servers whose file has changed restart. Machines take turns, so the
+others serve meanwhile. If a server does not start, the machine returns to the earlier values.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+from attrs import evolve
+from msgspec.structs import replace
+from twisted.internet.defer import CancelledError, Deferred
+from twisted.internet.task import deferLater
+from twisted.logger import Logger
+
+from penncloud.deploy import cloud_configuration as shared
+from penncloud.deploy.agent import SupervisingAgent
+from penncloud.deploy.cloud_configuration import CloudConfiguration, Values
+from penncloud.deploy.configuration import Document, read_cluster
+from penncloud.deploy.layout import Layout
+from penncloud.platform.config import read_sections
+from penncloud.platform.environment import Environment
+from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.tls import ADMIN, Credentials
+from penncloud.services.cluster import configuration as reports
+from penncloud.services.cluster.configuration import ConfigurationReport, decode_report
+from penncloud.store.client.directory import ClusterView, CoordinatorClient
+from penncloud.store.coordinator.records import read_record, update_record
+from penncloud.store.table import Unavailable
+
+CHECK_INTERVAL_S: Final = 3.0
+# Interval at which files that keys name are read again, such as a certificate that another program renews.
+FILES_INTERVAL_S: Final = 300.0
+# Time for a server to start, and for the tablets to have their copies again.
+START_TIMEOUT_S: Final = 120.0
+MAX_ERROR_CHARACTERS: Final = 500
+_POLL_S: Final = 0.25
+
+
+class ConfigurationDuty:
+    """Idle until `machine_is_ready`. `serves` returns whether the login page of this machine loads."""
+
+    log = Logger()
+
+    def __init__(
+        self,
+        environment: Environment,
+        layout: Layout,
+        agent: SupervisingAgent,
+        serves: Callable[[], Awaitable[bool]],
+    ) -> None:
+        self._clock = environment.reactor
+        self._layout = layout
+        self._agent = agent
+        self._machine = agent.topology.machine
+        self._serves = serves
+        cluster = read_cluster(layout)
+        credentials = Credentials.at(cluster.tls_dir, ADMIN) if cluster.tls_dir else None
+        # The agent's own certificate may not read secret records. This client has no subscription to renew.
+        self._cloud = CoordinatorClient(
+            evolve(environment, credentials=credentials), cluster, renew_s=FILES_INTERVAL_S
+        )
+        self._running: Deferred[None] | None = None
+        self._is_stopped = False
+        self._has_published = False
+        self._files_due = 0.0
+        self._revision = -1  # the latest one that this process has dealt with
+        self._logged = ""
+
+    def start(self) -> None:
+        if self._agent.topology.coordinators:
+            self._cloud.start()
+
+    async def stop(self) -> None:
+        self._is_stopped = True
+        if self._running is not None:
+            self._running.cancel()
+        await self._cloud.stop()
+
+    async def machine_is_ready(self) -> list[str]:
+        """Give the cloud what was changed on this machine, and follow the cloud from now on.
+
+        Returns the names of the keys that other machines get.
+        """
+        if self._is_stopped or not self._agent.topology.coordinators:
+            return []
+        names: list[str] = []
+        with suppress(PennCloudError):  # `_run` repeats it.
+            names = await self._publish()
+        self._running = Deferred.fromCoroutine(self._run())
+        return [] if self._agent.topology.is_alone else names
+
+    async def _run(self) -> None:
+        with suppress(CancelledError):
+            while not self._is_stopped:
+                is_waiting = False
+                try:
+                    is_waiting = await self._check()
+                except CancelledError:
+                    raise
+                except PennCloudError as error:
+                    if str(error) != self._logged and not self._is_stopped:
+                        self._logged = str(error)
+                        self.log.warn("configuration of the cloud: {why}", why=self._logged)
+                except Exception:  # noqa: BLE001 - the next check may succeed
+                    self.log.failure("following the configuration of the cloud failed")
+                await self._pause(_POLL_S if is_waiting else CHECK_INTERVAL_S)
+
+    async def _pause(self, seconds: float) -> None:
+        if self._is_stopped:
+            raise CancelledError
+        await deferLater(self._clock, seconds)
+
+    async def _read(self) -> CloudConfiguration:
+        self._cloud.use_coordinators(self._agent.topology.coordinators)
+        return shared.decode((await read_record(self._cloud, shared.RECORD)).value)
+
+    async def _check(self) -> bool:
+        """Return whether another machine has to finish first."""
+        if not self._has_published or self._clock.seconds() >= self._files_due:
+            await self._publish()
+        configuration = await self._read()
+        if configuration.revision == self._revision:
+            return False
+        error = ""
+        if self._can_try(configuration.proposed) or self._changes(configuration.values):
+            if not await self._take_turn():
+                return True
+            configuration, error = await self._follow(await self._read())
+        await self._report(configuration, error)
+        # A proposal may have arrived during the turn, or wait for a server that is stopped here.
+        self._revision = -1 if configuration.proposed else configuration.revision
+        return False
+
+    # -- from this machine to the cloud ----------------------------------------------------------
+
+    async def _publish(self) -> list[str]:
+        """Store the changes of this machine in the record. After the start, only those of named files count.
+
+        Another edit may be unfinished, and no server has started with it.
+        """
+        self._files_due = self._clock.seconds() + FILES_INTERVAL_S
+        local = shared.read_local(self._layout)
+        agreed = shared.agreed_values(self._layout)
+        agreed = local.values if agreed is None else agreed
+        changes = shared.differences(agreed, local.values)
+        if self._has_published:
+            changes = {name: new for name, new in changes.items() if shared.is_file(name) and new}
+            if not changes:
+                return []
+        is_alone = self._agent.topology.is_alone
+
+        def merge(data: bytes) -> bytes:
+            present = shared.decode(data) if data else replace(local, revision=1)
+            values = shared.changed(present.values, changes)
+            paths = {name: path for name, path in local.paths.items() if name in changes}
+            return shared.encode(
+                replace(
+                    present,
+                    values=values,
+                    paths=present.paths | paths,
+                    ports=local.ports if is_alone else present.ports,
+                    revision=present.revision + (values != present.values),
+                )
+            )
+
+        self._cloud.use_coordinators(self._agent.topology.coordinators)
+        await update_record(self._cloud, shared.RECORD, merge)
+        shared.agree(self._layout, shared.changed(agreed, changes))
+        self._has_published = True
+        if changes:
+            self.log.info("changed for all machines: {names}", names=", ".join(changes))
+        return list(changes)
+
+    # -- from the cloud to this machine ----------------------------------------------------------
+
+    def _changes(self, values: Values) -> Values:
+        return shared.differences(shared.agreed_values(self._layout) or {}, values)
+
+    def _can_try(self, proposed: Values) -> bool:
+        """Return whether a server runs here for each key. Else a start proves nothing."""
+        processes = self._agent.processes
+        roles = {each.rpartition("-")[0] for each in processes if processes[each].state != "down"}
+        return bool(proposed) and all(
+            name.partition(".")[0] in ("cluster", *roles) for name in proposed
+        )
+
+    async def _take_turn(self) -> bool:
+        view = await self._cloud.view()
+        running = {n.machine for n in view.nodes if n.role == "agent" and n.state != "dead"}
+
+        def take(data: bytes) -> bytes:
+            report = decode_report(data)
+            if report.restarting in running - {self._machine}:
+                return data
+            return msgspec.json.encode(replace(report, restarting=self._machine))
+
+        report = decode_report(await update_record(self._cloud, reports.RECORD, take))
+        return report.restarting == self._machine
+
+    async def _follow(self, configuration: CloudConfiguration) -> tuple[CloudConfiguration, str]:
+        """Apply the values, and try the proposal. Return the record then, and why the values failed."""
+        error = await self._try(configuration.values, configuration.paths)
+        if not self._can_try(configuration.proposed):
+            return configuration, error
+        # The proposal may correct the values that have failed.
+        wanted = shared.changed(configuration.values, configuration.proposed)
+        refusal = await self._try(wanted, configuration.paths)
+
+        def decide(data: bytes) -> bytes:
+            present = shared.decode(data)
+            present = replace(present, revision=present.revision + 1)
+            if refusal:
+                text = f"{self._machine}: {refusal}"
+                return shared.encode(replace(present, proposed={}, refusal=text))
+            values = shared.changed(present.values, configuration.proposed)
+            rest = shared.differences(values, shared.changed(present.values, present.proposed))
+            return shared.encode(replace(present, values=values, proposed=rest))
+
+        decided = shared.decode(await update_record(self._cloud, shared.RECORD, decide))
+        if refusal and error:
+            return decided, error
+        return decided, await self._try(decided.values, decided.paths)
+
+    async def _report(self, configuration: CloudConfiguration, error: str) -> None:
+        """Say which revision this machine has, and end its turn."""
+
+        def report(data: bytes) -> bytes:
+            others: ConfigurationReport = decode_report(data).without(self._machine)
+            if configuration.revision >= others.revision:
+                values = shared.shown(configuration)
+                others = replace(others, values=values, revision=configuration.revision)
+            revisions = others.revisions | {self._machine: configuration.revision}
+            errors = others.errors | ({self._machine: error} if error else {})
+            return msgspec.json.encode(
+                replace(others, revisions=revisions, errors=errors), order="sorted"
+            )
+
+        await update_record(self._cloud, reports.RECORD, report)
+
+    # -- restarts --------------------------------------------------------------------------------
+
+    async def _try(self, values: Values, paths: dict[str, str]) -> str:
+        """Give the servers these values. Return "", or why they have the earlier ones again."""
+        changes = self._changes(values)
+        if not changes:
+            return ""
+        self.log.info("applying {names}", names=", ".join(changes))
+        before = self._files()
+        restarted: list[str] = []
+        try:
+            shared.begin_trial(self._layout, changes, paths)
+            self._configure()
+            for node_id, document in self._files().items():
+                if document != before.get(node_id):
+                    restarted.append(node_id)
+                    await self._restart(node_id)
+            await self._until_serving(restarted)
+        except ConfigurationError as error:
+            self.log.error("taking back {names}: {why}", names=", ".join(changes), why=str(error))
+            shared.undo_trial(self._layout)
+            self._configure()
+            # The one that has failed comes first: the others may need it.
+            for node_id in restarted[-1:] + restarted[:-1]:
+                with suppress(ConfigurationError):  # Its supervisor goes on trying.
+                    await self._restart(node_id)
+            return str(error)[:MAX_ERROR_CHARACTERS]
+        shared.agree(self._layout, values)
+        return ""
+
+    def _configure(self) -> None:
+        domain = read_cluster(self._layout).domain
+        self._agent.topology = evolve(self._agent.topology, domain=domain)
+        self._agent.configure(())
+
+    def _files(self) -> dict[str, Document]:
+        """Return the file of each server, in the order of their start."""
+        files = {}
+        for server in self._agent.topology.servers:
+            files[server.id] = read_sections(self._layout.configuration(server.id))
+            files[server.id]["cluster"].pop("coordinators", None)  # Servers learn them.
+        return files
+
+    async def _restart(self, node_id: str) -> None:
+        """Restart a server unless it is stopped, and wait for it. Raises ConfigurationError."""
+        process = self._agent.processes.get(node_id)
+        if process is None or process.state == "down":
+            return
+        before = await self._view()
+        old = {(node.id, node.incarnation) for node in before.nodes}
+        await process.restart()
+
+        async def is_back() -> bool:
+            self._require_running([node_id])
+            nodes = (await self._view()).nodes
+            return node_id not in self._agent.processes or any(
+                node.id == node_id
+                and node.state != "dead"
+                and (node_id, node.incarnation) not in old
+                for node in nodes
+            )
+
+        async def has_copies() -> bool:
+            view = await self._view()
+            return bool(view.nodes) and _weak_tablets(view) <= _weak_tablets(before)
+
+        if not await self._until(is_back):
+            raise ConfigurationError(f"{node_id} is not ready after {START_TIMEOUT_S:g} s")
+        await self._until(has_copies)
+
+    async def _until_serving(self, restarted: list[str]) -> None:
+        """Raises ConfigurationError. The next `up` would fail in the same way."""
+        is_stopped = any(process.state == "down" for process in self._agent.processes.values())
+
+        async def serves() -> bool:
+            self._require_running(restarted)
+            return is_stopped or await self._serves()
+
+        if not await self._until(serves):
+            raise ConfigurationError("the login page does not load")
+
+    def _require_running(self, node_ids: list[str]) -> None:
+        for node_id in node_ids:
+            process = self._agent.processes.get(node_id)
+            if process is not None and process.state != "down" and process.deaths:
+                raise ConfigurationError(f"{node_id} does not start: {process.last_exit}")
+
+    async def _until(self, is_done: Callable[[], Awaitable[bool]]) -> bool:
+        deadline = self._clock.seconds() + START_TIMEOUT_S
+        while not await is_done():
+            if self._clock.seconds() >= deadline:
+                return False
+            await self._pause(_POLL_S)
+        return True
+
+    async def _view(self) -> ClusterView:
+        """Return an empty view while no coordinator answers: it may be the one that restarts."""
+        try:
+            return await self._cloud.view()
+        except Unavailable:
+            return ClusterView([], [], [])
+
+
+def _weak_tablets(view: ClusterView) -> int:
+    return sum(tablet.state != "ok" for tablet in view.tablets)
