@@ -23,7 +23,7 @@ CONFIRM_S: Final = 2 * RECHECK_S
 REMEMBERED_S: Final = 86400.0
 # How long a problem has to stay away, by the number of its earlier ends.
 _AWAY_S: Final = (CONFIRM_S, 3600.0, REMEMBERED_S)
-# While the cloud is off, nobody sees whether a change lasts.
+# After a longer pause between checks, the confirmation of a change starts again.
 _MAX_GAP_S: Final = 900.0
 MAX_ALERTS: Final = 100
 
@@ -74,7 +74,7 @@ def follow(
     now: float,
     is_silent: Callable[[str, Finding], bool],
 ) -> Changes:
-    """Apply a checkup. `is_silent(check, finding)` tells the problems of which nobody has to be told."""
+    """Apply a checkup. `is_silent(check, finding)` is true for problems that are not announced."""
     present: dict[str, tuple[str, Finding]] = {}
     for level in LEVELS[:-1]:
         for check, result in checkup.results.items():

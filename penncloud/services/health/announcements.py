@@ -35,7 +35,7 @@ class Announcement(msgspec.Struct, frozen=True):
 
 @frozen
 class HealthNotifications(Source):
-    """It has no kind to switch off: an administrator accepts a warning instead."""
+    """Notifications about problems. They cannot be switched off, but warnings can be accepted."""
 
     name = _SOURCE
     kinds = ()

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 from attrs import frozen
-from twisted.internet.defer import CancelledError, Deferred, gatherResults
+from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.logger import Logger
 from twisted.python.failure import Failure
@@ -127,10 +127,8 @@ class Checks:
     ) -> Checkup:
         """Run the checks whose results are old, or `only` these. Give each at most `patience_s`."""
         checks = [each for each in self.all if only is None or each.name in only]
-        await gatherResults(
-            [self._latest[each.name].refresh(each.keep_s, patience_s) for each in checks],
-            consumeErrors=True,
-        ).addErrback(lambda failure: failure.value.subFailure)
+        for ended in [self._latest[x.name].refresh(x.keep_s, patience_s) for x in checks]:
+            await ended
         results, failed, running = {}, [], []
         for check in checks:
             latest = self._latest[check.name]
@@ -224,7 +222,7 @@ class Checks:
         )
 
     async def _disk_history(self) -> Mapping[str, Sequence[DiskUse]]:
-        """A full disk can be the reason why the store does not answer, so go on without a forecast."""
+        """Return nothing if the store fails, because a full disk can be the cause."""
         try:
             return await self._common.feature(ClusterFeature).history.disks()
         except PennCloudError:

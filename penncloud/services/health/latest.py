@@ -39,6 +39,7 @@ class Latest(Generic[_T]):
         """
         if not self._is_running and self.age_s >= keep_s:
             self._is_running, self._started_s = True, self._clock.seconds()
+            self._waiting = []
             running = Deferred.fromCoroutine(self._call())
             running.addTimeout(CALL_TIMEOUT_S, self._clock).addBoth(self._end)
         if not self._is_running:
@@ -60,7 +61,6 @@ class Latest(Generic[_T]):
 
     def _end(self, outcome: _T | Failure) -> None:
         self.outcome, self._ended_s, self._is_running = outcome, self._clock.seconds(), False
-        waiting = self._waiting[:]
-        self._waiting.clear()
-        for each in waiting:
-            each.callback(None)
+        waiting = self._waiting  # A waiter can start the next call, which has a new list.
+        while waiting:
+            waiting.pop(0).callback(None)

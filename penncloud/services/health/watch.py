@@ -26,7 +26,14 @@ from penncloud.services.health.alerts import RECHECK_S, Alert, follow
 from penncloud.services.health.announcements import Announcement, announce
 from penncloud.services.health.checks import FAILURES, JOBS, SERVERS, Check, Checkup
 from penncloud.services.health.status import ACCEPTED, ROW, Health, is_accepted
-from penncloud.store.table import Conflict, DeleteCell, IfVersion, PutCell, Unavailable
+from penncloud.store.table import (
+    Conflict,
+    DeleteCell,
+    IfVersion,
+    PutCell,
+    SubOperation,
+    Unavailable,
+)
 
 WATCH: Final = JobKind(
     "health",
@@ -68,7 +75,7 @@ class Watch:
         is_trial = await self._record()
 
         def is_silent(check: str, finding: Finding) -> bool:
-            # Nobody else can reach a cloud on loopback, so it needs no backup, DNS or second machine.
+            # A cloud on loopback is a trial, which needs no backup, DNS or second machine.
             is_advice = is_trial and finding.level == "warn" and check != SERVERS
             return is_advice or is_accepted(finding, accepted)
 
@@ -137,7 +144,7 @@ class Watch:
 
     async def _write(self, state: _State, version: int, over: Collection[str] = ()) -> int:
         """Store the state, and end the acceptance of the warnings that are `over`. Raises Conflict."""
-        operations = [
+        operations: list[SubOperation] = [
             IfVersion(_ALERTS, version),
             PutCell(_ALERTS, msgspec.json.encode(state)),
             *(DeleteCell(ACCEPTED + each.encode()) for each in sorted(over)),
