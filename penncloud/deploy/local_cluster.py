@@ -202,7 +202,11 @@ class LocalCluster:
     def _create_duties(self) -> list[Duty]:
         agent = self.agent
         coordinators = AgentCoordinators(agent, self._layout)
+        self._configuration = ConfigurationDuty(
+            self._environment, self._layout, agent, self._has_login_page
+        )
         return [
+            self._configuration,
             CoordinatorKeeper(
                 self._environment, agent.topology.machine, agent.directory, coordinators
             ),
@@ -273,16 +277,28 @@ class LocalCluster:
         patience = clock.seconds() + OTHER_MACHINES_WAIT_S
         while not cancelled():
             if has_others and clock.seconds() >= patience:
+                await self._share_configuration()
                 return url
-            if await has_login_page(clock, topology.host, url) and await self._is_admin_set_up():
+            if await self._has_login_page() and await self._is_admin_set_up():
                 remove_admin_password(self._layout)
                 self.is_serving = True
+                await self._share_configuration()
                 return url
             await deferLater(clock, _POLL_S)
         if stop.called:
             return ""
         self._discard_settings()
         raise NotReady(self._explain(timeout_s))
+
+    async def _has_login_page(self) -> bool:
+        topology = self.agent.topology
+        url = public_url(self._layout, topology)
+        return await has_login_page(self._environment.reactor, topology.host, url)
+
+    async def _share_configuration(self) -> None:
+        assert self._configuration is not None
+        if names := await self._configuration.machine_is_ready():
+            self._report(f"All machines of the cloud get the new {', '.join(names)}")
 
     def _discard_settings(self) -> None:
         """Undo the settings of this start, because a value that a server refuses would fail each later one.
