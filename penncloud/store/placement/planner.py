@@ -25,7 +25,6 @@ recently and servers that have returned recently are left alone.
 
 from __future__ import annotations
 
-import math
 from collections import Counter, deque
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
@@ -40,6 +39,8 @@ MAX_COPYING: Final = 2
 MAX_REJOINING: Final = 32
 # Differences in load up to this share of the mean are accepted.
 TOLERANCE: Final = 0.1
+# A new member is not removed as unusable before it has had this time to report its copy.
+REPORT_DELAY_S: Final = 2.0
 MAX_STEPS: Final = 64
 # Servers over which primaries can move in one plan (see `_balance_primaries`).
 MAX_CHAIN: Final = 4
@@ -57,7 +58,7 @@ class Server:
     is_draining: bool = False
     is_stable: bool = True
     machine: str = ""
-    since_s: float = math.inf
+    since_s: float = 0.0
 
 
 @frozen
@@ -287,8 +288,10 @@ class _Planner:
         dead = [server for server in self.servers.values() if not server.is_live]
         # Whoever adds a machine while another one is dead does not expect that one to return.
         has_come_since = all(self.servers[server_id].since_s < server.since_s for server in dead)
+        # Unlike `short_for_s`, this time does not start again after a split or with a new leader.
+        are_lost = all(server.since_s >= self.limits.repair_after_s for server in dead)
         return (
-            not dead
+            are_lost
             or (has_come_since and self.spread > 1)
             or len(tablet.members) >= self.complete
             or any(self._is_draining(member) for member in tablet.members)
@@ -298,6 +301,9 @@ class _Planner:
     def _leaving(self, tablet: Replicas) -> tuple[str, ...] | None:
         """Choose the members to remove. None: the primary has to be replaced first."""
         remaining = set(tablet.members)
+        is_unreported = any(self._is_available(one) for one in remaining - tablet.usable)
+        if is_unreported and tablet.unchanged_for_s < REPORT_DELAY_S:
+            return ()
         while len(remaining) > self.wanted:
             one = self._most_dispensable(tablet, remaining)
             if not self._can_leave(one, remaining & tablet.usable):

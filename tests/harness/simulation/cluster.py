@@ -52,6 +52,8 @@ class Settings:
     checkpoint_writes: int = 0
     split_bytes: int = 50_000_000
     scrub_rest_s: float = 600.0
+    repair_after_s: float = 60.0
+    follow_machines: bool = False
     # Whether tablets are small, so that they split: never, in half of the runs, or always.
     splits: Literal["never", "sometimes", "always"] = "never"
     replication: Literal["2pc", "async"] = "2pc"
@@ -176,6 +178,14 @@ class Cluster:
     def hosts(self) -> list[Host]:
         return [*self.servers, *self.clients, self.auditor]
 
+    def counts(self) -> dict[str, int]:
+        """Return what has happened to this kind of cluster, for the summary of a run."""
+        return {}
+
+    def describe_unsettled(self) -> str:
+        """Return what the cluster still has to do after all faults have ended, or ""."""
+        return ""
+
     def start(self, within_s: float) -> None:
         """Start all hosts at random times within `within_s`."""
         for host in self.hosts:
@@ -224,8 +234,12 @@ class Cluster:
                 expect_storage=settings.storages,
                 initial_tablets=settings.tablets,
                 raft_log_bytes=settings.raft_log_bytes,
+                repair_after_s=settings.repair_after_s,
+                follow_machines=settings.follow_machines,
             )
-            return CoordinatorNode(environment, self.configuration, role, CollectorRegistry(), disk)
+            return CoordinatorNode(
+                environment, self._configuration_of(name), role, CollectorRegistry(), disk
+            )
 
         return build
 
@@ -245,7 +259,9 @@ class Cluster:
                 scrub_rest_s=settings.scrub_rest_s,
                 pipeline_depth=settings.pipeline_depth,
             )
-            return StorageNode(environment, self.configuration, role, CollectorRegistry(), disk)
+            return StorageNode(
+                environment, self._configuration_of(name), role, CollectorRegistry(), disk
+            )
 
         return build
 
@@ -256,9 +272,9 @@ class Cluster:
                 id=name, host=self._address(name), port=HTTP_PORT, max_recipients_per_day=0
             )
             if not self.settings.services:
-                return FrontendNode(environment, self.configuration, role)
+                return FrontendNode(environment, self._configuration_of(name), role)
 
-            return web_frontend(environment, self.configuration, role)
+            return web_frontend(environment, self._configuration_of(name), role)
 
         return build
 
@@ -266,12 +282,15 @@ class Cluster:
         def build(environment: Environment, _disk: Disk) -> Node:
 
             role = config.Smtp(id=name, host=self._address(name), port=SMTP_PORT)
-            return mail_server(environment, self.configuration, role)
+            return mail_server(environment, self._configuration_of(name), role)
 
         return build
 
     def _client(self, program: Program) -> Callable[[Environment, Disk], Node]:
         return lambda environment, _disk: ClientNode(environment, self.configuration, program)
+
+    def _configuration_of(self, name: str) -> config.Cluster:
+        return self.configuration
 
     def _address(self, name: str) -> str:
         return self.world.hosts[name].address

@@ -103,6 +103,7 @@ class ClusterScenario:
     fault_phase_s: tuple[float, float] = (5.0, 25.0)
     # Workloads that every seed uses.
     always: tuple[Callable[[random.Random], Workload], ...] = ()
+    cluster: type[Cluster] = Cluster
 
     def simulate(self, seed: int, limits: Limits = NO_LIMITS, keep_trace: bool = False) -> Result:
         """Run one seed. Every error becomes a violation of the result."""
@@ -149,7 +150,9 @@ class _Run:
         self._stopping = False
         self._active_users: dict[object, Process] = {}
         self._auditor: Access | None = None
-        self._cluster = Cluster(world, self._settings, self._start_users, self._start_auditor)
+        self._cluster = scenario.cluster(
+            world, self._settings, self._start_users, self._start_auditor
+        )
         self._raft = RaftInvariants(self._cluster.coordinators)
         self._replication = ReplicationInvariants(
             self._cluster.storages, self._cluster.replication_factor, self._cluster.tablets
@@ -188,6 +191,11 @@ class _Run:
             self._report("liveness: operations take longer than their deadline")
             return
         self._run_final_operations()
+        deadline_s = world.timeline.now_s + CONVERGED_WITHIN_S
+        while (unsettled := cluster.describe_unsettled()) and world.timeline.now_s < deadline_s:
+            world.run(0.25)
+        if unsettled:
+            self._report(f"liveness: after {CONVERGED_WITHIN_S} s {unsettled}")
         for checker in (self._raft, self._replication):
             if self.result.violations:
                 return
@@ -303,6 +311,7 @@ class _Run:
             "operations": sum(workload.counts()[1] for workload in self._workloads),
             "answered": self._answered(),
             "faults": len(self._faults),
+            **self._cluster.counts(),
             "kills": sum(host.counts.kills for host in hosts),
             "pauses": sum(host.counts.pauses for host in hosts),
             "disk failures": sum(host.counts.disk_failures for host in hosts),

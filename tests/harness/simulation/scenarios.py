@@ -18,7 +18,7 @@ from tests.harness.checkers.workloads import (
     StaleReadRegister,
     Watched,
 )
-from tests.harness.simulation import nemeses
+from tests.harness.simulation import machines, nemeses
 from tests.harness.simulation.cluster import Settings
 from tests.harness.simulation.raft_simulation import RaftScenario
 from tests.harness.simulation.scenario import ClusterScenario, Scenario
@@ -264,6 +264,21 @@ _SCENARIOS: Final[tuple[Scenario, ...]] = (
         ),
         Settings(frontends=2, services=True),
         (5.0, 15.0),
+    ),
+    ClusterScenario(
+        "machines",
+        "one machine grows to four; whole machines fail, are cut off and are destroyed",
+        (Registers, Counters, Appends, Logs),
+        (machines.failures, machines.failures, machines.process_kills, nemeses.packet_loss),
+        Settings(
+            frontends=0,
+            follow_machines=True,
+            repair_after_s=10.0,
+            splits="sometimes",
+            random_log_size=True,
+        ),
+        (20.0, 40.0),
+        cluster=machines.GrowingCluster,
     ),
     RaftScenario(),
     RaftScenario(

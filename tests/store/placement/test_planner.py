@@ -95,6 +95,10 @@ class RepairTests(SynchronousTestCase):
             self._plan(servers(A, B, C, D), unusable, other), [SetReplicas(1, (), (D,))]
         )
 
+    def test_new_member_has_time_to_report_its_copy(self) -> None:
+        joined = tablet(members=(A, B, C, D), usable=frozenset(MEMBERS), unchanged_for_s=0.1)
+        self.assertEqual(self._plan(servers(A, B, C, D), joined), [])
+
     def test_leaving_primary_is_replaced_first(self) -> None:
         four = tablet(members=(A, B, C, D))
         others = [tablet(n, (A, B, C), primary=B) for n in (2, 3)]
@@ -213,11 +217,16 @@ class MachineTests(SynchronousTestCase):
 
     def test_machine_that_joins_after_a_loss_gets_the_copy_at_once(self) -> None:
         short = tablet(members=(A, B), short_for_s=5.0)
-        *three, fourth = on_machines("a b c d", dead=C)
+        *three, fourth = (evolve(one, since_s=5.0) for one in on_machines("a b c d", dead=C))
         self.assertEqual(self._plan([*three, fourth], short), [])
         self.assertEqual(
             self._plan([*three, evolve(fourth, since_s=1.0)], short), [SetReplicas(1, (D,), ())]
         )
+
+    def test_new_leader_does_not_wait_again_for_a_lost_machine(self) -> None:
+        available = [evolve(one, since_s=60.0) for one in on_machines("a b c d", dead=C)]
+        short = tablet(members=(A, B), short_for_s=0.1)
+        self.assertEqual(self._plan(available, short), [SetReplicas(1, (D,), ())])
 
     def test_one_of_three_machines_can_leave(self) -> None:
         self.assertEqual(
