@@ -23,7 +23,7 @@ class MachineTests(SimulationCase):
         cluster = GrowingCluster(world, settings, nothing, nothing)
         cluster.machines[0].has_joined = True
         cluster.heal()
-        world.run(8.0)
+        world.run(12.0)
         self.assertEqual(world.errors, [])
         return cluster
 
