@@ -36,7 +36,8 @@ def add_to(commands: Any) -> None:
         "remove",
         "remove a coordinator from the group",
         _remove,
-        details="Its process keeps running, without a vote.",
+        details="Its process keeps running, without a vote. In a cloud whose machines were added with"
+        " `penncloud join`, it is deleted and replaced by a new one.",
     )
     remove.add_argument("id", metavar="ID", help="id of the coordinator")
     transfer = add_command(actions, "transfer", "make another coordinator the leader", _transfer)

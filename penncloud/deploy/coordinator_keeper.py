@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Final, Protocol
 
 from attrs import frozen
-from twisted.internet.defer import Deferred
+from twisted.internet.defer import CancelledError, Deferred
 from twisted.internet.task import LoopingCall
 from twisted.logger import Logger
 
@@ -66,9 +66,10 @@ class CoordinatorKeeper:
         self._machine = machine
         self._directory = directory
         self._coordinators = coordinators
-        self._loop = LoopingCall(lambda: Deferred.fromCoroutine(self._keep()))
+        self._loop = LoopingCall(self._begin_work)
         self._loop.clock = self._clock
         self._is_stopped = False
+        self._work: Deferred[None] | None = None
         # The coordinator that was started here and is no member yet, and its deadline.
         self._joining = ""
         self._deadline = 0.0
@@ -81,6 +82,8 @@ class CoordinatorKeeper:
         self._is_stopped = True
         if self._loop.running:
             self._loop.stop()
+        if self._work is not None:
+            self._work.cancel()  # It must not start a process after the agent has stopped them.
 
     def _nodes_changed(self, nodes: Sequence[NodeInfo]) -> None:
         has_others = any(node.machine not in ("", self._machine) for node in nodes)
@@ -89,10 +92,14 @@ class CoordinatorKeeper:
                 lambda failure: self.log.failure("keeping the coordinators failed", failure)
             )
 
+    def _begin_work(self) -> Deferred[None]:
+        self._work = Deferred.fromCoroutine(self._keep())
+        return self._work
+
     async def _keep(self) -> None:
         try:
             # Without a leader nothing changes.
-            with suppress(Unavailable):
+            with suppress(Unavailable, CancelledError):
                 await self._follow_leader()
         except PennCloudError as error:
             if str(error) != self._error:
@@ -107,9 +114,9 @@ class CoordinatorKeeper:
         if self._joining in seats.members or not has_seat or self._clock.seconds() > self._deadline:
             self._joining = ""
         for node_id in self._coordinators.ids():
-            if node_id not in seats.members and node_id != self._joining and not self._is_stopped:
+            if node_id not in seats.members and node_id != self._joining:
                 await self._delete(node_id)
-        if has_seat and not self._coordinators.ids() and not self._is_stopped:
+        if has_seat and not self._coordinators.ids():
             self._joining = await self._coordinators.add()
             self._deadline = self._clock.seconds() + JOIN_TIMEOUT_S
             self.log.info("{id}: added, because this machine needs one", id=self._joining)
@@ -124,7 +131,7 @@ class CoordinatorKeeper:
         finally:
             if not is_outside and not self._is_stopped:
                 self._coordinators.start(node_id)
-        if is_outside and not self._is_stopped:
+        if is_outside:
             await self._coordinators.delete(node_id)
             self.log.info("{id}: deleted, because the group does not need it", id=node_id)
 

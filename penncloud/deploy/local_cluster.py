@@ -348,7 +348,9 @@ class LocalCluster:
         endpoint = client_endpoint(clock, host, server.port, _CONNECT_TIMEOUT_S)
         factory = Factory.forProtocol(TwistedProtocol)
         factory.noisy = False
-        while not cancelled():
+        # A coordinator that was replaced while the machine was off is deleted during the start.
+        process = self.agent.processes.get(server.id)
+        while not cancelled() and process is not None and server.id in self.agent.processes:
             try:
                 connection: Any = await endpoint.connect(factory)
             except (ConnectError, CancelledError):
@@ -356,8 +358,7 @@ class LocalCluster:
             else:
                 connection.transport.loseConnection()
                 self._have_listened.add(server.id)
-                pid = self.agent.processes[server.id].pid
-                self._report_server(server.id, f"ready (pid {pid})")
+                self._report_server(server.id, f"ready (pid {process.pid})")
                 return
 
     def _process_changed(self, process: SupervisedProcess) -> None:

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from attrs import evolve
+from twisted.internet.defer import Deferred
 from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
@@ -36,7 +37,7 @@ class Leader:
         answer = self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
         if isinstance(answer, Exception):
             raise answer
-        return answer
+        return await answer if isinstance(answer, Deferred) else answer
 
 
 class Processes:
@@ -66,7 +67,8 @@ class KeeperTests(SynchronousTestCase):
     def keep(self, ids, *answers, machines="ab"):
         """Run the keeper of machine a, and return whether each of its coordinators runs."""
         self.clock, self.leader, processes = Clock(), Leader(machines, answers), Processes(*ids)
-        CoordinatorKeeper(environment(self.clock), "a", self.leader, processes).start()
+        self.keeper = CoordinatorKeeper(environment(self.clock), "a", self.leader, processes)
+        self.keeper.start()
         self.clock.pump([ASK_INTERVAL_S] * 3)
         return processes.running
 
@@ -82,6 +84,13 @@ class KeeperTests(SynchronousTestCase):
 
     def test_a_removed_coordinator_is_replaced_if_the_machine_needs_one_again(self):
         self.assertEqual(self.keep(["c1"], Seats(True, ["a"], ["c9"])), {"new-1": True})
+
+    def test_nothing_is_started_after_the_stop(self):
+        late = Deferred()
+        running = self.keep([], late)
+        self.successResultOf(self.keeper.stop())
+        late.callback(Seats(True, ["a"], ["c9"]))
+        self.assertEqual(running, {})
 
     def test_a_coordinator_that_never_joins_is_replaced(self):
         running = self.keep([], Seats(True, ["a"], ["c9"]))
