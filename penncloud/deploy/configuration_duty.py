@@ -15,6 +15,7 @@ import msgspec
 from attrs import evolve
 from msgspec.structs import replace
 from twisted.internet.defer import CancelledError, Deferred
+from twisted.internet.defer import TimeoutError as DeferredTimeout
 from twisted.internet.task import deferLater
 from twisted.logger import Logger
 
@@ -40,6 +41,9 @@ FILES_INTERVAL_S: Final = 300.0
 START_TIMEOUT_S: Final = 120.0
 MAX_ERROR_CHARACTERS: Final = 500
 _POLL_S: Final = 0.25
+# Times to wait for the view: before a restart, and between two looks at the process.
+_FIRST_VIEW_S: Final = 5.0
+_VIEW_S: Final = 1.0
 
 
 class ConfigurationDuty:
@@ -291,7 +295,7 @@ class ConfigurationDuty:
         process = self._agent.processes.get(node_id)
         if process is None or process.state == "down":
             return
-        before = await self._view()
+        before = await self._view(_VIEW_S if process.deaths else _FIRST_VIEW_S)
         old = {(node.id, node.incarnation) for node in before.nodes}
         await process.restart()
 
@@ -338,11 +342,13 @@ class ConfigurationDuty:
             await self._pause(_POLL_S)
         return True
 
-    async def _view(self) -> ClusterView:
+    async def _view(self, timeout_s: float = _VIEW_S) -> ClusterView:
         """Return an empty view while no coordinator answers: it may be the one that restarts."""
         try:
-            return await self._cloud.view()
-        except Unavailable:
+            return await Deferred.fromCoroutine(self._cloud.view()).addTimeout(
+                timeout_s, self._clock
+            )
+        except (Unavailable, DeferredTimeout):
             return ClusterView([], [], [])
 
 
