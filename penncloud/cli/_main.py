@@ -26,6 +26,7 @@ from penncloud.store.table import Unavailable
 _MODULES: Final = (
     "setup",
     "up",
+    "join",
     "down",
     "status",
     "doctor",

@@ -18,7 +18,6 @@ from attrs import evolve, frozen
 
 from penncloud.deploy.layout import Layout, replace_file
 from penncloud.deploy.topology import ROLES, Server, Topology, machine_number
-from penncloud.platform.addresses import is_loopback
 from penncloud.platform.config import (
     SECRET_KEYS,
     SECTIONS,
@@ -426,7 +425,7 @@ def _mail_url(layout: Layout, topology: Topology, settings: Sequence[Setting], s
 def _public_host(layout: Layout, topology: Topology, settings: Sequence[Setting]) -> str:
     names = current_value(layout, settings, "cluster", "acme_names")
     host = names[0].removesuffix(".") if names else topology.public_host
-    return "localhost" if is_loopback(host) else host
+    return "localhost" if host in ("127.0.0.1", "::1") else host
 
 
 def has_workers(layout: Layout, node_id: str) -> bool:

@@ -61,6 +61,16 @@ EXECUTED_BY = {
     r"python -m tests\.processes\.test_mail_failures \d+": (
         "tests.processes.test_mail_failures.MailFailureTests"
     ),
+    r"penncloud (join( TOKEN .*)?|node invite --data \S+|install --data \S+ --now)": (
+        "tests.processes.test_join.JoinTests.test_systemd"
+    ),
+    r"penncloud up --set cluster\.coordinators=\S+": (
+        "tests.processes.test_join.JoinTests.test_coordinators_given_by_hand"
+    ),
+    r"penncloud up --detach --host \S+ --admin-password-stdin": (
+        "tests.processes.test_join.JoinTests.test_systemd"
+    ),
+    r"penncloud setup \S+ --advertise \S+": "tests.cli.test_setup.SetupTests.test_machine_that_others_reach",
     r"penncloud lsm( quarantine)?": "tests.cli.test_lsm.LsmCommandTests.test_quarantine",
     r"penncloud mail (dns|dkim rotate)": "tests.processes.test_setup.SetupTests.test_new_machine",
     r"penncloud mail (hold|release|retry) ID\.\.\.": "tests.cli.test_mail.QueueTests.test_hold_and_release",

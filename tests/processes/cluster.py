@@ -43,7 +43,7 @@ WITHOUT_REPLICAS = ("--coordinators=1", "--storage=1")
 # Commands with the option --timeout, whose default can be too short on a busy machine.
 _WITH_TIMEOUT = ("coordinator", "kv", "lb", "mail", "node", "status", "tablet", "user")
 # Commands that become the agent, which is recognized by its command line.
-_STARTING = ("agent", "setup", "up")
+_STARTING = ("agent", "join", "setup", "up")
 
 
 def program_environment(code: Path = ROOT) -> dict[str, str]:
@@ -110,6 +110,20 @@ class RunningCluster:
         self.command(
             [*up, *self._ports, *settings, *self._options], stdin, timeout_s=PATIENCE_S + 60
         )
+
+    def invite(self) -> str:
+        """Return a token with which a machine can join."""
+        return self.penncloud("node", "invite").stdout.split()[-1].decode()
+
+    def join(self, token: str, *options: str, expect: int | None = 0) -> str:
+        """Join a cloud with this directory, on free ports unless `options` has others. Return the output."""
+        first = free_ports()
+        ports = [f"--base-port={first}", f"--smtp-port={first + _BLOCK - 1}"]
+        join = ["join", token, "--detach", "--no-systemd", f"--timeout={PATIENCE_S}", *ports]
+        done = self.command(
+            [*join, f"--data={self.layout.root}", *options], expect=expect, timeout_s=2 * PATIENCE_S
+        )
+        return (done.stdout + done.stderr).decode()
 
     def stop(self) -> None:
         self.command(["down", f"--data={self.layout.root}"], timeout_s=PATIENCE_S)
