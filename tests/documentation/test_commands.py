@@ -50,6 +50,7 @@ EXECUTED_BY = {
     r"penncloud (import calendar|calendar export) .*": "tests.cli.test_calendar_files.CalendarFileTests",
     r"penncloud import contacts .*": "tests.cli.test_contacts.ImportTests",
     r"penncloud import slack( export\.zip .*)?": "tests.cli.test_slack.CommandTests",
+    r"penncloud history --range 24h": "tests.web.test_graphs.HistoryTests",
     r"penncloud push list USER": "tests.cli.test_push.PushTests.test_list_and_remove",
     r"penncloud user (export \S+ \S+|release NAME|delete NAME --(cancel|yes( --transfer-to \w+)?))": (
         "tests.cli.test_leaving.LeavingCommandTests"

@@ -179,6 +179,25 @@ class AdminJourney(Journey):
         )
         self.assertEqual(lines, 1)
 
+    def test_graphs_show_what_the_servers_have_counted(self) -> None:
+        admin = self.administrator()
+        page = admin.page
+        self.cluster.penncloud("job", "retry", "health")
+
+        def has_graphs() -> bool:
+            page.goto(self.origin(admin) + "/admin")
+            return page.locator(".graph").count() > 0
+
+        wait_until(has_graphs, "there are no graphs", PATIENCE_S)
+        page.get_by_role("link", name="3 hours").click()
+        name = re.compile(r"Requests: at most [1-9][\d,]* in 5 minutes")
+        expect(page.get_by_role("img", name=name)).to_be_visible()
+        expect(page.locator(".graph", has_text="Fullest disk")).to_contain_text("% used")
+        self.check_page(admin)
+        page.get_by_role("link", name="Show as a table").click()
+        expect(page.get_by_role("rowheader", name="All 3 hours")).to_be_visible()
+        self.check_page(admin)
+
     def test_tablets(self) -> None:
         """The page lists all tablets, in the order of their hash ranges."""
         admin: Visitor = self.administrator()
