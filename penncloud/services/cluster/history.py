@@ -34,6 +34,7 @@ HISTORY: Final = RowKind(
         "last": "JSON: the counters of each process at its last reading",
     },
 )
+KEPT_DAYS: Final = 30
 _ROW: Final = HISTORY.pattern.encode()
 _LAST: Final = b"last"
 _COUNTING_ROLES: Final = ("lb", "http", "smtp")
@@ -69,7 +70,7 @@ RANGES: Final[Mapping[str, Range]] = {
         Range("3h", "3 hours", 300, 36),
         Range("24h", "24 hours", 1200, 72),
         Range("7d", "7 days", 3 * _HOUR_S, 56),
-        Range("30d", "30 days", 8 * _HOUR_S, 90),
+        Range("30d", "30 days", 8 * _HOUR_S, 3 * KEPT_DAYS),
     )
 }
 DEFAULT_RANGE: Final = "30d"
