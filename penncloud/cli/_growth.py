@@ -38,12 +38,12 @@ async def show_growth(
             continue  # The coordinators may be moving.
         if (text := _progress(view, machine)) != printed:
             print_line(printed := text)
-        if survival(view).level != "copying":
+        if _is_settled(view, machine):
             break
         await deferLater(clock, _POLL_S)
     if view is not None:
         print_line(survival(view).sentence)
-    if view is None or survival(view).level == "copying":
+    if view is None or not _is_settled(view, machine):
         data = shlex.quote(str(layout.root))
         print_line(f"This goes on in the background. Watch it: penncloud status --data {data}")
     hosts = [one.host for one in by_machine(view.nodes) if one.state != "dead"] if view else []
@@ -51,6 +51,13 @@ async def show_growth(
         print_line("\n" + dns_advice(layout, hosts))
     else:
         print_line("To add another machine: penncloud node invite")
+
+
+def _is_settled(view: ClusterView, machine: str) -> bool:
+    # A busy machine misses heartbeats for a moment.
+    is_live = all(node.state != "dead" for node in view.nodes if node.machine == machine)
+    is_moving = any(tablet.learners or tablet.state == "unavailable" for tablet in view.tablets)
+    return is_live and not is_moving and survival(view).level != "copying"
 
 
 def _progress(view: ClusterView, machine: str) -> str:

@@ -47,12 +47,14 @@ class SharedPortFactory(Factory):
         self.rpc_roles = frozenset(rpc_roles)
         self.key_value_roles = frozenset(key_value_roles)
         self.rejections = RejectionLog(reactor, self.log)
+        self.is_stopped = False
 
     def startFactory(self) -> None:
         self.rpc.doStart()
         self.key_value.doStart()
 
     def stopFactory(self) -> None:
+        self.is_stopped = True
         self.rpc.doStop()
         self.key_value.doStop()
 
@@ -90,8 +92,9 @@ class _Connection(Protocol):
             return
         self._timeout.cancel()
         factory = port.rpc if is_rpc else port.key_value
-        selected: Any = factory.buildProtocol(self._address)
-        if selected is None:  # too many connections
+        # A server that has stopped would never close this connection, if its process goes on.
+        selected: Any = None if port.is_stopped else factory.buildProtocol(self._address)
+        if selected is None:  # also if there are too many connections
             self._is_rejected = True
             self.transport.abortConnection()
         else:

@@ -10,9 +10,11 @@ import sys
 import tarfile
 from pathlib import Path
 
+from attrs import evolve
 from twisted.trial.unittest import SkipTest, SynchronousTestCase
 
-from penncloud.deploy.configuration import read_cluster
+from penncloud.deploy.configuration import read_cluster, read_topology, write_configuration
+from penncloud.deploy.topology import remove_server
 from penncloud.platform.config import read_file
 from tests.certificates import TestAuthority
 from tests.long import long_test
@@ -180,12 +182,12 @@ class JoinTests(SynchronousTestCase):
     @long_test
     def test_coordinators_given_by_hand(self):
         """A machine that knows no present coordinator is told of one."""
-        first = self.cloud("--single")
-        second, _ = self.join(first)
+        first = self.cloud()
+        second, _ = self.join(first, "--single")
         second.stop()
-        [address] = read_cluster(second.layout).coordinators
-        for path in second.layout.etc.glob("*.toml"):
-            path.write_text(path.read_text().replace(address, f"127.0.0.1:{free_ports()}"))
+        [address, *_] = read_cluster(first.layout).coordinators
+        forgetful = evolve(read_topology(second.layout), other_coordinators=("127.0.0.1:1",))
+        write_configuration(second.layout, remove_server(forgetful, "coordinator-201"), ())
         up = second.penncloud("up", "--detach", f"--set=cluster.coordinators={address}")
         self.assertIn(b"PennCloud is ready", up.stdout)
 

@@ -70,6 +70,13 @@ class SharedPortTests(SynchronousTestCase):
         self.assertEqual(self.built["rpc"].data, b"\0\0ab")
         self.assertNotIn("text", self.built)
 
+    def test_first_byte_after_the_stop(self) -> None:
+        """The client has to connect again, to the next server on the port."""
+        self.factory.doStart()
+        self.factory.doStop()
+        self.protocol.dataReceived(b"G")
+        self.assertEqual((self.built, self.transport.disconnecting), ({}, True))
+
     def test_key_value(self) -> None:
         """Any other byte selects the key-value protocol."""
         self.protocol.dataReceived(b"G")

@@ -286,16 +286,21 @@ class _HandshakeFactory:
         self._factory = factory
         self._any_version = any_version
         self._rejections = RejectionLog(reactor, self.log)
+        self._is_stopped = False
 
     def doStart(self) -> None:
         self._factory.doStart()
 
     def doStop(self) -> None:
+        self._is_stopped = True
         self._factory.doStop()
 
     def buildProtocol(self, addr: Any) -> _Handshake:
         def completed(transport: _TlsTransport) -> None:
-            if transport.verification.is_guest:
+            if self._is_stopped:
+                # The server has closed the connections that it knows, and its process may go on.
+                transport.abortConnection()
+            elif transport.verification.is_guest:
                 transport.replace_protocol(self._reactor, self._credentials, self._guests)
             elif not self._any_version and transport.version_error:
                 transport.abortConnection()

@@ -44,9 +44,11 @@ class _SharedPort(ServerFactory):
 
     def startFactory(self) -> None:
         self._plain.doStart()
+        self._encrypted.doStart()
 
     def stopFactory(self) -> None:
         self._plain.doStop()
+        self._encrypted.doStop()
 
     def buildProtocol(self, addr: Any) -> _FirstByte:
         return _FirstByte(self._plain.buildProtocol(addr), self._encrypted)

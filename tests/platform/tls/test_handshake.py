@@ -107,6 +107,14 @@ class HandshakeTests(TestCase):
         listening = await listen_internal(server, "127.0.0.1", 0, _quiet(_Echo), ("http", "admin"))
         self.addCleanup(listening.stopListening)
         self.port = port_of(listening)
+        self.factory = listening.factory
+
+    async def test_handshake_that_ends_after_the_stop(self) -> None:
+        """The stopped server gets no connection that it would never close."""
+        self.factory.wrappedFactory.doStop()
+        client = await self.connect(self.ca.issue("http", "http-1"))
+        await client.ended
+        self.assertEqual(_Echo.made, 0)
 
     def as_(self, credentials: Credentials | None) -> Environment:
         return evolve(self.world, credentials=credentials)
