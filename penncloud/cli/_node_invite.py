@@ -10,6 +10,7 @@ from typing import Any
 from penncloud.cli._cloud import actor
 from penncloud.cli._cluster import add_cluster_options, with_directory
 from penncloud.cli._command import DONE, add_command, add_json_option, format_json, format_table
+from penncloud.deploy.topology import HOW_TO_OPEN
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError
 from penncloud.platform.typed_text import read_password
@@ -73,10 +74,7 @@ def _invite(arguments: argparse.Namespace) -> int:
             f"Invitation {made.id} admits one machine until {_time(made.expires)}. Keep it secret."
         ]
         if made.is_local:
-            lines.append(
-                "This cloud listens on a loopback address, which other computers cannot reach. For them,"
-                " start it\nwith `penncloud up --host ADDRESS` first, and invite again."
-            )
+            lines.append(HOW_TO_OPEN)
         return "\n".join([*lines, "Run this on the new machine:", "", made.command])
 
     return _run(arguments, act)

@@ -94,7 +94,7 @@ async def ensure_certificates(environment: Environment, layout: Layout, topology
 async def renew_certificates(
     environment: Environment, layout: Layout, topology: Topology, *, everything: bool = False
 ) -> int:
-    """Like `ensure_certificates`, and also ask the coordinators for those that are due, or for `everything`.
+    """Renew the certificates that are due, or `everything`. Returns and raises as `ensure_certificates`.
 
     A machine that learns that it was removed from the cloud deletes the authority.
     """
@@ -141,7 +141,7 @@ def _is_usable(environment: Environment, layout: Layout, name: PeerName) -> bool
 async def _request(
     environment: Environment, layout: Layout, topology: Topology, names: Sequence[PeerName]
 ) -> None:
-    """Let the coordinators sign the keys of these servers. Raises ConfigurationError.
+    """Get certificates for these servers from the coordinators. Raises ConfigurationError.
 
     Without names, this only finds out whether the machine was removed.
     """

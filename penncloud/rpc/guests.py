@@ -45,7 +45,7 @@ class OtherCloud(RpcError):
 
 
 class NotValidNow(RpcError):
-    """By this machine's clock, the coordinator's certificate is not valid. Nothing was sent to it."""
+    """The coordinator's certificate is not valid at this machine's time. Nothing was sent to it."""
 
 
 class GuestFactory(Factory):
