@@ -104,7 +104,7 @@ def restore_into_new_cloud(
         _penncloud("down", data)
     # The remaining ports need a certificate, which is among the settings.
     before = shared.read_local(layout).values
-    changes = shared.differences(before, setup.cloud.values) | ports
+    changes = shared.differences({}, setup.cloud.values) | ports
     shared.begin_trial(layout, changes, setup.cloud.paths)
     # So they count as changes made on this machine, which the coordinators learn at the start.
     shared.agree(layout, before)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import sys
 from contextlib import closing
 from datetime import UTC, datetime
 from typing import Any
@@ -31,6 +32,7 @@ from penncloud.services.backups.repository import NoSuchBackup, Repository
 from penncloud.services.backups.targets import open_target
 from penncloud.services.base.times import utc_time
 from penncloud.store.client.connect import connect_table
+from penncloud.store.table import StorageFailed, Unavailable
 
 
 def add_to(commands: Any) -> None:
@@ -85,7 +87,11 @@ def _back_up(arguments: argparse.Namespace) -> int:
         try:
             source = Source(arguments, environment, table, progress)
             manifest = await source.back_up(repository, allow_missing=arguments.allow_missing)
-            await source.plans.record_backup(made_of(repository, manifest))
+            try:
+                await source.plans.record_backup(made_of(repository, manifest))
+            except (Unavailable, StorageFailed) as error:
+                # The backup is complete, and a cloud whose disks are full needs one all the more.
+                print(f"penncloud: the cloud has not noted this backup: {error}", file=sys.stderr)
         finally:
             await maybeDeferred(table.stop)
         return DONE

@@ -9,18 +9,20 @@ from typing import Any, Final
 
 from twisted.internet.defer import maybeDeferred
 
-from penncloud.cli import _restore_new
+from penncloud.cli import _configuration, _restore_new
 from penncloud.cli._backup_target import add_target_options, open_repository
 from penncloud.cli._cluster import add_cluster_options, get_agents, get_cluster, get_credentials
 from penncloud.cli._command import DONE, add_command, run_command
 from penncloud.cli._progress import Progress
 from penncloud.cli._restore_owner import add_owner_options, check_owner_options, restore_owner
+from penncloud.deploy import cloud_configuration as shared
 from penncloud.deploy.agent_client import AgentControl
 from penncloud.deploy.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
-from penncloud.platform.errors import ConfigurationError
+from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.rpc.errors import RpcError
 from penncloud.services.backups.contents import ContentsMissing, describe_gaps, verify_backup
+from penncloud.services.backups.create import get_cluster_id
 from penncloud.services.backups.files import BackupDamaged
 from penncloud.services.backups.planned import made_of
 from penncloud.services.backups.repository import Manifest, Repository
@@ -31,10 +33,12 @@ from penncloud.services.backups.restore import (
     restore_backup,
 )
 from penncloud.services.cloud import Cloud
+from penncloud.services.cluster.configuration import read_report
 from penncloud.store.client.connect import connect_directory, connect_table, take_snapshot
 from penncloud.store.client.directory import ServerDirectory
 
 _WRITING_ROLES: Final = ("http", "smtp", "imap")
+_SETTINGS_WAIT_S: Final = 600.0
 
 
 def add_to(commands: Any) -> None:
@@ -60,6 +64,11 @@ def add_to(commands: Any) -> None:
         "--allow-missing",
         action="store_true",
         help="restore the backup even if it lacks the contents of some files or mails",
+    )
+    restore.add_argument(
+        "--keep-settings",
+        action="store_true",
+        help="do not give a running cloud the domain and the settings in the backup",
     )
     add_owner_options(restore)
     add_cluster_options(restore)
@@ -134,7 +143,7 @@ def _restore(
         control = AgentControl(environment, cluster, directory, get_agents(arguments))
         table = connect_table(environment, cluster)
         table.start()
-        cloud = Cloud(table, environment, cluster)
+        cloud = Cloud(table, environment, cluster, directory=directory)
         target = Target(
             table,
             table.tablet_map,
@@ -168,12 +177,44 @@ def _restore(
                 for node_id in () if is_new else writers:
                     progress.print(f"Starting {node_id}")
                     await control.start(node_id)
+            if not (is_new or arguments.keep_settings):
+                await _restore_settings(cloud, manifest, progress)
         finally:
             await maybeDeferred(table.stop)
             await directory.stop()
         return DONE
 
     return run_command(run, get_credentials(arguments))
+
+
+async def _restore_settings(cloud: Cloud, manifest: Manifest, progress: Progress) -> None:
+    """Give another cloud than the original the saved settings, except where it has chosen its own."""
+    saved = SavedSetup.parse(manifest.configuration).cloud
+    if not saved.values or manifest.cluster == await get_cluster_id(cloud.table, cloud.environment):
+        return
+    report = await read_report(cloud.directory)
+    if report is None:
+        progress.print(
+            "This cloud is configured by hand or uses PostgreSQL. The original had these keys:"
+        )
+        for name, text in shared.shown(saved).items():
+            progress.print(f"{name} = {text}")
+        return
+    values = {
+        name: value
+        for name, value in saved.values.items()
+        if shared.is_shared(name) and name not in report.values
+    }
+    if not values:
+        return
+    progress.print(f"Restoring settings: {', '.join(values)}")
+    changes = shared.CloudConfiguration(values, saved.paths)
+    try:
+        await _configuration.change(
+            cloud, argparse.Namespace(wait_timeout=_SETTINGS_WAIT_S), changes
+        )
+    except PennCloudError as error:
+        raise PennCloudError(f"the data is restored, but not the settings: {error}") from error
 
 
 async def _adopt_plan(

@@ -201,7 +201,7 @@ def _print_next_steps(layout: Layout, domain: str, *, is_complete: bool) -> None
     else:
         print(
             "Everything is set up. Next, invite users and make backups:"
-            f"\npenncloud user invite {data}\npenncloud backup DIRECTORY {data}"
+            f"\npenncloud user invite {data}\npenncloud backup-plan set DIRECTORY {data}"
         )
 
 

@@ -83,6 +83,13 @@ for scan in "${scans[@]}"; do wait "$scan"; done
 penncloud restore /backup --stop-frontends --replace
 name=$(ls /backup/backups)
 penncloud backup /backup --remove "$name"
+rm -r /backup/*
+penncloud backup /backup --key-file recovery-key.txt
+penncloud backup /backup --key-file recovery-key.txt --list
+penncloud backup /backup --key-file recovery-key.txt --verify all
+penncloud restore /backup --key-file recovery-key.txt --user ada
+penncloud restore /backup --key-file recovery-key.txt --stop-frontends --replace
+penncloud backup /backup --key-file recovery-key.txt --remove "$(basename /backup/backups/*)"
 
 # Coordinators
 penncloud down

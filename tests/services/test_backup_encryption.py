@@ -171,6 +171,8 @@ class EncryptedBackupTests(BackupTestCase):
                 )
             )
             self.assertEqual(target.latest().configuration, expected)
+        [path] = Path(plain.label).glob("backups/*/manifest.json")
+        self.assertNotIn("password", path.read_text())
 
     def test_restore_names_each_changed_swapped_or_missing_file(self):
         self.put(b"r", b"c", b"x" * 5000)

@@ -284,6 +284,9 @@ class Repository:
             manifest = layered or msgspec.json.decode(text, type=Manifest)
         except (msgspec.MsgspecError, UnicodeError) as error:
             raise BackupDamaged.of(self._files, _manifest_path(name), str(error)) from error
+        if self.key is None:
+            # Nobody has authenticated them.
+            manifest = msgspec.structs.replace(manifest, configuration="", plan=None)
         # Its directory may have been renamed.
         return msgspec.structs.replace(manifest, name=name)
 

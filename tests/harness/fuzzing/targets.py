@@ -17,6 +17,7 @@ from penncloud.imap.command import parse_command
 from penncloud.imap.selected import SelectedFolder, parse_client_state
 from penncloud.imap.syntax import BadCommand, Refused
 from penncloud.platform.errors import ConfigurationError
+from penncloud.services.backup_plan.recovery_key import BadKey, RecoveryKey
 from penncloud.services.base import addresses, csv_tables, rtf
 from penncloud.services.base.file_tree import File
 from penncloud.services.base.sources import Unreadable
@@ -416,6 +417,12 @@ def document(given):
         assert b"\n" not in text
 
 
+def recovery_key(data: bytes) -> None:
+    with suppress(BadKey):
+        key = RecoveryKey.parse(data.decode("utf-8", "replace"))
+        assert RecoveryKey.parse(key.text) == key
+
+
 def join_token(data):
     with suppress(ConfigurationError):
         token = parse_token(data.decode("utf-8", "replace"))
@@ -476,6 +483,7 @@ TARGETS = {
             64 * _KIB,
         ),
         Target(join_token, [Token(("a.org:8600",), bytes(32), bytes(16)).text.encode()], 4 * _KIB),
+        Target(recovery_key, [RecoveryKey(bytes(16)).text.encode()], 4 * _KIB),
         Target(push_endpoint, samples.PUSH_ENDPOINTS, 4 * _KIB),
         Target(mbox, samples.MBOXES, 64 * _KIB),
     )

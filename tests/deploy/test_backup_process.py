@@ -1,0 +1,58 @@
+"""The agent's process for automatic backups."""
+
+from types import SimpleNamespace
+
+from twisted.internet.defer import Deferred
+from twisted.internet.error import ProcessDone, ProcessTerminated
+from twisted.internet.task import Clock
+from twisted.python.failure import Failure
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.deploy.backup_process import MAX_RUN_S, BackupProcess
+from penncloud.services.backup_plan.agent_calls import WAIT_S, BackupRun, RunBackupPlan
+from tests.harness.environment import environment
+
+
+class Reactor(Clock):
+    def __init__(self):
+        super().__init__()
+        self.commands, self.signals = [], []
+
+    def spawnProcess(self, protocol, program, command, env):
+        self.commands.append(command)
+        protocol.makeConnection(SimpleNamespace(signalProcess=self.signals.append))
+
+
+class BackupProcessTests(SynchronousTestCase):
+    def setUp(self):
+        self.reactor, self.handlers = Reactor(), {}
+        self.process = BackupProcess(environment(self.reactor), ["--data=/cloud"])
+        self.process.serve(SimpleNamespace(on_call=self.handlers.__setitem__))
+
+    def call(self, may_start=True):
+        return Deferred.fromCoroutine(self.handlers[RunBackupPlan](None, RunBackupPlan(may_start)))
+
+    def test_two_frontends_share_one_process(self):
+        first = self.call()
+        self.reactor.advance(WAIT_S)
+        self.assertEqual(self.successResultOf(first), BackupRun(True))
+        calls = [self.call(may_start=False), self.call()]
+        self.process.processEnded(Failure(ProcessDone(0)))
+        self.assertEqual([self.successResultOf(each) for each in calls], [BackupRun(False)] * 2)
+        self.assertEqual((len(self.reactor.commands), self.reactor.getDelayedCalls()), (1, []))
+
+    def test_failure_has_the_message_of_the_command(self):
+        call = self.call()
+        self.process.errReceived(b"a warning\npenncloud: /backup: not writable\n")
+        self.process.processEnded(Failure(ProcessTerminated(2)))
+        self.assertEqual(self.successResultOf(call).error, "/backup: not writable")
+
+    def test_process_that_hangs_is_killed(self):
+        self.call()
+        self.reactor.advance(MAX_RUN_S)
+        self.assertEqual(self.reactor.signals, ["KILL"])
+        self.process.processEnded(Failure(ProcessTerminated(signal=9)))
+        self.assertIn("48 hours", self.successResultOf(self.call(may_start=False)).error)
+
+    def test_restarted_agent_reports_no_success(self):
+        self.assertIn("restarted", self.successResultOf(self.call(may_start=False)).error)

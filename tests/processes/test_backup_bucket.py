@@ -1,0 +1,118 @@
+"""Encrypted backups in a bucket of a real S3 server."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+from contextlib import closing
+from pathlib import Path
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.platform.errors import DirectoryLocked
+from penncloud.services.backups import bucket
+from penncloud.services.backups.bucket import BucketFailed, BucketFiles
+from penncloud.services.backups.files import BackupDamaged
+from penncloud.services.backups.repository import Repository
+from penncloud.services.backups.restore import restore_backup
+from tests.harness.memory_table import MemoryTable
+from tests.long import long_test
+from tests.processes import s3_server
+from tests.processes.cluster import RunningCluster
+from tests.processes.user import User
+from tests.services.test_backup_encryption import KEY
+from tests.services.test_backups import BackupTestCase
+from tests.waiting import PATIENCE_S, wait_until
+
+ACCESS = tuple(s3_server.VARIABLES.values())
+
+
+class BucketTests(BackupTestCase):
+    skip = s3_server.MISSING or None
+
+    def open(self, url, access=ACCESS):
+        files = BucketFiles(url, access)
+        self.addCleanup(files.close)
+        return files
+
+    def test_backups_are_shared_removed_restored_and_checked(self):
+        url = s3_server.shared_server().create_bucket("backups")
+        files = self.open(url)
+        self.repository = Repository(files, KEY)
+        self.repository.open_to_write()
+        self.fill()
+        for number in range(3):
+            self.put(b"large", b"%d" % number, os.urandom(900_000))
+        first = self.save()
+        self.put(b"row1", b"new", b"value")
+        self.assertLess(self.save().new_bytes, 200)
+        self.repository.remove(first.name)
+        reader, table = Repository(self.open(url), KEY), MemoryTable()
+        self.run_now(restore_backup(reader, reader.latest(), self.target(table), replace=False))
+        self.assertEqual(self.contents(table), self.contents(self.table))
+
+        stranger = Repository(self.open(url, ("tester", "wrong")), KEY)
+        self.assertIn("SignatureDoesNotMatch", str(self.assertRaises(BucketFailed, stranger.check)))
+        [pack] = files.sizes("packs")
+        files.delete(pack)
+        reader = Repository(self.open(url), KEY)
+        self.assertIn(pack, str(self.assertRaises(BackupDamaged, reader.verify, reader.latest())))
+
+    def test_second_writer_waits_until_the_lock_is_released_or_has_expired(self):
+        url = s3_server.shared_server().create_bucket("locks")
+        with closing(BucketFiles(url, ACCESS)) as first:
+            first.lock()
+            with closing(BucketFiles(url, ACCESS)) as second:
+                self.assertRaises(DirectoryLocked, second.lock)
+        third = self.open(url)
+        third.lock()
+        self.patch(bucket, "LOCK_EXPIRY_S", 0)
+        self.assertRaises(BucketFailed, third.delete, "FORMAT")
+
+
+@long_test
+class DisasterTests(SynchronousTestCase):
+    skip = s3_server.MISSING or None
+
+    def test_target_and_key_bring_back_data_and_settings(self):
+        self.patch(os, "environ", {**os.environ, **s3_server.VARIABLES})
+        url = s3_server.shared_server().create_bucket("disaster")
+        key = f"--key-file={Path(self.mktemp()).absolute()}"
+        old = self.cluster("--domain=example.test", "--set=smtp.relay_port=2525")
+        old.start()
+        self.user(old).sign_up("alice's password")
+        # With `prefix`, a command is not forked from a process that lacks the credentials.
+        old.command(["backup-plan", "set", url, key, f"--data={old.layout.root}"], prefix=["env"])
+
+        def status(cluster):
+            return json.loads(cluster.penncloud("backup-plan", "show", "--json").stdout)
+
+        wait_until(lambda: status(old)["check"], "no backup is checked", PATIENCE_S)
+        self.assertEqual(status(old)["check"]["problem"], "")
+        old.penncloud("backup-plan", "run", "--now", "--check")
+        self.assertEqual(len(status(old)["backups"]), 2)
+        old.stop()
+        shutil.rmtree(old.layout.root)
+
+        empty, running = self.cluster(), self.cluster()
+        empty.command(["restore", url, key, f"--data={empty.layout.root}"], prefix=["env"])
+        running.start()
+        options = ["--replace", "--stop-frontends", f"--data={running.layout.root}"]
+        running.command(["restore", url, key, *options], prefix=["env"])
+        for new in (empty, running):
+            wait_until(lambda new=new: new.is_listening("http-1"), "no frontend", PATIENCE_S)
+            self.user(new).log_in("alice's password")
+            self.assertEqual(new.document.domain, "example.test")
+            self.assertIn("relay_port = 2525", new.layout.configuration("smtp-1").read_text())
+            self.assertTrue(status(new)["plan"]["paused"])
+
+    def cluster(self, *options):
+        cluster = RunningCluster(self.mktemp(), ["--single", *options])
+        self.addCleanup(cluster.kill_all)
+        return cluster
+
+    def user(self, cluster):
+        return User(
+            f"http://localhost:{cluster.document.http[0].port}", "alice", timeout_s=PATIENCE_S
+        )
