@@ -17,7 +17,7 @@ from penncloud.platform.errors import ConfigurationError
 
 
 class SavedSetup(msgspec.Struct, frozen=True):
-    """What all machines share, and the options of `penncloud up` on the one that has made the backup."""
+    """The shared configuration, and the `penncloud up` options of the machine that made the backup."""
 
     cloud: CloudConfiguration = msgspec.field(default_factory=CloudConfiguration)
     host: str = ""

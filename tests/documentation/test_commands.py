@@ -82,6 +82,12 @@ EXECUTED_BY = {
         "tests.journeys.test_add_machine.AddMachineJourney"
     ),
     r"penncloud ca rotate --data \S+": "tests.store.coordinator.test_admission.RotationTests",
+    r"penncloud backup-plan (set .*|show|pause|resume|remove)|backup-plan set": (
+        "tests.cli.test_backup_plan.BackupPlanCommandTests"
+    ),
+    r"penncloud (backup-plan run --now --check|restore \S+ --key-file \S+ --data \S+)": (
+        "tests.processes.test_backup_bucket.DisasterTests"
+    ),
     r"penncloud room (set|list|remove).*": "tests.cli.test_rooms.RoomCommandTests",
     r"penncloud mail delete ID\.\.\.": "tests.cli.test_mail.QueueTests.test_delete",
     r"penncloud node (add|(drain|remove) storage-2)": (
@@ -114,6 +120,7 @@ NOT_EXECUTED = {
     r"scripts/screenshots": "changes the images of the documents",
     r"scripts/check-install": "downloads Debian and runs tests",
     r"wapiti .*": "scans for a minute, and Debian 12 does not have version 3.2",
+    r"systemctl edit penncloud-single": "opens an editor",
     r"kill -9|nc -N|scripts/ec2": "only names a program",
     r"add header|no action|rewrite subject|soft reject": "not a command: an action of rspamd",
     r"(pet )?\(?cat OR dog\)?|pet \(cat OR dog\)|label:a label:b|budget pipettes": "not a command: a search",

@@ -1,4 +1,4 @@
-"""What a cloud knows about its backups. The package `backups` writes and reads them.
+"""The plan and the state of automatic backups. The package `backups` writes and reads them.
 
 - `plan`: the target, the schedule and the thinning rule of automatic backups
 - `recovery_key`: the key of encrypted backups, as people write it down

@@ -126,7 +126,7 @@ def next_time(plan: Plan, after: float) -> float:
 
 
 def names_to_remove(plan: Plan, names: Sequence[str]) -> list[str]:
-    """Return the backups that the plan does not keep. Those that somebody has renamed stay."""
+    """Return the backups that the plan does not keep. Renamed backups are always kept."""
     zone = ZoneInfo(plan.zone)
     times = {}
     for name in sorted(names, reverse=True):

@@ -157,7 +157,7 @@ class BackupPlans:
         await self._common.audit.record(actor, "end automatic backups", "")
 
     async def request(self, actor: str, *, is_check: bool) -> None:
-        """Let a backup, or a check of the latest one, begin now. Raises NoPlan."""
+        """Request a backup, or a check of the latest backup. Raises NoPlan."""
 
         def change(cells: _Cells) -> _Cells:
             wish = {"wants_check" if is_check and cells.state.kept else "wants_backup": True}

@@ -1,4 +1,4 @@
-"""What is stored about backups, and what follows from it: the next run, and the findings. Pure."""
+"""The stored state of backups, from which the next run and the findings are computed. Pure."""
 
 from __future__ import annotations
 

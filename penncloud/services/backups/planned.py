@@ -41,7 +41,7 @@ class PlannedRun:
     progress: ShowProgress
 
     async def run(self, *, backup: bool = False, check: bool = False) -> State:
-        """Do what is due, and what the arguments ask for. Return the state afterwards."""
+        """Run the steps that are due or requested, and return the new state."""
         if (await self._state()).is_target_known and not self.repository.exists():
             # Otherwise the backups would fill the disk below a mount point.
             raise ConfigurationError(

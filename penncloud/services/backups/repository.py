@@ -285,7 +285,7 @@ class Repository:
         except (msgspec.MsgspecError, UnicodeError) as error:
             raise BackupDamaged.of(self._files, _manifest_path(name), str(error)) from error
         if self.key is None:
-            # Nobody has authenticated them.
+            # Without a key, these fields are not authenticated.
             manifest = msgspec.structs.replace(manifest, configuration="", plan=None)
         # Its directory may have been renamed.
         return msgspec.structs.replace(manifest, name=name)
@@ -432,7 +432,7 @@ class BackupWriter:
         return location
 
     def finish_pack(self) -> None:
-        """Let the repository read all values that were packed so far."""
+        """Complete the current pack, so that its values can be read."""
         if self._pack is not None:
             self._pack.commit()
             self._pack = None
