@@ -15,7 +15,7 @@ from penncloud.deploy.configuration import current_value, read_cluster
 from penncloud.deploy.layout import Layout
 from penncloud.platform.addresses import is_public
 from penncloud.store.client.directory import ClusterView, ServerDirectory
-from penncloud.store.coordinator.machines import by_machine, survival
+from penncloud.store.coordinator.machines import by_machine, removal_hints, survival
 from penncloud.store.table import Unavailable
 
 # How long the command waits for the copying. The coordinators go on without it.
@@ -42,7 +42,7 @@ async def show_growth(
             break
         await deferLater(clock, _POLL_S)
     if view is not None:
-        print_line(survival(view).sentence)
+        print_line("\n".join([survival(view).sentence, *removal_hints(view)]))
     if view is None or not _is_settled(view, machine):
         data = shlex.quote(str(layout.root))
         print_line(f"This goes on in the background. Watch it: penncloud status --data {data}")

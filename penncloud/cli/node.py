@@ -9,14 +9,14 @@ from __future__ import annotations
 import argparse
 import contextlib
 from collections.abc import Awaitable, Callable
-from typing import Any, Final
+from typing import Any
 
-from twisted.internet.task import deferLater
-
+from penncloud.cli import _machine_leaving
 from penncloud.cli._cluster import (
     add_cluster_options,
     get_agents,
     get_cluster,
+    wait_for_view,
     with_coordinators,
     with_directory,
 )
@@ -24,6 +24,7 @@ from penncloud.cli._command import DONE, FAILED, add_command, add_group
 from penncloud.cli._last_server import may_stop
 from penncloud.cli._node_invite import add_invite_commands
 from penncloud.deploy.agent_client import NOT_SUPERVISED, AgentControl
+from penncloud.deploy.machine_removal import number_in
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
@@ -36,9 +37,6 @@ from penncloud.store.client.directory import (
     NoSuchNode,
     ServerDirectory,
 )
-from penncloud.store.table import Unavailable
-
-_POLL_S: Final = 0.5
 
 
 def add_to(commands: Any) -> None:
@@ -84,14 +82,16 @@ def add_to(commands: Any) -> None:
     drain.add_argument("--undo", action="store_true", help="let the server have tablets again")
     remove = add(
         "remove",
-        "remove a drained storage server, or a stopped http, smtp or imap server",
-        details="The data directory of a storage server is kept.",
+        "remove a machine that is gone, a drained storage server, or a stopped http, smtp or imap server",
+        details="A machine is named like machine-2, and can never return. The data directory of a storage"
+        " server is kept.",
     )
     remove.add_argument(
         "--accept-data-loss",
         action="store_true",
         help="remove the server even if it has tablets; tablets without another copy become empty",
     )
+    _machine_leaving.add_to(actions)
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -158,7 +158,7 @@ async def _add(
         node = _find(view, server.id)
         return "" if node is not None and node.state == "live" else "Waiting for its registration"
 
-    await _wait(environment, coordinators, registration, arguments.wait_timeout)
+    await wait_for_view(environment, coordinators, registration, arguments.wait_timeout)
     if not arguments.no_wait:
         await _wait_until_balanced(environment, coordinators, server.id, arguments.wait_timeout)
 
@@ -173,7 +173,7 @@ async def _wait_until_balanced(
         copying = sum(node_id in tablet.learners for tablet in view.tablets)
         return f"{node_id} has {copies} of {len(view.tablets)} tablets, copying {copying}"
 
-    await _wait(environment, coordinators, progress, timeout_s)
+    await wait_for_view(environment, coordinators, progress, timeout_s)
 
 
 def _manual_instructions(cluster: Cluster) -> str:
@@ -212,7 +212,7 @@ async def _drain(
         moving = sum(bool(tablet.learners or tablet.leaving) for tablet in tablets)
         return f"{node_id} has {len(tablets)} tablets, moving {moving}" if tablets else ""
 
-    await _wait(environment, coordinators, progress, arguments.wait_timeout)
+    await wait_for_view(environment, coordinators, progress, arguments.wait_timeout)
     print(f"Drained {node_id}")
 
 
@@ -228,6 +228,9 @@ async def _remove(
     node_id: str = arguments.id
     view = await coordinators.view()
     node = _find(view, node_id)
+    if node is None and (number := number_in(node_id)):
+        await _machine_leaving.remove_machine(arguments, coordinators, number)
+        return
     if node is None:
         raise NoSuchNode(f"no server {node_id}")
     if node.role == "coordinator":
@@ -251,7 +254,7 @@ async def _remove(
         node = _find(view, node_id)
         return "" if node is None or node.state == "dead" else f"{node_id} is {node.state}"
 
-    await _wait(environment, coordinators, stopping, arguments.timeout)
+    await wait_for_view(environment, coordinators, stopping, arguments.timeout)
     try:
         await coordinators.remove_server(node_id, arguments.accept_data_loss)
     except CallFailed as error:
@@ -285,29 +288,3 @@ async def _stop_permanently(control: AgentControl, node_id: str) -> None:
 
 def _find(view: ClusterView, node_id: str) -> NodeInfo | None:
     return next((node for node in view.nodes if node.id == node_id), None)
-
-
-async def _wait(
-    environment: Environment,
-    coordinators: ServerDirectory,
-    progress: Callable[[ClusterView], str],
-    timeout_s: float,
-) -> None:
-    """Print `progress(view)` whenever it changes, until it is "". Raises Unavailable after `timeout_s`."""
-    clock = environment.reactor
-    deadline = clock.seconds() + timeout_s
-    printed = ""
-    while True:
-        try:
-            text = progress(await coordinators.view())
-        except Unavailable as error:
-            # Coordinators may be unavailable for a moment.
-            text = str(error)
-        if not text:
-            return
-        if text != printed:
-            printed = text
-            print(text, flush=True)
-        if clock.seconds() >= deadline:
-            raise Unavailable(f"not finished after {timeout_s:g} s, but still in progress: {text}")
-        await deferLater(clock, _POLL_S)

@@ -17,7 +17,13 @@ from penncloud.store.client.directory import (
     TabletInfo,
     Worker,
 )
-from penncloud.store.coordinator.machines import Machine, by_machine, machine_of, survival
+from penncloud.store.coordinator.machines import (
+    Machine,
+    by_machine,
+    machine_of,
+    removal_hints,
+    survival,
+)
 
 
 def add_to(commands: Any) -> None:
@@ -117,7 +123,7 @@ def _machines_text(view: ClusterView) -> str:
         for one in machines
     ]
     table = format_table(("MACHINE", "HOST", "STATE", "COPIES", "SERVERS"), rows)
-    return f"{table}\n\n{survival(view).sentence}"
+    return "\n".join([table, "", survival(view).sentence, *removal_hints(view)])
 
 
 def _node_state(node: NodeInfo) -> str:

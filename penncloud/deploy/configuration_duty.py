@@ -28,6 +28,7 @@ from penncloud.platform.config import read_sections
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.tls import ADMIN, Credentials
+from penncloud.rpc.errors import CallFailed
 from penncloud.services.cluster import configuration as reports
 from penncloud.services.cluster.configuration import ConfigurationReport, decode_report
 from penncloud.store.client.directory import ClusterView, CoordinatorClient
@@ -89,13 +90,18 @@ class ConfigurationDuty:
     async def machine_is_ready(self) -> list[str]:
         """Give the cloud what was changed on this machine, and follow the cloud from now on.
 
-        Returns the names of the keys that other machines get.
+        Returns the names of the keys that other machines get. Raises ConfigurationError if the cloud has
+        removed this machine.
         """
         if self._is_stopped or not self._agent.topology.coordinators:
             return []
         names: list[str] = []
-        with suppress(PennCloudError):  # `_run` repeats it.
+        try:
             names = await self._publish()
+        except PennCloudError as error:
+            # `_run` repeats it after other errors.
+            if isinstance(error, CallFailed) and error.code == "REMOVED":
+                raise ConfigurationError(error.text) from error
         self._running = Deferred.fromCoroutine(self._run())
         return [] if self._agent.topology.is_alone else names
 

@@ -101,7 +101,10 @@ def _check_nodes(nodes: Sequence[NodeInfo]) -> Iterable[Finding]:
         level: Level = "bad" if "bad" in map(level_of, machine.nodes) else "warn"
         since_s = min(node.seen_s for node in machine.nodes)
         text = f"down for {_duration(since_s)}, with {', '.join(node.id for node in machine.nodes)}"
-        advice = f"check the power and the network of {machine.host}; replace it if it is broken"
+        advice = (
+            f"check the power and the network of {machine.host}; replace it if it is broken, and run"
+            f" `penncloud node remove {machine.name}`"
+        )
         yield Finding(level, machine.name, text, advice, "down", _SERVERS_PAGE)
     for node in missing:
         if not any(node in machine.nodes for machine in lost):

@@ -41,6 +41,7 @@ def check_data(status: DataStatus) -> Finding:
     if status.older_servers:
         advice = (
             "upgrade these servers, or remove those that are gone with `penncloud node remove ID`"
+            " (or with the name of their machine)"
         )
         return Finding("warn", "data", status.text, advice, "older-servers")
     return Finding("ok", "data", status.text)

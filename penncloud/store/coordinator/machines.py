@@ -95,6 +95,15 @@ def survival(view: ClusterView) -> Survival:
     return Survival("some" if spare else "nothing", prefix + text, needed)
 
 
+def removal_hints(view: ClusterView) -> list[str]:
+    """Say for each dead machine of `up` or `join` how the cloud forgets it."""
+    return [
+        f"If {one.name} does not return: penncloud node remove {one.name}"
+        for one in by_machine(view.nodes)
+        if one.state == "dead" and one.nodes[0].machine.startswith("machine-")
+    ]
+
+
 def _what_is_needed(needed: Sequence[str], spare: Sequence[str]) -> str:
     if spare:
         return (

@@ -1,0 +1,198 @@
+"""Machines join, die and leave while a user writes. Nothing that was acknowledged is lost."""
+
+from __future__ import annotations
+
+import sys
+
+from twisted.trial.unittest import SkipTest, SynchronousTestCase
+
+from penncloud.deploy.configuration import current_value
+from tests.harness.torture.network import NamespacesUnavailable
+from tests.long import long_test
+from tests.processes.machines import PASSWORD, Load, Machines
+from tests.processes.user import RequestFailed, User
+from tests.waiting import PATIENCE_S, wait_until
+
+ANY = "The cloud survives the loss of any one machine."
+# Runs the command after it, `python -m penncloud.cli ...`, with a clock that is a day ahead.
+WRONG_CLOCK = (
+    sys.executable,
+    "-c",
+    "import sys, time; real = time.time; time.time = lambda: real() + 86400;"
+    " from penncloud.cli._main import main; del sys.argv[1:4]; main()",
+)
+
+
+def until_status(machine, *sentences):
+    def output():
+        return machine.run("status", expect=None)
+
+    wait_until(lambda: all(map(output().__contains__, sentences)), output, PATIENCE_S, 0.5)
+
+
+def value(machine, name):
+    return current_value(machine.layout, (), *name.split("."))
+
+
+class LoopbackTests(SynchronousTestCase):
+    def setUp(self):
+        self.machines = Machines(self, namespaces=False)
+
+    def test_the_first_machine_is_replaced(self):
+        first = self.machines.up("--single", "--set=smtp.relay_port=2525")
+        load = Load(self, self.machines.all)
+        second, third = self.machines.join(first), self.machines.join(first)
+        self.assertIn(ANY, third.output)
+        self.assertIn("is running", third.run("node", "remove", "machine-1", expect=1))
+        load.goes_on()
+        first.destroy()
+        until_status(second, "penncloud node remove machine-1")
+        self.assertIn("Removed machine-1", second.run("node", "remove", "machine-1"))
+        fourth = self.machines.join(second)
+        self.assertIn(ANY, fourth.output)
+        self.assertEqual(value(fourth, "smtp.relay_port"), 2525)
+        load.goes_on()
+        load.check(fourth)
+
+    @long_test
+    def test_machines_leave_until_one_is_left(self):
+        first = self.machines.up("--single")
+        load = Load(self, self.machines.all)
+        second, third = self.machines.join(first), self.machines.join(first)
+        self.assertIn("two machines", first.run("node", "leave", expect=2))
+        first.run("node", "leave", "--yes")
+        self.assertEqual(list(first.layout.root.rglob("*.key")), [])
+        self.assertIn("has left its cloud", first.run("up", expect=2))
+        load.goes_on()
+        self.assertIn("does not survive", second.run("node", "leave", "--yes"))
+        self.assertIn("no other running machine", third.run("node", "leave", "--yes", expect=1))
+        load.goes_on()
+        self.assertNotIn("machine-2", third.run("status"))
+        third.stop()
+        third.run("up", "--detach")
+        load.check(self.machines.join(third))
+
+    @long_test
+    def test_the_second_of_two_machines_takes_over(self):
+        first = self.machines.up("--single")
+        load = Load(self, self.machines.all)
+        second = self.machines.join(first)
+        take_over = ("node", "take-over", "machine-1", "--yes")
+        self.assertIn("coordinators of the cloud work", second.run(*take_over, expect=1))
+        load.goes_on()
+        first.kill_all()
+        second.run(*take_over)
+        load.goes_on()
+        self.assertNotIn("machine-1", second.run("status"))
+        load.check(self.machines.join(second))
+
+    @long_test
+    def test_the_first_of_two_machines_goes_on(self):
+        first = self.machines.up("--single")
+        load = Load(self, self.machines.all)
+        second = self.machines.join(first)
+        second.kill_all()
+        until_status(first, "machine-2 is down")
+        load.goes_on()
+        first.run("node", "remove", "Machine 2")
+        self.assertIn("removed", second.run("up", "--detach", expect=None))
+        self.assertNotIn("machine-2", first.run("status"))
+        load.check(first)
+
+    @long_test
+    def test_settings_reach_every_machine(self):
+        first = self.machines.up("--single")
+        load = Load(self, self.machines.all)
+        second, third = self.machines.join(first), self.machines.join(first)
+        third.stop()
+        output = second.run(
+            *("settings", "--set=smtp.smart_host_user=me", "--set=cluster.other_domains=b.example"),
+            "--secret=smtp.smart_host_password",
+            stdin="hunter2\n",
+        )
+        self.assertIn("machine-3 is down, and gets the change when it starts", output)
+        self.assertNotIn("hunter2", output)
+        self.assertEqual(value(first, "smtp.smart_host_password"), "hunter2")
+        output = third.run("up", "--detach", "--set=smtp.relay_port=2525")
+        self.assertIn("smtp.relay_port", output)
+        wait_until(
+            lambda: value(third, "smtp.smart_host_user") and value(first, "smtp.relay_port"),
+            "the machines have different values",
+            PATIENCE_S,
+        )
+        first.run("settings", "--unset=smtp.smart_host_user")
+        output = first.run("settings", "--set=coordinator.heartbeat_ms=0", expect=1)
+        self.assertIn("heartbeat_ms: must be at least 1", output)
+        for machine in self.machines.all:
+            self.assertEqual(value(machine, "cluster.other_domains"), ["b.example"])
+            self.assertEqual(value(machine, "smtp.relay_port"), 2525)
+            self.assertIsNone(value(machine, "smtp.smart_host_user"))
+            self.assertIsNone(value(machine, "coordinator.heartbeat_ms"))
+        load.goes_on()
+        load.check(third)
+
+
+class SettingsTests(SynchronousTestCase):
+    def test_a_value_with_which_a_server_does_not_start_is_taken_back(self):
+        machine = Machines(self, namespaces=False).up("--single")
+        output = machine.run("settings", "--set=coordinator.moves_at_once=0", expect=1)
+        self.assertIn("nothing was changed", output)
+        self.assertIn("moves_at_once: must be at least 1", output)
+        self.assertIsNone(value(machine, "coordinator.moves_at_once"))
+        self.assertIn("http.sign_up = closed", machine.run("settings", "--set=http.sign_up=closed"))
+        user = User(f"http://localhost:{machine.port}/", "ada")
+        self.assertRaises(RequestFailed, user.sign_up, PASSWORD)
+
+
+@long_test
+class NamespaceTests(SynchronousTestCase):
+    def setUp(self):
+        try:
+            self.machines = Machines(self, namespaces=True)
+        except NamespacesUnavailable as error:
+            raise SkipTest(str(error)) from error
+
+    def replace_the_first(self, *options):
+        first = self.machines.up(*options)
+        load = Load(self, self.machines.all)
+        second, third = self.machines.join(first), self.machines.join(first)
+        self.assertIn(ANY, third.output)
+        load.goes_on()
+        self.machines.unplug(first)
+        first.destroy()
+        load.goes_on()
+        fourth = self.machines.join(second)
+        self.assertIn(ANY, fourth.output)
+        self.assertIn("penncloud node remove machine-1", fourth.output)
+        load.goes_on()
+        self.machines.unplug(second)
+        second.destroy()
+        load.goes_on()
+        load.check(fourth)
+        for name in ("machine-1", "machine-2"):
+            third.run("node", "remove", name)
+        self.assertNotIn("is down", third.run("status"))
+
+    def test_from_a_single_process(self):
+        self.replace_the_first("--single")
+
+    def test_from_a_default_cluster(self):
+        self.replace_the_first()
+
+    def test_a_closed_port_and_a_wrong_clock_leave_nothing_behind(self):
+        first, second = self.machines.up("--single"), self.machines.new()
+        join = ("join", first.invite(), "--detach", *second.options)
+
+        def refused(*words, prefix=()):
+            output = second.run(*join, expect=None, prefix=prefix)
+            for word in words:
+                self.assertIn(word, output)
+            self.assertFalse(second.layout.etc.exists())
+            self.assertNotIn("machine-2", first.run("status"))
+
+        refused("clock", prefix=WRONG_CLOCK)
+        storage = first.document.storage[0].port
+        for machine, port in ((first, storage), (second, second.port + 620)):
+            with self.machines.closed_port(machine, port):
+                refused(str(port), "firewall")
+        self.assertIn("has joined", second.run(*join))
