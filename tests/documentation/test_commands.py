@@ -78,6 +78,9 @@ EXECUTED_BY = {
     r"penncloud (mail (forward|filters) ada.*|alias set info sales \S+|group set sales --outside .*)": (
         "tests.cli.test_mail_rules.RuleCommandTests"
     ),
+    r"penncloud (node (leave|(remove|take-over) machine-1)|settings --(set|unset|secret).*)": (
+        "tests.processes.test_replacement.LoopbackTests"
+    ),
     r"penncloud node (invite|password|invitations|revoke ID)": (
         "tests.journeys.test_add_machine.AddMachineJourney"
     ),
