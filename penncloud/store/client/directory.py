@@ -197,6 +197,8 @@ class CoordinatorClient:
         self._nodes: list[NodeInfo] | None = None
         self._callbacks = CallbackList()
         self._is_subscribing = False
+        self._source_has_leader = False
+        self._has_new_connection = False
         self._renewal = LoopingCall(self._renew_subscription)
         self._renewal.clock = environment.reactor
 
@@ -328,34 +330,41 @@ class CoordinatorClient:
         return subscription
 
     def _connection_changed(self, connection: RpcProtocol, *_: object) -> None:
-        if self._source is None or not self._source.is_open:
+        if self._source is None or not self._source.is_open or not self._source_has_leader:
+            self._has_new_connection = True
             self._renew_subscription()
 
     def _renew_subscription(self) -> None:
         if self._callbacks and not self._is_subscribing:
-            self._is_subscribing = True
+            self._is_subscribing, self._has_new_connection = True, False
             Deferred.fromCoroutine(self._subscribe()).addBoth(self._subscribed)
 
     def _subscribed(self, result: object) -> object:
         self._is_subscribing = False
+        if self._has_new_connection and not self._source_has_leader:
+            self._renew_subscription()
         return result
 
     async def _subscribe(self) -> None:
-        """Subscribe at the source again, or at another coordinator if the source does not answer."""
+        """Subscribe at the source again, or at another coordinator if it does not answer or has no leader."""
         connections = self._coordinators.connections
         if self._source in connections:
             connections.remove(self._source)
             connections.insert(0, self._source)
+        has_answer = False
         for connection in connections:
             try:
                 changed = await connection.call(Subscribe(), NodesChanged, ATTEMPT_S)
             except RpcError as error:
                 self.log.info("{peer}: {why}", peer=connection.peer, why=str(error))
-            else:
-                if connection is not self._source:
-                    self._source = connection
-                    self._update(changed.nodes)
+                continue
+            self._source_has_leader = changed.has_leader
+            if connection is not self._source and (changed.has_leader or not has_answer):
+                self._source = connection
+                self._update(changed.nodes)
+            if changed.has_leader:
                 return
+            has_answer = True
 
     def _nodes_changed(self, connection: RpcProtocol, changed: NodesChanged) -> None:
         if connection is self._source:

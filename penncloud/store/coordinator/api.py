@@ -118,7 +118,8 @@ class CoordinatorApi:
     def _nodes_for(self, connection: RpcProtocol) -> NodesChanged:
         # On an unencrypted connection, which has no certificate, the subscriber may be a balancer.
         is_balancer = connection.peer_name is None or connection.peer_name.role == "lb"
-        return NodesChanged(self._view().nodes(self._clock.seconds(), proxy_tokens=is_balancer))
+        nodes = self._view().nodes(self._clock.seconds(), proxy_tokens=is_balancer)
+        return NodesChanged(nodes, self._raft.is_leader or self._raft.hears_leader)
 
     def notify_soon(self) -> None:
         """Send the servers to all subscribers, once for all changes of this reactor turn."""

@@ -105,7 +105,10 @@ class Subscribe(msgspec.Struct, tag="subscribe", frozen=True):
 
 
 class NodesChanged(msgspec.Struct, tag="nodes-changed", frozen=True):
+    """The servers. Without a leader, the coordinator may have been cut off or removed from the group."""
+
     nodes: list[NodeInfo]
+    has_leader: bool = True
 
 
 # -- administration of servers -------------------------------------------------------------------

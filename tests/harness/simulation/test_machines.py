@@ -3,6 +3,7 @@
 from attrs import evolve
 
 from penncloud.platform import config
+from penncloud.store.coordinator.seating import LOST_AFTER_S
 from tests.harness.simulation.cluster import Settings
 from tests.harness.simulation.machines import GrowingCluster
 from tests.harness.simulation.test_runs import SimulationCase
@@ -27,9 +28,21 @@ class MachineTests(SimulationCase):
         self.assertEqual(world.errors, [])
         return cluster
 
-    def test_three_machines_get_a_coordinator_and_a_copy_each(self):
+    def test_coordinators_spread_and_one_that_returns_after_its_replacement_is_deleted(self):
         cluster = self.grow(QUIET)
         self.assertEqual((cluster.settings.coordinators, cluster.describe_unsettled()), (3, ""))
+        first, world = cluster.machines[0], cluster.world
+        first.switch_off()
+        world.run(LOST_AFTER_S + 5.0)
+        self.assertNotIn("coordinator-1", cluster.view().voters)
+        # The agent reaches the old coordinator before the others.
+        world.hosts["coordinator-1"].start()
+        world.run(0.5)
+        for host in cluster.coordinators[1:]:
+            world.network.extra_latency_s["agent-101", host.name] = 0.1
+        first.switch_on()
+        world.run(5.0)
+        self.assertEqual((first.ids(), cluster.describe_unsettled()), ([], ""))
 
     def test_a_group_that_was_configured_by_hand_stays(self):
         self.assertFalse(config.Coordinator().follow_machines)
