@@ -110,7 +110,7 @@ def _cross_validate(seed: int, mails: Sequence[Mail], folds: int) -> None:
     for fold in range(folds):
         model = _train([each for number, each in enumerate(mails) if number % folds != fold])
         scores |= {each: model.score(_slots(each)) for each in mails[fold::folds]}
-    for threshold in (0.3, 0.35, 0.4, 0.45, 0.5, 0.55):
+    for threshold in (0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9):
         _report(seed, f"threshold {threshold}", mails, [scores[x] > threshold for x in mails])
 
 

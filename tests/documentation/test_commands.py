@@ -91,6 +91,7 @@ EXECUTED_BY = {
     r"penncloud (backup-plan run --now --check|restore \S+ --key-file \S+ --data \S+)": (
         "tests.processes.test_backup_bucket.DisasterTests"
     ),
+    r"penncloud mail spam-filter ada.*": "tests.cli.test_mail_rules.RuleCommandTests.test_spam_filter",
     r"penncloud room (set|list|remove).*": "tests.cli.test_rooms.RoomCommandTests",
     r"penncloud mail delete ID\.\.\.": "tests.cli.test_mail.QueueTests.test_delete",
     r"penncloud node (add|(drain|remove) storage-2)": (
@@ -115,6 +116,7 @@ EXECUTED_BY = {
 }
 NOT_EXECUTED = {
     r"python -m bench\.caldav": "needs Radicale, which scripts/interop downloads",
+    r"python -m bench\.spam .*|npm pack .*": "needs a corpus of messages from the network",
     r"apt install .*": "needs the network",
     r"pip install -e '\.\[bench\]'": "needs the network, because no test uses these packages",
     r"scripts/test( .*)?|scripts/interop( \w+)?|\.ci/run": "runs these tests",

@@ -59,6 +59,8 @@ from penncloud.services.mail import (
 )
 from penncloud.services.mail.folders import default_folders
 from penncloud.services.mail.imports.mbox import read_mbox
+from penncloud.services.mail.junk.model import slots_of
+from penncloud.services.mail.junk.tokens import digest_of, tokens_of
 from penncloud.services.mail.line_ends import with_crlf
 from penncloud.services.mail.search import query, texts
 from penncloud.services.previews import documents
@@ -201,6 +203,8 @@ def message_contents(given):
     for text in texts.read_texts(given).bodies:
         text.encode()
     repr(summary.summarize(given[: summary.HEAD_BYTES], len(given))).encode()
+    slots_of(tokens_of(given))
+    digest_of(given)
 
 
 def winmail(given):

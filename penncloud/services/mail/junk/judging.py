@@ -28,7 +28,7 @@ from penncloud.services.mail.settings import MailSettings
 # With so many examples of each kind, a model needs no advice and can give some.
 EXPERIENCED: Final = 100
 MIN_ADVISERS: Final = 3
-MAX_REMEMBERED_MODELS: Final = 100
+MAX_REMEMBERED_MODELS: Final = 64
 ADVISERS_REFRESH_S: Final = 60.0
 FORGED_SENDER: Final = "Its sender is probably forged: it fails the DMARC check."
 

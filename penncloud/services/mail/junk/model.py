@@ -1,8 +1,9 @@
 """The model that tells junk from good mail, and its training. No I/O.
 
 It is a linear support vector machine on hashed tokens, each scaled by how much more often it occurs in one
-kind of mail than in the other. Training always begins anew with all examples, so their order does not matter,
-and an example that is removed leaves no trace.
+kind of mail than in the other. The average odds of the most telling tokens, as in a Bayesian filter, are a
+second opinion. Training always begins anew with all examples, so their order does not matter, and an example
+that is removed leaves no trace.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ import math
 import random
 from array import array
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Final, NamedTuple, TypeAlias
 
@@ -21,7 +22,7 @@ from attrs import frozen
 from penncloud.platform.long_work import chunks
 from penncloud.services.mail.junk.tokens import Tokens
 
-# Tokens are hashed to this many weights, of one byte each.
+# Tokens are hashed to this many slots. A model has two bytes for each.
 SLOTS: Final = 2**18
 MAX_GROUP_SLOTS: Final = 1200
 # With fewer examples, a model calls nothing junk.
@@ -29,11 +30,18 @@ MIN_GOOD: Final = 20
 MIN_JUNK: Final = 5
 
 # For each group of `Tokens`: its share, and a number added to its size so that a tiny group counts less.
-_GROUPS: Final = ((1.0, 1), (0.8, 5), (1.0, 30), (0.7, 1))
-_SMOOTHING: Final = 0.005
-_POWER: Final = 1.3
+_GROUPS: Final = ((1.0, 1), (1.2, 5), (1.0, 30), (0.7, 1))
+_SMOOTHING: Final = 0.015
+# In the second pass, examples that scored this well in the first count so little for the scales.
+_EASY_SCORE: Final = 1.1
+_EASY_SHARE: Final = 0.2
+# The odds of a token are logarithms, stored in this unit. Those closer to even are left out.
+_ODDS_UNIT: Final = 0.1
+_MIN_ODDS: Final = 1.95
+_ODDS_SMOOTHING: Final = 0.1
+_ODDS_SHARE: Final = 0.15
 _SOFTNESS: Final = 0.05  # 1/2C of the squared hinge loss
-_MAX_ROUNDS: Final = 12
+_ROUNDS: Final = (5, 12)  # at most, in the first and the second pass
 _TOLERANCE: Final = 0.1
 # Examples that score this well are left out until the others have settled.
 _SAFE_SCORE: Final = 1.2
@@ -42,7 +50,7 @@ _SLOTS_PER_STEP: Final = 500
 # more examples, so the threshold follows their ratio.
 _EVEN_THRESHOLD: Final = 0.71
 _THRESHOLD_SLOPE: Final = 0.35
-_MIN_THRESHOLD: Final = 0.25
+_MIN_THRESHOLD: Final = 0.1
 
 # The slots of each group of tokens.
 Slots: TypeAlias = "Sequence[array[int]]"
@@ -81,6 +89,7 @@ class Model:
     good: int
     unit: float
     weights: Sequence[int]
+    odds: Sequence[int]
 
     @property
     def threshold(self) -> float:
@@ -91,16 +100,42 @@ class Model:
             _MIN_THRESHOLD, _EVEN_THRESHOLD + _THRESHOLD_SLOPE * math.log(self.junk / self.good)
         )
 
-    def score(self, slots: Slots, distrusted: Iterable[int] = ()) -> float:
+    def score(self, slots: Slots, distrusted: Collection[int] = ()) -> float:
         """Return the score of a message. The `distrusted` slots of its header cannot lower it."""
         factors = _factors(slots)
         credit = factors[0] * sum(min(0, self.weights[each]) for each in distrusted)
-        return self.unit * (_score(self.weights, slots, factors) - credit)
+        odds = list(filter(None, map(self.odds.__getitem__, chain(*slots))))
+        odds_credit = sum(min(0, self.odds[each]) for each in distrusted)
+        opinion = _ODDS_UNIT * (sum(odds) - odds_credit) / (len(odds) + 5)
+        return self.unit * (_score(self.weights, slots, factors) - credit) + _ODDS_SHARE * opinion
 
     def worst(self, tokens: Iterable[str], count: int) -> list[str]:
         """Return the tokens that speak most for junk."""
         weighed = [(self.weights[slot], each) for each in tokens for slot in hashed([each])]
         return [each for weight, each in sorted(weighed, reverse=True)[:count] if weight > 0]
+
+
+class _Counts:
+    """The numbers of examples, in all and with each slot. Good mail has the index 0, and junk 1."""
+
+    def __init__(self) -> None:
+        self.examples = [0, 0]
+        self.slots: tuple[Counter[int], Counter[int]] = Counter(), Counter()
+
+    def add(self, example: Example) -> None:
+        self.examples[example.is_junk] += 1
+        self.slots[example.is_junk].update(chain(*example.slots))
+
+    def odds(self, slot: int) -> int:
+        """Return the odds of junk for a slot that occurs. A rare one tells less (Robinson, 2003)."""
+        good, junk = self.slots[0].get(slot, 0), self.slots[1].get(slot, 0)
+        in_good, in_junk = good / max(1, self.examples[0]), junk / max(1, self.examples[1])
+        count = good + junk
+        chance = (_ODDS_SMOOTHING / 2 + count * in_junk / (in_good + in_junk)) / (
+            _ODDS_SMOOTHING + count
+        )
+        odds = math.log(chance / (1 - chance))
+        return 0 if abs(odds) < _MIN_ODDS else max(-127, min(127, round(odds / _ODDS_UNIT)))
 
 
 class Training:
@@ -115,11 +150,30 @@ class Training:
         self._unit = 0.0
         self._used = array("I")  # the slots of the examples
         self._rounded = array("b", bytes(SLOTS))
+        self._odds = array("b", bytes(SLOTS))
 
     def steps(self) -> Iterator[None]:
         """Do the work. The caller can do other things between the steps."""
-        yield from self._find_scales()
-        yield from self._descend()
+        counts = _Counts()
+        for each in self._examples:
+            counts.add(each)
+            yield
+        for part in chunks(chain(*counts.slots), _SLOTS_PER_STEP):
+            self._used.extend(part)
+            for slot in part:
+                self._odds[slot] = counts.odds(slot)
+            yield
+        yield from self._start_over(counts, _Counts(), 0.0)
+        yield from self._descend(_ROUNDS[0])
+        # Most good mail is easy. What tells a newsletter from junk shows only among the hard examples.
+        hard = _Counts()
+        for each in self._examples:
+            score = _score(self._weights, each.slots, _factors(each.slots))
+            if (score if each.is_junk else -score) < _EASY_SCORE:
+                hard.add(each)
+            yield
+        yield from self._start_over(counts, hard, 1 / _EASY_SHARE - 1)
+        yield from self._descend(_ROUNDS[1])
         weights = self._weights
         for part in chunks(self._used, _SLOTS_PER_STEP):
             self._unit = max(self._unit, max(abs(weights[slot]) for slot in part) / 127)
@@ -132,28 +186,26 @@ class Training:
     @property
     def model(self) -> Model:
         """The result, after all steps."""
-        return Model(self._junk, self._good, self._unit, self._rounded)
+        return Model(self._junk, self._good, self._unit, self._rounded, self._odds)
 
-    def _find_scales(self) -> Iterator[None]:
-        in_junk: Counter[int] = Counter()
-        in_good: Counter[int] = Counter()
-        for is_junk, slots in self._examples:
-            (in_junk if is_junk else in_good).update(chain(*slots))
-            yield
-        for part in chunks(chain(in_junk, in_good), _SLOTS_PER_STEP):
-            self._used.extend(part)
+    def _start_over(self, counts: _Counts, hard: _Counts, extra: float) -> Iterator[None]:
+        """Clear the weights, and find the scales. The `hard` examples count `extra` times more."""
+        good, junk = (max(1, counts.examples[x] + extra * hard.examples[x]) for x in (0, 1))
+        (all_good, all_junk), (hard_good, hard_junk) = counts.slots, hard.slots
+        for part in chunks(self._used, _SLOTS_PER_STEP):
             for slot in part:
-                junk = in_junk.get(slot, 0) / max(1, self._junk) + _SMOOTHING
-                good = in_good.get(slot, 0) / max(1, self._good) + _SMOOTHING
-                self._scales[slot] = abs(math.log(junk / good)) ** (2 * _POWER)
+                in_junk = (all_junk.get(slot, 0) + extra * hard_junk.get(slot, 0)) / junk
+                in_good = (all_good.get(slot, 0) + extra * hard_good.get(slot, 0)) / good
+                self._scales[slot] = math.log((in_junk + _SMOOTHING) / (in_good + _SMOOTHING)) ** 2
+                self._weights[slot] = 0.0
             yield
 
-    def _descend(self) -> Iterator[None]:
+    def _descend(self, rounds: int) -> Iterator[None]:
         weights, scales, count = self._weights, self._scales, len(self._examples)
         duals = [0.0] * count
         active = list(range(count))
         shuffle = random.Random(0).shuffle
-        for _ in range(_MAX_ROUNDS):
+        for _ in range(rounds):
             shuffle(active)
             remaining, worst = [], 0.0
             for number in active:

@@ -88,6 +88,7 @@ class _StoredModel(msgspec.Struct, frozen=True):
     good: int
     unit: float
     weights: bytes  # compressed
+    odds: bytes  # compressed
 
 
 @frozen
@@ -119,8 +120,10 @@ class Learned:
         model = None
         if cell is not None:
             stored = msgspec.msgpack.decode(cell.value, type=_StoredModel)
-            weights = array("b", lz4.block.decompress(stored.weights))
-            model = Model(stored.junk, stored.good, stored.unit, weights)
+            weights, odds = (
+                array("b", lz4.block.decompress(x)) for x in (stored.weights, stored.odds)
+            )
+            model = Model(stored.junk, stored.good, stored.unit, weights, odds)
         return Knowledge(model, written.value if written else b"")
 
     async def version(self) -> str:
@@ -130,8 +133,10 @@ class Learned:
         return hashlib.sha256(b"".join(values)).hexdigest()[:16] if values else ""
 
     async def set_model(self, model: Model) -> None:
-        weights = lz4.block.compress(array("b", model.weights).tobytes())
-        stored = _StoredModel(model.junk, model.good, model.unit, weights)
+        weights, odds = (
+            lz4.block.compress(array("b", x).tobytes()) for x in (model.weights, model.odds)
+        )
+        stored = _StoredModel(model.junk, model.good, model.unit, weights, odds)
         await self._table.put(self._row, _MODEL, msgspec.msgpack.encode(stored))
 
     async def change_correspondents(self, added: Sequence[bytes], removed: Sequence[bytes]) -> None:
