@@ -142,6 +142,9 @@ class SettingsTests(SynchronousTestCase):
         self.assertIn("http.sign_up = closed", machine.run("settings", "--set=http.sign_up=closed"))
         user = User(f"http://localhost:{machine.port}/", "ada")
         self.assertRaises(RequestFailed, user.sign_up, PASSWORD)
+        admin = User(user.url, "admin")
+        admin.log_in(PASSWORD)
+        self.assertIn(b"<code>http.sign_up</code>", admin.get("/admin/settings"))
 
 
 @long_test
