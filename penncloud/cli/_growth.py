@@ -1,4 +1,4 @@
-"""What `penncloud join` shows once its machine serves: the data spreading, and what to do next."""
+"""The last output of `penncloud join`: the progress of the copying, and the DNS records."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from penncloud.store.client.directory import ClusterView, ServerDirectory
 from penncloud.store.coordinator.machines import by_machine, removal_hints, survival
 from penncloud.store.table import Unavailable
 
-# How long the command waits for the copying. The coordinators go on without it.
+# The command ends after this time, even if the copying is not complete.
 SPREAD_WAIT_S: Final = 60.0
 _POLL_S: Final = 0.5
 _ENOUGH_MACHINES: Final = 3

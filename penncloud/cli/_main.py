@@ -15,6 +15,7 @@ from penncloud.cli import _old_names
 from penncloud.cli._command import DONE, FAILED, UNAVAILABLE, USAGE
 from penncloud.deploy.agent_client import AgentUnreachable
 from penncloud.deploy.layout import Layout
+from penncloud.deploy.systemd_units import enabled_unit
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.process import loading_code
 from penncloud.platform.resources import version
@@ -146,9 +147,10 @@ def _explain_unavailable(error: Exception, arguments: argparse.Namespace) -> obj
     pid = layout.agent_pid()
     if pid is None or Path(f"/proc/{pid}").exists():
         return error
+    unit = enabled_unit(layout.root) or "penncloud-single"
     return (
         f"{error}\nThe cloud in {layout.root} is not running. Start it with `penncloud up`, or with"
-        " `systemctl start penncloud-single` if systemd runs it."
+        f" `systemctl start {unit}` if systemd runs it."
     )
 
 

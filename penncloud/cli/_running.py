@@ -1,4 +1,4 @@
-"""What `penncloud up` and `penncloud join` need to run a machine: its log, signals and the background."""
+"""Runs a machine for `penncloud up` and `penncloud join`: logging, signals and detaching."""
 
 from __future__ import annotations
 

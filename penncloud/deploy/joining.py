@@ -59,7 +59,7 @@ _PORT_OPTIONS: Final = {
 }
 # Other machines connect to the main ports of these roles. They reach mail servers at `proxy_port`.
 _INTERNAL_ROLES: Final = ("coordinator", "storage", "http", "agent")
-# An attempt that has failed leaves nothing else, and a new file system has lost+found.
+# A directory with only these counts as empty. A new file system has lost+found.
 _HARMLESS_FILES: Final = ("LOCK", "lost+found")
 
 
