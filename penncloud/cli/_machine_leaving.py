@@ -1,6 +1,6 @@
 """`penncloud node leave`, `node remove MACHINE` and `node take-over`: the ways in which a machine goes.
 
-Each can be repeated after an interruption.
+Leaving and removing can be repeated after an interruption.
 """
 
 from __future__ import annotations
@@ -191,7 +191,7 @@ async def remove_machine(
     await removal.forget_report(coordinators, machine)
     await removal.forget_servers(coordinators, nodes, with_tablets=True)
     print(
-        f"Removed {machine}. Its certificates are refused from now on. Remove its address from DNS."
+        f"Removed {machine}. The coordinators refuse it from now on. Remove its address from DNS."
     )
     view = await coordinators.view()
     # The leader forgets a removed coordinator a moment later.

@@ -74,7 +74,7 @@ class ConfigurationDuty:
         self._is_stopped = False
         self._has_published = False
         self._files_due = 0.0
-        self._revision = -1  # the latest one that this process has dealt with
+        self._revision = -1  # the latest revision that this process has handled
         self._logged = ""
 
     def start(self) -> None:
@@ -275,9 +275,9 @@ class ConfigurationDuty:
             self.log.error("taking back {names}: {why}", names=", ".join(changes), why=str(error))
             shared.undo_trial(self._layout)
             self._configure()
-            # The one that has failed comes first: the others may need it.
+            # Restart the failed server first, because the others may need it.
             for node_id in restarted[-1:] + restarted[:-1]:
-                with suppress(ConfigurationError):  # Its supervisor goes on trying.
+                with suppress(ConfigurationError):  # The supervisor repeats the start.
                     await self._restart(node_id)
             return str(error)[:MAX_ERROR_CHARACTERS]
         shared.agree(self._layout, values)
@@ -349,7 +349,7 @@ class ConfigurationDuty:
         return True
 
     async def _view(self, timeout_s: float = _VIEW_S) -> ClusterView:
-        """Return an empty view while no coordinator answers: it may be the one that restarts."""
+        """Return an empty view if no coordinator answers, for example during its restart."""
         try:
             return await Deferred.fromCoroutine(self._cloud.view()).addTimeout(
                 timeout_s, self._clock

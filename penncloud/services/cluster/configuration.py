@@ -1,4 +1,4 @@
-"""What the machines report about the configuration that they share. It has no secrets."""
+"""The report of the machines about their shared configuration. It contains no secrets."""
 
 from __future__ import annotations
 
