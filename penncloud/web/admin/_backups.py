@@ -120,4 +120,5 @@ def _read_plan(form: Form, *, is_paused: bool) -> Plan:
     values["every"] = form.text("every", "day")
     if values["every"] not in HOURS:
         raise WebError(400, "Invalid request.")
-    return Plan(**{"target": "", "paused": is_paused} | values)
+    values.setdefault("target", "")
+    return Plan(paused=is_paused, **values)
