@@ -92,9 +92,16 @@ class Machines:
         machine.run("up", "--detach", f"--timeout={PATIENCE_S}", *options, stdin=PASSWORD)
         return machine
 
-    def join(self, member):
+    def join(self, member, *options):
         machine = self.new()
-        machine.output = machine.run("join", member.invite(), "--detach", *machine.options)
+        machine.output = machine.run(
+            "join",
+            member.invite(),
+            "--detach",
+            f"--timeout={PATIENCE_S}",
+            *machine.options,
+            *options,
+        )
         return machine
 
     def unplug(self, machine):

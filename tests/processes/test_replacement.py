@@ -158,13 +158,14 @@ class NamespaceTests(SynchronousTestCase):
     def replace_the_first(self, *options):
         first = self.machines.up(*options)
         load = Load(self, self.machines.all)
-        second, third = self.machines.join(first), self.machines.join(first)
+        # The second machine is of the first one's kind. Single processes save the processor's time.
+        second, third = self.machines.join(first), self.machines.join(first, "--single")
         self.assertIn(ANY, third.output)
         load.goes_on()
         self.machines.unplug(first)
         first.destroy()
         load.goes_on()
-        fourth = self.machines.join(second)
+        fourth = self.machines.join(second, "--single")
         self.assertIn(ANY, fourth.output)
         self.assertIn("penncloud node remove machine-1", fourth.output)
         load.goes_on()
