@@ -40,6 +40,8 @@ CHECK_INTERVAL_S: Final = 3.0
 FILES_INTERVAL_S: Final = 300.0
 # Time for a server to start, and for the tablets to have their copies again.
 START_TIMEOUT_S: Final = 120.0
+# A machine that is silent for this long loses its turn. It can look dead while a coordinator restarts.
+TURN_LOST_AFTER_S: Final = 30.0
 MAX_ERROR_CHARACTERS: Final = 500
 _POLL_S: Final = 0.25
 # Times to wait for the view: before a restart, and between two looks at the process.
@@ -201,8 +203,7 @@ class ConfigurationDuty:
         )
 
     async def _take_turn(self) -> bool:
-        view = await self._cloud.view()
-        running = {n.machine for n in view.nodes if n.role == "agent" and n.state != "dead"}
+        running = machines_keeping_turn(await self._cloud.view())
 
         def take(data: bytes) -> bytes:
             report = decode_report(data)
@@ -356,6 +357,15 @@ class ConfigurationDuty:
             )
         except (Unavailable, DeferredTimeout):
             return ClusterView([], [], [])
+
+
+def machines_keeping_turn(view: ClusterView) -> set[str]:
+    """Return the machines for which the others wait if it is their turn to restart."""
+    return {
+        node.machine
+        for node in view.nodes
+        if node.role == "agent" and (node.state != "dead" or node.seen_s < TURN_LOST_AFTER_S)
+    }
 
 
 def _weak_tablets(view: ClusterView) -> int:

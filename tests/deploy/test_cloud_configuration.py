@@ -9,8 +9,10 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy import cloud_configuration as shared
 from penncloud.deploy.configuration import Setting, current_value, write_configuration
+from penncloud.deploy.configuration_duty import machines_keeping_turn
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.topology import NEW_CLUSTER, Options, add_server, plan_topology
+from penncloud.store.client.directory import ClusterView, NodeInfo
 from tests.deploy.test_topology import all_free
 
 PEM = "-----BEGIN CERTIFICATE-----\nMQ==\n-----END CERTIFICATE-----\n"
@@ -78,3 +80,12 @@ class SharingTests(SynchronousTestCase):
         shared.undo_trial(self.first)
         self.assertEqual(shared.read_local(self.first), self.shared)
         self.assertEqual(list((self.first.etc / "files").iterdir()), [])
+
+
+class TurnTests(SynchronousTestCase):
+    def test_a_machine_that_looks_dead_for_a_moment_keeps_its_turn(self):
+        nodes = [
+            NodeInfo("agent", name, "h", 1, 1, state, seen_s=seen_s, machine=name)
+            for name, state, seen_s in (("a", "live", 0), ("b", "dead", 2), ("c", "dead", 60))
+        ]
+        self.assertEqual(machines_keeping_turn(ClusterView(nodes, [], [])), {"a", "b"})
