@@ -115,6 +115,7 @@ EXECUTED_BY = {
     r"scripts/generate-docs": "tests.documentation.test_generated.GeneratedPagesTests",
 }
 NOT_EXECUTED = {
+    r"docker compose .*|mkdir -m 700 secrets": "needs an engine; see tests.interop.suite_container",
     r"python -m bench\.caldav": "needs Radicale, which scripts/interop downloads",
     r"python -m bench\.spam .*|npm pack .*": "needs a corpus of messages from the network",
     r"apt install .*": "needs the network",

@@ -1,4 +1,4 @@
-"""What the servers have done, as read from their metrics. There is no I/O in this module."""
+"""Reads counts and sizes from the metrics of servers. There is no I/O in this module."""
 
 from __future__ import annotations
 

@@ -101,7 +101,7 @@ class _Last(msgspec.Struct, frozen=True):
 
 @frozen
 class _Span:
-    """What a process has counted between `since` and a reading."""
+    """The counts of a process between `since` and a reading."""
 
     since: float
     counts: Mapping[str, int]

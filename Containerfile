@@ -1,0 +1,35 @@
+# PennCloud in one process. docs/running/container.md explains how to build and run it.
+
+# Debian 12 or newer, or another system with apt and Python 3.11 or newer.
+ARG BASE=debian:12-slim
+
+FROM ${BASE} AS system
+RUN apt-get update \
+    && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates python3 \
+    && apt-get clean && rm -rf /var/lib/apt/lists/*
+
+FROM system AS build
+RUN apt-get update \
+    && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends python3-venv
+COPY . /source
+RUN python3 -m venv /opt/penncloud \
+    && /opt/penncloud/bin/pip install --no-cache-dir /source \
+    && /opt/penncloud/bin/pip uninstall --yes pip
+
+FROM system
+COPY --from=build /opt/penncloud /opt/penncloud
+COPY container/start container/check-health /opt/penncloud/bin/
+# A new volume gets the owner of the directory at which it is mounted.
+RUN useradd --uid 10001 --user-group --home-dir /srv --shell /usr/sbin/nologin penncloud \
+    && install --directory --owner penncloud --group penncloud --mode 700 /srv/penncloud-data /srv/backups \
+    && chmod 755 /opt/penncloud/bin/start /opt/penncloud/bin/check-health
+ENV PATH=/opt/penncloud/bin:/usr/local/bin:/usr/bin:/bin LANG=C.UTF-8
+USER 10001:10001
+# Commands look for ./penncloud-data, so they need no --data.
+WORKDIR /srv
+VOLUME /srv/penncloud-data
+# Pages, incoming mail, IMAP and submission, unless options of `penncloud up` choose other ports.
+EXPOSE 8080 2500 8143 8587
+HEALTHCHECK --interval=30s --timeout=20s --start-period=120s CMD ["check-health"]
+ENTRYPOINT ["start"]
+CMD []
