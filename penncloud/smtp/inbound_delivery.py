@@ -20,12 +20,11 @@ from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
 from penncloud.services.base.addresses import Address
 from penncloud.services.base.concurrency import both, gather
-from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.additions import Evidence, NewEntry
 from penncloud.services.mail.bodies import BodyWriter
 from penncloud.services.mail.destinations import Destination, owners_of
 from penncloud.services.mail.folders import INBOX, JUNK
 from penncloud.services.mail.forwarding import Origin
-from penncloud.services.mail.junk.evidence import Evidence
 from penncloud.services.mail.junk.judging import FORGED_SENDER
 from penncloud.services.mail.local_delivery import LocalDelivery
 from penncloud.services.mail.mailbox_references import mailbox_reference

@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from attrs import frozen
+from attrs import field, frozen
 
 from penncloud.services.base.concurrency import gather, retry_on_conflict
 from penncloud.services.base.idempotency import IdempotencyMarks
 from penncloud.services.identity.quotas import add_to_used
 from penncloud.services.mail import tombstones
 from penncloud.services.mail.folder_list import FolderList
-from penncloud.services.mail.junk.evidence import Evidence
 from penncloud.services.mail.mailbox_cells import (
     SEEN,
     Entry,
@@ -39,6 +38,19 @@ MAX_IMPORTED: Final = 25
 DELIVERED: Final = b"delivered/"
 
 
+@frozen(eq=False)
+class Evidence:
+    """The beginning of a message from another server and the checks of its sender, for the spam filter.
+
+    `is_unproven`: the sender was checked, and neither SPF nor DKIM confirms the address in From.
+    `failed_check` is "SPF" or "DMARC" if, moreover, the sender's domain disowns the message.
+    """
+
+    head: bytes = field(repr=False)
+    is_unproven: bool = False
+    failed_check: str = ""
+
+
 @frozen
 class NewEntry:
     """A message to add to a mailbox.
@@ -59,7 +71,7 @@ class NewEntry:
     date: float | None = None  # Unix seconds; None: now
     moved: tuple[str, str] | None = None  # see `Entry`
     author: str = ""  # the address of the user who has sent it, or that in From if it is proven
-    evidence: Evidence | None = None  # for the spam filter, of a message from another server
+    evidence: Evidence | None = None
     junk_reason: str = ""  # see `Entry`
 
 

@@ -11,18 +11,18 @@ from __future__ import annotations
 
 from email.header import Header
 from typing import Final
+from weakref import WeakKeyDictionary
 
 from twisted.logger import Logger
 
 from penncloud.services.base.addresses import parse_address_list
 from penncloud.services.base.migrations import Migration
 from penncloud.services.common import Common
-from penncloud.services.mail.additions import NewEntry
+from penncloud.services.mail.additions import Evidence, NewEntry
 from penncloud.services.mail.filters import NO_ACTIONS, apply_filters
-from penncloud.services.mail.junk.evidence import Evidence
-from penncloud.services.mail.junk.model import Model, hashed
+from penncloud.services.mail.junk.model import Model, Slots, hashed, slots_of
 from penncloud.services.mail.junk.storage import Adviser, Knowledge, Learned, read_advisers
-from penncloud.services.mail.junk.tokens import SENDER, Tokens
+from penncloud.services.mail.junk.tokens import SENDER, Tokens, tokens_of
 from penncloud.services.mail.settings import MailSettings
 
 # With so many examples of each kind, a model needs no advice and can give some.
@@ -39,6 +39,8 @@ _ADVICE_MARGIN: Final = 0.15
 # Below this score, the recipient's own model overrules the advisers.
 _CLEARLY_GOOD: Final = -0.8
 _READ_DEADLINE_S: Final = 2.0
+# Smaller messages are split in the reactor's thread, because changing the thread takes longer.
+_MAX_DIRECT_BYTES: Final = 16 * 1024
 _SHOWN_WORDS: Final = 5
 _MAX_WORD_CHARS: Final = 20
 
@@ -55,6 +57,8 @@ class Judge:
         self._remembered: dict[tuple[str, str], Knowledge] = {}
         self._advisers: list[Adviser] = []
         self._advisers_until = 0.0
+        # The recipients of a message share its tokens.
+        self._tokens: WeakKeyDictionary[Evidence, tuple[Tokens, Slots]] = WeakKeyDictionary()
 
     async def why_junk(self, owner: str, settings: MailSettings, entry: NewEntry) -> str:
         """Return why a message for the inbox is junk, or "" if it is not. Raises nothing."""
@@ -85,7 +89,7 @@ class Judge:
         advisers = await self._adviser_models(owner) if needs_advice else []
         if model is None and not advisers:
             return ""
-        tokens, slots = await evidence.split(self._common.environment)
+        tokens, slots = await self._split(evidence)
         doubt = _doubt(own, entry, evidence)
         distrusted = hashed(x for x in tokens.header if x.startswith(SENDER)) if doubt else ()
         penalty = _FAILED_CHECK if evidence.failed_check else 0.0
@@ -102,6 +106,15 @@ class Judge:
         if 2 * votes > len(advisers):
             return f"It resembles what several other users have marked as junk.{doubt}"
         return ""
+
+    async def _split(self, evidence: Evidence) -> tuple[Tokens, Slots]:
+        if evidence not in self._tokens:
+            if len(evidence.head) <= _MAX_DIRECT_BYTES:
+                tokens = tokens_of(evidence.head)
+            else:
+                tokens = await self._common.environment.run_in_thread(tokens_of, evidence.head)
+            self._tokens[evidence] = tokens, slots_of(tokens)
+        return self._tokens[evidence]
 
     async def _adviser_models(self, owner: str) -> list[Model]:
         """Return the models of the advisers, or none if they are too few."""

@@ -307,7 +307,7 @@ def _has_junk(status: FolderStatus) -> bool:
 
 
 def _start(status: FolderStatus, last: dict[str, int]) -> int:
-    """Return the UID after which to go on in a folder. Of a long backlog, only the end is read."""
+    """Return the last UID of a folder that needs no reading. Old messages of a large folder are skipped."""
     known = last.get(status.folder.id, 0)
     return (
         known

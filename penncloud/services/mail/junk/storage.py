@@ -93,7 +93,7 @@ class _StoredModel(msgspec.Struct, frozen=True):
 
 @frozen
 class Knowledge:
-    """All that is needed to judge the mail of an owner."""
+    """The model and the correspondents of an owner."""
 
     model: Model | None = None
     correspondents: bytes = b""
