@@ -2,12 +2,12 @@
 
 import imaplib
 import os
+import shutil
 import signal
 import smtplib
 import ssl
 import subprocess
 import sys
-import tarfile
 from pathlib import Path
 
 from attrs import evolve
@@ -131,8 +131,7 @@ class JoinTests(SynchronousTestCase):
     @long_test
     def test_cluster_of_the_previous_release(self):
         code = Path(self.mktemp()).absolute()
-        with tarfile.open(RELEASE) as archive:
-            archive.extractall(code, filter="data")
+        shutil.unpack_archive(RELEASE, code)
         first, port = self.machine(), free_ports()
         old = [sys.executable, "-P", "-m", "penncloud.cli"]
         data, options = f"--data={first.layout.root}", {"env": program_environment(code)}
