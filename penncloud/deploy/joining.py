@@ -257,7 +257,7 @@ def plan_machine(options: Options, cloud: Checked, is_free: IsFree) -> Plan:
     ports = cloud_configuration.decode(cloud.configuration).ports
     if options.base_port not in (None, ports.get("lb.port")):
         ports = {key: port for key, port in ports.items() if key == "smtp.port"}
-    inherited = {
+    inherited: dict[str, Any] = {
         name: ports[key]
         for key, name in _PORT_OPTIONS.items()
         if key in ports and getattr(options, name) is None

@@ -21,6 +21,7 @@ from twisted.internet.task import deferLater
 from twisted.logger import Logger
 from twisted.web.client import Agent as HttpAgent
 from twisted.web.client import ResponseFailed
+from twisted.web.http_headers import Headers
 from twisted.web.iweb import IAgentEndpointFactory
 from zope.interface import implementer
 
@@ -456,7 +457,7 @@ async def has_login_page(reactor: Any, host: str, url: str) -> bool:
     client = HTTPClient(HttpAgent.usingEndpointFactory(reactor, endpoints))
 
     async def load() -> bool:
-        response = await client.get(url, headers={b"user-agent": PROBE_AGENT})
+        response = await client.get(url, headers=Headers({b"user-agent": [PROBE_AGENT]}))
         return response.code == 200 and b"<form" in await treq.content(response)
 
     try:
