@@ -127,6 +127,35 @@ class ContactTests(ContactsCase):
         self.assertEqual(await self.labels("q=lee@exa"), ["Kim"])
         self.assertIn("lee@example.org", (await self.browser.get("/search?q=kim")).text)
 
+    async def test_search_finds_numbers_in_other_forms_and_phonetic_names(self):
+        numbers = ["TEL:+33 6 12 34 56 78", "TEL:0172 998877", "TEL:+4930555123"]
+        await self.book.put("k.vcf", card("FN:田中", "X-PHONETIC-LAST-NAME:Tanaka", *numbers))
+        typed = ("06+12+34", "0033612345678", "%2B49+172+998877", "030/555123", "tana")
+        for text in (*typed, "%2B49+(0)30+555123"):
+            self.assertEqual(await self.labels(f"q={text}"), ["田中"], text)
+        self.assertEqual(await self.labels("q=0172+998866"), [])
+
+    async def test_editing_keeps_the_lists_in_names_and_organizations(self):
+        lines = ["N:Lee;Kim;Ann,Mae;;", "ORG:Acme\\, Inc.;North;Sales", "NICKNAME:K,Kimmy"]
+        await self.book.put("k.vcf", card("FN:Kim", "TEL;MOBILE:1", *lines))
+        change = {"last_name": "Park", "organization": "Apex, Inc.", "nickname": "K, Kimmy, KP"}
+        changed = await self.ada.call("PATCH", f"{BOOK}/contacts/k.vcf", change)
+        self.assertEqual(change, {key: changed[key] for key in change})
+        self.assertEqual(changed["middle_name"], "Ann Mae")
+        self.assertEqual(changed["phones"][0]["label"], "mobile")
+        for line in (b"N:Park;Kim;Ann,Mae;;", b"Apex\\, Inc.;North;Sales", b":K,Kimmy,KP"):
+            self.assertIn(line + b"\r\n", await self.stored("k.vcf"))
+
+    async def test_a_repeated_version_and_a_photo_in_two_forms_at_once_are_understood(self):
+        photo = "data:image/jpeg;base64,/9j/4AAQ"
+        await self.book.put("k.vcf", card("UID:k", "VERSION:3.0", f"PHOTO;ENCODING=b:{photo}"))
+        self.assertEqual((await self.stored("k.vcf")).count(b"VERSION"), 1)
+        self.assertEqual(
+            (await self.ada.call("GET", f"{BOOK}/contacts/k.vcf"))["photo"], "/9j/4AAQ"
+        )
+        exported = await self.ada.send("GET", f"{BOOK}/export?format=vcard4")
+        self.assertIn(f"PHOTO:{photo}\r\n", exported.text)
+
     async def test_pages_of_several_address_books_miss_nobody(self):
         other = await self.cloud.address_books.create("ada", "other", title="Other")
         for book in (self.book, other):

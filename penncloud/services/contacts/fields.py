@@ -15,7 +15,7 @@ import msgspec
 from attrs import evolve
 
 from penncloud.services.contacts.dates import date_line, read_date
-from penncloud.services.contacts.vcard import Card, Line, escape
+from penncloud.services.contacts.vcard import Card, Line, escape, split_value, unescape
 from penncloud.services.contacts.versions import embedded
 
 NO_NAME: Final = "No name"
@@ -105,9 +105,9 @@ _Item = TypeVar("_Item", Labelled, PostalAddress)
 
 def fields_of(card: Card) -> Fields:
     name, company, born = card.first("N"), card.first("ORG"), card.first("BDAY")
-    names = [each.strip() for each in (name.parts() if name else ())] + [""] * 5
+    names = [_name_text(each) for each in _escaped_parts(name, 5)]
     units = [each.strip() for each in (company.parts() if company else ())] or [""]
-    labels = _custom_labels(card)
+    nicknames, labels = card.first("NICKNAME"), _custom_labels(card)
 
     def items(key: str, read: Callable[[Line, str], _Item]) -> tuple[_Item, ...]:
         return tuple(read(line, _label(line, labels)) for line in _in_order(card, key))
@@ -120,7 +120,7 @@ def fields_of(card: Card) -> Fields:
         middle_name=names[2],
         prefix=names[3],
         suffix=names[4],
-        nickname=card.text("NICKNAME"),
+        nickname=", ".join(filter(None, map(str.strip, nicknames.parts(",")))) if nicknames else "",
         organization=units[0],
         department=", ".join(filter(None, units[1:])),
         job_title=card.text("TITLE"),
@@ -140,12 +140,19 @@ def with_fields(card: Card, new: Fields) -> Card:
     if full_name != old.full_name or not card.all("FN"):
         card = _with_value(card, "FN", escape(full_name), is_required=True)
     if new.name_parts != old.name_parts or (card.version == "3.0" and not card.all("N")):
-        card = _with_value(card, "N", ";".join(map(escape, new.name_parts)))
+        parts = _escaped_parts(card.first("N"), 5)
+        parts[:5] = [
+            part if _name_text(part) == text else escape(text)
+            for part, text in zip(parts, new.name_parts, strict=False)
+        ]
+        card = _with_value(card, "N", ";".join(parts))
     if new.nickname != old.nickname:
-        card = _with_value(card, "NICKNAME", escape(new.nickname))
+        nicknames = (escape(each.strip()) for each in new.nickname.split(","))
+        card = _with_value(card, "NICKNAME", ",".join(filter(None, nicknames)))
     if (new.organization, new.department) != (old.organization, old.department):
-        department = f";{escape(new.department)}" if new.department else ""
-        card = _with_value(card, "ORG", escape(new.organization) + department)
+        units = _escaped_parts(card.first("ORG"), 1)[1:]
+        units = units if new.department == old.department else [escape(new.department)]
+        card = _with_value(card, "ORG", ";".join([escape(new.organization), *filter(None, units)]))
     if new.job_title != old.job_title:
         card = _with_value(card, "TITLE", escape(new.job_title))
     card = _with_items(card, "EMAIL", old.emails, new.emails)
@@ -212,6 +219,17 @@ def with_member(card: Card, uid: str, *, is_member: bool) -> Card:
     return card.with_lines([*kept, added] if is_member else kept)
 
 
+def _escaped_parts(line: Line | None, at_least: int) -> list[str]:
+    parts = split_value(line.value) if line else []
+    return parts + [""] * (at_least - len(parts))
+
+
+def _name_text(part: str) -> str:
+    """Commas separate names (RFC 6350, 6.2.2). One before a space is text that a program has not escaped."""
+    first, *others = map(unescape, split_value(part, ","))
+    return (first + "".join(("," if x.startswith(" ") else " ") + x for x in others)).strip()
+
+
 def _in_order(card: Card, name: str) -> list[Line]:
     """Return the lines that have a value, the preferred ones first."""
     lines = [each for each in card.all(name) if each.value.strip(" ;")]
@@ -228,7 +246,7 @@ def _custom_labels(card: Card) -> dict[str, str]:
 
 
 def _label(line: Line, custom: dict[str, str]) -> str:
-    types = set(line.types)
+    types = {"cell" if each == "mobile" else each for each in line.types}
     known = (label for label, needed in LABELS.items() if types.issuperset(needed))
     return custom.get(line.group.lower()) or next(known, "")
 

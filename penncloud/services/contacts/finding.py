@@ -11,7 +11,13 @@ from penncloud.services.base.concurrency import gather, gather_limited
 from penncloud.services.base.folding import fold
 from penncloud.services.contacts.books import AddressBook, PeopleBook
 from penncloud.services.contacts.groups import card_members, group_titles
-from penncloud.services.contacts.index import BY_NAME, Summary, group_prefix, word_key
+from penncloud.services.contacts.index import (
+    BY_NAME,
+    Summary,
+    group_prefix,
+    national_numbers,
+    word_key,
+)
 from penncloud.services.identity.profiles import is_match, words_of
 
 # Entries of the index that a search reads for each word.
@@ -130,7 +136,13 @@ async def _search(
     books: Sequence[AddressBook], text: str, limit: int
 ) -> list[tuple[list[Summary], bool]]:
     typed = words_of(text[:_MAX_TYPED_CHARS])
-    searches = (_search_book(x, typed, limit) for x in books if typed and x.collection.count)
+    numbers = [[x] for x in national_numbers(text[:_MAX_TYPED_CHARS]) if x != "".join(typed)]
+    searches = (
+        _search_book(book, words, limit)
+        for book in books
+        for words in (typed, *numbers)
+        if words and book.collection.count
+    )
     return await gather_limited(_PARALLEL_BOOKS, searches)
 
 

@@ -39,6 +39,9 @@ _MAX_WORDS: Final = 50
 _MAX_WORD_CHARS: Final = 40
 _MAX_EMAILS: Final = 10
 _MAX_EMAIL_CHARS: Final = 254
+_MIN_NUMBER_DIGITS: Final = 4
+_NUMBER: Final = re.compile(r"\+?[0-9\s()./\u2010-\u2013-]+")
+_PHONETIC: Final = ("X-PHONETIC-FIRST-NAME", "X-PHONETIC-LAST-NAME")
 
 
 class Summary(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -88,6 +91,18 @@ def group_id(group: str) -> str:
     return " ".join(group.split())[:MAX_LABEL_CHARS].casefold()
 
 
+def national_numbers(text: str) -> list[str]:
+    """Return the digits that a phone number can have without its country and its leading zero.
+
+    So 030 5551234 and +49305551234 have one in common. The code of a country has one to three digits.
+    """
+    if not _NUMBER.fullmatch(text := text.strip().replace("(0)", "")):
+        return []
+    digits = re.sub("[^0-9]", "", text).lstrip("0")
+    starts = (0, 1, 2, 3) if text.startswith(("+", "00")) else (0,)
+    return [x for start in starts if len(x := digits[start:]) >= _MIN_NUMBER_DIGITS]
+
+
 def photo_id(photo: bytes) -> str:
     return etag_of(photo)[:12] if photo_type(photo) else ""
 
@@ -97,9 +112,9 @@ def summary_of(card: Card) -> Summary:
     emails = tuple(each.value[:_MAX_EMAIL_CHARS] for each in fields.emails[:_MAX_EMAILS])
     phones = [each.value[:MAX_LABEL_CHARS] for each in fields.phones[:_MAX_EMAILS]]
     texts = [fields.label, fields.first_name, fields.last_name, fields.nickname, *emails]
+    texts += [each.text for each in card.all(*_PHONETIC)[: len(_PHONETIC)]]
     words = search_words(*(each[:MAX_LABEL_CHARS] for each in (*texts, fields.organization)))
-    # People type a number with or without its country and area.
-    numbers = [x for each in phones for x in _endings(re.findall("[0-9]+", each)[:5])]
+    numbers = [x for each in phones for x in (*national_numbers(each), *_endings(each))]
     kept = dict.fromkeys(x[:_MAX_WORD_CHARS] for x in (*words[:35], *numbers, *words[35:]))
     groups = {group_id(each): each[:MAX_LABEL_CHARS] for each in fields.groups}
     return Summary(
@@ -129,7 +144,9 @@ def put_of(name: str, card: Card, data: bytes) -> Put:
     return Put(name, uid, data, index)
 
 
-def _endings(parts: list[str]) -> list[str]:
+def _endings(number: str) -> list[str]:
+    """People type a number with or without its country and area."""
+    parts = re.findall("[0-9]+", number)[:5]
     return ["".join(parts[start:]) for start in range(len(parts))]
 
 

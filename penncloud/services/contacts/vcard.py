@@ -70,10 +70,7 @@ class Line:
 
     def parts(self, separator: str = ";") -> list[str]:
         """Return the texts of a value that has several."""
-        pattern = rf"(?:\A|{separator})((?:\\.?|[^\\{separator}])*+)"
-        # Without the space, an empty first part would take the place of the second.
-        first, *others = re.findall(pattern, " " + self.value)
-        return [unescape(each) for each in (first[1:], *others)]
+        return [unescape(each) for each in split_value(self.value, separator)]
 
     def encode(self) -> bytes:
         head = f"{self.group}.{self.name}" if self.group else self.name
@@ -124,6 +121,14 @@ def escape(text: str) -> str:
 def unescape(value: str) -> str:
     """Google also escapes colons and quotes. A backslash before anything else is text."""
     return _ESCAPE.sub(lambda found: "\n" if found[1] in "nN" else found[1], value)
+
+
+def split_value(value: str, separator: str = ";") -> list[str]:
+    """Return the parts of a value, still escaped."""
+    pattern = rf"(?:\A|{separator})((?:\\.?|[^\\{separator}])*+)"
+    # Without the space, an empty first part would take the place of the second.
+    first, *others = re.findall(pattern, " " + value)
+    return [first[1:], *others]
 
 
 def split_cards(data: bytes) -> Iterator[tuple[int, bytes]]:
@@ -179,6 +184,7 @@ def read_card(data: bytes, codec: str = "") -> Card:
         line, is_decoded = _line(head, value, codec or "utf-8", is_old=is_old)
         is_clean = is_clean and not is_repaired and not is_decoded
         if line.name == "VERSION":
+            is_clean = is_clean and not version
             version = version or line.value.strip()
         elif line.name in ("BEGIN", "END"):
             is_clean = False

@@ -43,9 +43,9 @@ def convert(card: Card, version: str) -> Card:
 
 def embedded(line: Line) -> str:
     """Return the Base64 of a photo or another file in a card, or "" if the line has an address."""
-    if line.param("ENCODING"):
-        return line.value
-    return line.value[found.end() :] if (found := _DATA.match(line.value)) else ""
+    if found := _DATA.match(line.value):
+        return line.value[found.end() :]
+    return line.value if line.param("ENCODING") else ""
 
 
 def _to_3(line: Line) -> Line:
@@ -82,7 +82,8 @@ def _to_4(line: Line) -> Line:
         del params["ENCODING"]
         kind = types.pop(0).lower() if types else "png" if value.startswith("iVBOR") else "jpeg"
         params.pop("VALUE", None)
-        value = f"data:{kind if '/' in kind else f'{_MEDIA[name]}/{kind}'};base64,{value}"
+        if not _DATA.match(value):
+            value = f"data:{kind if '/' in kind else f'{_MEDIA[name]}/{kind}'};base64,{value}"
     elif name == "GEO" and not value.startswith("geo:"):
         value = "geo:" + value.replace(";", ",")
     return Line(name, value, params | ({"TYPE": types} if types else {}), line.group)
