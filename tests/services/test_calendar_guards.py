@@ -7,12 +7,13 @@ from penncloud.services.calendars import rules
 from penncloud.services.calendars.components import MAX_LINES
 from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.calendars.fields import EventFields
+from penncloud.services.calendars.importing import import_file
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.scheduling.incoming import apply_cancel
 from penncloud.services.calendars.search import EVENT
 from penncloud.services.calendars.series import MAX_CHECK_STEPS, MAX_QUERY_STEPS
 from penncloud.services.identity.collections import ObjectTooLarge
-from tests.services.invitations import ALARM, YEAR, InvitationCase, vcalendar, vevent
+from tests.services.invitations import ALARM, WEEKLY, YEAR, InvitationCase, vcalendar, vevent
 
 EVE = "eve@far.example"
 LAB = "lab~default"
@@ -92,7 +93,7 @@ class ColleaguesTest(InvitationCase):
         await self.feature.hand_over("ada", "bob")
         inherited = (await self.cloud.calendars.of("bob"))[1]
         await self.put("bob", vevent(*self.people("ada", EVE), hour=20), key=inherited.key)
-        self.assertEqual(await self.sent(), [])
+        self.assertEqual([x["from"] for x in await self.sent()], [self.address("bob")])
 
     async def test_a_search_does_not_tell_that_a_private_event_matches(self):
         await self.put("ada", vevent("SUMMARY:Lawyer", "CLASS:PRIVATE", day=20), key=LAB)
@@ -139,3 +140,77 @@ class ColleaguesTest(InvitationCase):
         }
         self.assertEqual(re.findall(rb"UID:(\w+)", files["Private events in lab.ics"]), [b"ada"])
         self.assertEqual(files["Subscriptions.txt"], b"Fair: https://far.example/a.ics\n")
+
+
+class LeavingOrganizerTest(InvitationCase):
+    async def setUp(self):
+        await super().setUp()
+        await self.cloud.groups.create("lab", members=["ada", "cy"])
+        await self.cloud.groups.update("lab", has_calendar=True, has_folder=True)
+        await self.scheduling.rooms.put("root", "hall")
+        self.lines = [*self.people("ada", "ada", "bob", "cy", EVE, "room+hall"), WEEKLY]
+
+    async def invite(self, *lines, key="default"):
+        await self.put("ada", vevent(*self.lines, *lines), key=key)
+        await self.sent()
+
+    async def delete_owner(self, name, heir=""):
+        deletions = self.cloud.deletions
+        start = deletions.start_group if name == "lab" else deletions.start
+        await start(name, heir, actor="root")
+        await deletions.run(name)
+
+    async def mailed(self):
+        return [(x["from"], x["subject"].partition(":")[0]) for x in await self.sent()]
+
+    async def assert_cancelled_by(self, sender):
+        self.assertEqual(await self.mailed(), [(self.address(sender), "Canceled")])
+        self.assertEqual([*await self.times("bob"), *await self.times("bob", "_rooms~hall")], [])
+
+    async def test_deleting_a_calendar_cancels_its_meetings_but_not_imported_ones(self):
+        view = await self.cloud.calendars.create("ada", "Work", name="work")
+        imported = vcalendar(vevent(*self.people("ada", EVE), uid="old")).encode()
+        await import_file(self.cloud.calendars, "ada", imported, view)
+        await self.invite(key="work")
+        await self.cloud.calendars.delete(view)
+        await self.assert_cancelled_by("ada")
+
+    async def test_deleting_a_user_cancels_the_meetings(self):
+        await self.invite()
+        await self.delete_owner("ada")
+        await self.assert_cancelled_by("ada")
+
+    async def test_deleting_a_group_cancels_also_its_private_meetings(self):
+        await self.invite("CLASS:PRIVATE", key=LAB)
+        await self.delete_owner("lab")
+        await self.assert_cancelled_by("ada")
+
+    async def test_meetings_go_on_with_an_heir(self):
+        await self.invite()
+        await self.delete_owner("ada", "cy")
+        self.assertEqual(await self.mailed(), [])
+        for key in ("default", "_rooms~hall"):
+            self.assertEqual(len(await self.times("bob", key)), 4)
+        await self.cloud.calendars.delete((await self.cloud.calendars.owned_by("cy"))[1])
+        await self.assert_cancelled_by("ada")
+
+    async def test_the_member_who_changes_a_meeting_takes_over_from_one_who_has_left(self):
+        await self.invite(key=LAB)
+        await self.cloud.groups.remove("lab", "ada")
+        await self.put("cy", vevent(*self.lines, *ALARM), key=LAB)
+        self.assertEqual(await self.mailed(), [])
+        # The second change still names ada, as an undo does.
+        for hour, news in ((11, "Invitation"), (14, "Updated invitation")):
+            await self.put("cy", vevent(*self.lines, hour=hour), key=LAB)
+            self.assertEqual(await self.mailed(), [(self.address("cy"), news)])
+            for key in ("default", "_rooms~hall"):
+                self.assertEqual((await self.times("bob", key))[0], (8, hour))
+        await self.answer("bob", "ACCEPTED")
+        self.assertEqual((await self.answers("cy", calendar=LAB))["bob"], "ACCEPTED")
+        self.assertEqual([await self.copy(user) for user in ("ada", "cy")], [None, None])
+
+    async def test_a_member_cancels_the_meeting_of_a_deleted_user_under_the_own_address(self):
+        await self.invite(key=LAB)
+        await self.delete_owner("ada")
+        await self.delete("cy", key=LAB)
+        await self.assert_cancelled_by("cy")

@@ -165,6 +165,13 @@ class BetweenUsersTest(InvitationCase):
         self.assertEqual(await busy("cy", self.address("bob"), *YEAR), [])
         self.assertIsNone(await busy("cy", EVE, *YEAR))
 
+    async def test_busy_times_know_an_attendee_whom_apple_names_by_an_id(self):
+        line = f"ATTENDEE;EMAIL={self.address('bob')}:/aMTk/principal/"
+        await self.receive("bob", "REQUEST", vevent(*self.people(EVE), line))
+        await self.answer("bob", "DECLINED")
+        busy = await self.scheduling.availability.busy("cy", self.address("bob"), *YEAR)
+        self.assertEqual(busy, [])
+
     async def test_a_job_completes_the_delivery_after_a_failure_at_any_write(self):
         for failing in range(1, 100):
             await self.setUp()

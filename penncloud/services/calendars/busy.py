@@ -6,7 +6,9 @@ from collections.abc import Collection, Iterable
 from datetime import UTC, tzinfo
 from typing import NamedTuple
 
+from penncloud.services.base.addresses import comparable
 from penncloud.services.calendars.components import Component
+from penncloud.services.calendars.fields import written_address
 from penncloud.services.calendars.view import CalendarView
 
 
@@ -17,11 +19,11 @@ class Busy(NamedTuple):
 
 
 def busy_kind(event: Component, addresses: Collection[str] = ()) -> str:
-    """Return how an event occupies the person with some mail addresses in small letters, or ""."""
+    """Return how an event occupies the person with some `comparable` mail addresses, or ""."""
     answers = {
         each.parameter("PARTSTAT").upper() or "NEEDS-ACTION"
         for each in event.all("ATTENDEE")
-        if each.value.strip().lower().removeprefix("mailto:") in addresses
+        if comparable(written_address(each)) in addresses
     }
     status = event.word("STATUS")
     if event.word("TRANSP") == "TRANSPARENT" or status == "CANCELLED" or "DECLINED" in answers:

@@ -163,9 +163,9 @@ class Calendars:
         )
 
     async def delete(self, view: CalendarView) -> None:
-        """Delete a calendar with its objects and shares. Raises NotAllowed, BadCollection."""
+        """Delete a calendar and its shares, and cancel its meetings. Raises NotAllowed, BadCollection."""
         require_managing(view)
-        if self.scheduler and view.collection.name != DEFAULT:
+        if self.scheduler and view.can_write and view.collection.name != DEFAULT:
             present = await self.collections.refreshed(view.collection)
             await self.scheduler.forget(self._view(view.owner, present, Access.MANAGE))
         await self.collections.delete(view.collection)

@@ -24,7 +24,7 @@ from penncloud.services.calendars.fields import (
 )
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.rules import parse_rule, rule_parts
-from penncloud.services.calendars.scheduling.reception import ORGANIZER, notes_for_another_owner
+from penncloud.services.calendars.scheduling.reception import ORGANIZER
 from penncloud.services.calendars.series import Occurrence, sequence_of
 from penncloud.services.calendars.series_changes import rebuilt, set_rule, set_times
 from penncloud.services.calendars.times import (
@@ -185,10 +185,7 @@ class Editor:
     async def _write_details(
         self, view: CalendarView, events: list[Component], fields: EventFields, shown: Component
     ) -> None:
-        domain, host = (
-            self._common.cluster.domains[0],
-            view.user if view.is_of_group else view.owner,
-        )
+        domain, host = self._common.cluster.domains[0], view.host
         full_name = (await self._common.people.get(host)).full_name if fields.attendees else ""
         organizer = person_property("ORGANIZER", f"{host}@{domain}", full_name)
         for event in events:
@@ -380,6 +377,7 @@ async def _copy(item: Item, target: CalendarView, *, is_same_owner: bool) -> Ite
     name = name_for(item.uid) if await target.get_many([item.name]) else item.name
     if name != item.name and await target.get_many([name]):
         raise BadEvent(f"the calendar “{target.title}” has another event with the name of this one")
-    notes = item.notes if is_same_owner else notes_for_another_owner(item)
+    # The right to send messages under the organizer's address does not pass to another owner.
+    notes = {key: x for key, x in item.notes.items() if is_same_owner or key != ORGANIZER}
     await target.write([target.as_put(name, item.content, notes)], ignores_quota=is_same_owner)
     return await target.get(name)

@@ -68,8 +68,11 @@ class EventFields(msgspec.Struct, frozen=True):
     is_busy: bool | UnsetType = UNSET
 
 
-def address_of(person: Property) -> str:
-    """Return the mail address of an ATTENDEE or ORGANIZER, or its URI if it has none."""
+def written_address(person: Property) -> str:
+    """Return the mail address of an ATTENDEE or ORGANIZER, or its URI if it has none.
+
+    Apple writes an id as the value, and adds the parameter EMAIL.
+    """
     value = person.value.strip()
     return (
         unquote(value[7:])
@@ -85,7 +88,7 @@ def person_property(name: str, address: str, full_name: str = "") -> Property:
 def attendees_of(event: Component) -> list[Attendee]:
     return [
         Attendee(
-            address_of(each),
+            written_address(each),
             each.parameter("CN"),
             each.parameter("ROLE").upper() or ROLES[0],
             each.parameter("PARTSTAT").upper() or "NEEDS-ACTION",
@@ -148,11 +151,11 @@ def _write_attendees(
     if len(attendees) > max(MAX_ATTENDEES, len(shown)):
         raise BadEvent(f"an event can have at most {MAX_ATTENDEES} attendees")
     organizer = event.get("ORGANIZER") or organizer
-    host = comparable(address_of(organizer))
+    host = comparable(written_address(organizer))
     before, wanted = (
         {comparable(x.address.strip()): x for x in each} for each in (shown, attendees)
     )
-    lines = {comparable(address_of(each)): each for each in event.all("ATTENDEE")}
+    lines = {comparable(written_address(each)): each for each in event.all("ATTENDEE")}
     kept = {key: x for key, x in lines.items() if key in wanted or key not in before or key == host}
     for key, attendee in wanted.items():
         if key not in before or attendee.role != before[key].role:

@@ -20,7 +20,7 @@ from penncloud.services.calendars.calendars import (
 )
 from penncloud.services.calendars.importing import add_missing
 from penncloud.services.calendars.objects import CalendarObject
-from penncloud.services.calendars.scheduling.reception import notes_for_another_owner
+from penncloud.services.calendars.scheduling.reception import ORGANIZER
 from penncloud.services.calendars.subscriptions import subscription_of
 from penncloud.services.calendars.view import (
     AUTHOR,
@@ -92,12 +92,14 @@ async def _subscription_lines(views: list[CalendarView]) -> AsyncIterator[bytes]
 async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str) -> None:
     """Copy each calendar with its shares to a new one of the heir, without the private objects."""
     items: dict[str, str] = {}
+    meetings: list[tuple[CalendarView, str]] = []
     for view in await _with_own_objects(calendars, owner):
         target, puts = await _inherited(calendars, view, heir), list[Put]()
         async for item in view.items():
             if not item.content.is_private:
-                notes = notes_for_another_owner(item)
-                puts.append(target.as_put(item.name, item.content, notes))
+                puts.append(target.as_put(item.name, item.content, item.notes))
+                if ORGANIZER in item.notes:
+                    meetings.append((view, item.name))
             if len(puts) == _AT_ONCE:
                 await _add(target, puts)
                 puts = []
@@ -106,6 +108,9 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         if new.name != DEFAULT:  # whose other events are not for these people
             items |= {old.id: new.id, busy_item(old): busy_item(new)}
     await common.grants.hand_over(FEATURE, owner, heir, items)
+    # They go on with the heir, so the deletion of the owner must not find and cancel them.
+    for view, name in meetings:
+        await retry_on_conflict(view.write)([Delete(name)])
 
 
 async def visited(calendars: Calendars, user: str) -> AsyncIterator[CalendarView]:

@@ -231,6 +231,11 @@ class CalendarView:
         return OWNER if self.is_own else self.user
 
     @property
+    def host(self) -> str:
+        """The organizer of the meetings that the user creates here."""
+        return self.user if self.is_of_group else self.owner
+
+    @property
     def kinds(self) -> Sequence[str]:
         return self.collection.properties.get(COMPONENTS, ",".join(KINDS)).split(",")
 

@@ -11,7 +11,7 @@ import msgspec
 from penncloud.services.base.folding import fold
 from penncloud.services.base.text_index.terms import TermRange
 from penncloud.services.base.text_index.words import indexed_words
-from penncloud.services.calendars.fields import address_of
+from penncloud.services.calendars.fields import written_address
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.identity.collections import Collection, Collections
 
@@ -28,7 +28,7 @@ def texts_of(content: CalendarObject) -> Iterator[str]:
     for name in ("SUMMARY", "LOCATION", "DESCRIPTION"):
         yield from dict.fromkeys(each.text(name) for each in content.components)
     people = content.main.all("ORGANIZER") + content.main.all("ATTENDEE")
-    yield from (f"{each.parameter('CN')} {address_of(each)}" for each in people)
+    yield from (f"{each.parameter('CN')} {written_address(each)}" for each in people)
 
 
 def word_entries(content: CalendarObject, author: str = "") -> dict[str, bytes]:

@@ -9,6 +9,7 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
+from penncloud.services.base.addresses import comparable
 from penncloud.services.base.times import utc_time
 from penncloud.services.base.zone_names import find_named_zone
 from penncloud.services.calendars.busy import Busy, busy_times
@@ -20,10 +21,10 @@ from penncloud.services.calendars.fields import (
     Attendee,
     BadEvent,
     EventFields,
-    address_of,
     alarms_of,
     attendees_of,
     rule_of,
+    written_address,
 )
 from penncloud.services.calendars.importing import BadImport, ImportReport, import_file
 from penncloud.services.calendars.rules import TooManyRepetitions
@@ -41,13 +42,19 @@ from penncloud.services.calendars.view import (
     Shown,
 )
 from penncloud.services.identity.accounts import NoSuchAccount
-from penncloud.services.identity.collections import BadCollection, BadObject, NoSuchCollection
+from penncloud.services.identity.collections import (
+    BadCollection,
+    BadObject,
+    CollectionExists,
+    NoSuchCollection,
+)
 from penncloud.web.calendars._transfer import send_calendar
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import (
     Body,
     FileBody,
     FileResponse,
+    IdempotencyKey,
     Page,
     Paging,
     Refusal,
@@ -187,12 +194,18 @@ async def list_calendars(call: Call, paging: Paging) -> Page[Calendar]:
 
 
 @api.route("POST", "/calendars", *_REFUSALS, status=201)
-async def create_calendar(call: Call, body: NewCalendar) -> Calendar:
-    """Create a calendar."""
+async def create_calendar(
+    call: Call, body: NewCalendar, idempotency_key: IdempotencyKey = ""
+) -> Calendar:
+    """Create a calendar, only once for each Idempotency-Key."""
+    calendars, name = call.cloud.calendars, call.uid(idempotency_key)
     properties = {COLOR: body.color} if body.color else {}
-    view = await call.cloud.calendars.create(
-        call.user, body.title, description=body.description, properties=properties
-    )
+    try:
+        view = await calendars.create(
+            call.user, body.title, name=name, description=body.description, properties=properties
+        )
+    except CollectionExists:
+        view = await calendars.open(call.user, name)
     return _calendar(view)
 
 
@@ -211,7 +224,7 @@ async def change_calendar(call: Call, calendar: str, body: CalendarChange) -> Ca
 
 @api.route("DELETE", _CALENDAR, *_REFUSALS)
 async def delete_calendar(call: Call, calendar: str) -> None:
-    """Delete a calendar with its events. Their attendees are not told."""
+    """Delete a calendar with its events. Its coming meetings are canceled."""
     await call.cloud.calendars.delete(await call.cloud.calendars.open(call.user, calendar))
 
 
@@ -232,7 +245,7 @@ async def list_busy_times(
 ) -> Page[BusyTime]:
     """List the times that the events of a calendar occupy."""
     view, zone = await call.cloud.calendars.open(call.user, calendar), await _zone(call, time_zone)
-    addresses = [f"{view.owner}@{domain}" for domain in call.cloud.cluster.domains]
+    addresses = [comparable(f"{view.owner}@{domain}") for domain in call.cloud.cluster.domains]
     start_s, end_s = instant(_time(start), zone), instant(_time(end), zone)
     return _busy_page(paging, await busy_times([view], start_s, end_s, zone, addresses))
 
@@ -262,10 +275,13 @@ def _busy_page(paging: Paging, found: list[Busy]) -> Page[BusyTime]:
 
 
 @api.route("POST", _CALENDAR + "/events", *_REFUSALS, status=201)
-async def create_calendar_event(call: Call, calendar: str, body: EventChange) -> CalendarEvent:
-    """Create an event, and invite its attendees. It needs a `start`."""
+async def create_calendar_event(
+    call: Call, calendar: str, body: EventChange, idempotency_key: IdempotencyKey = ""
+) -> CalendarEvent:
+    """Create an event, and invite its attendees, only once for each Idempotency-Key. It needs a `start`."""
     view = await call.cloud.calendars.open(call.user, calendar)
-    item = await _editor(call).create(view, _fields(body, await _zone(call, body.time_zone)))
+    fields = _fields(body, await _zone(call, body.time_zone))
+    item = await _editor(call).create(view, fields, call.uid(idempotency_key))
     return _event(item, _occurrence(item, ""))
 
 
@@ -435,7 +451,7 @@ def _event(item: Item, occurrence: Occurrence) -> CalendarEvent:
         place=event.text("LOCATION"),
         description=event.text("DESCRIPTION"),
         rule=rule_of(item.content),
-        organizer=address_of(organizer) if organizer else None,
+        organizer=written_address(organizer) if organizer else None,
         attendees=attendees_of(event),
         alarms=alarms_of(event),
         private=item.content.is_private,

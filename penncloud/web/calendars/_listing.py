@@ -14,8 +14,12 @@ from penncloud.platform.errors import PennCloudError
 from penncloud.platform.long_work import paced, paced_sorted
 from penncloud.services.base.concurrency import gather
 from penncloud.services.calendars.components import Component
-from penncloud.services.calendars.fields import address_of
 from penncloud.services.calendars.rules import TooManyRepetitions
+from penncloud.services.calendars.scheduling.participants import (
+    address_of,
+    answer_of,
+    find_attendee,
+)
 from penncloud.services.calendars.times import instant
 from penncloud.services.calendars.view import CalendarView, Shown
 from penncloud.web.core.context import WebContext
@@ -179,11 +183,9 @@ async def list_events(
 
 def _answer(context: WebContext, owner: str, event: Component) -> str:
     """Return the owner's answer to an invitation. Aliases do not count, because each would cost a read."""
-    own, organizer = f"{owner}@{context.cluster.domain}", event.get("ORGANIZER")
-    if organizer is None or address_of(organizer).lower() == own:
-        return ""
-    line = next((x for x in event.all("ATTENDEE") if address_of(x).lower() == own), None)
-    return "" if line is None else line.parameter("PARTSTAT").upper() or "NEEDS-ACTION"
+    own, organizer = context.cloud.scheduling.addresses.main(owner), event.get("ORGANIZER")
+    line = find_attendee(event, [own]) if organizer and address_of(organizer) != own else None
+    return answer_of(line) if line else ""
 
 
 def local(value: date, zone: tzinfo) -> datetime:

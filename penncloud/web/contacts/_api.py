@@ -18,12 +18,26 @@ from penncloud.services.contacts.imports import (
     ImportReport,
     import_contacts,
 )
-from penncloud.services.identity.collections import BadCollection, BadObject, NoSuchCollection
+from penncloud.services.identity.collections import (
+    BadCollection,
+    BadObject,
+    CollectionExists,
+    NoSuchCollection,
+)
 from penncloud.services.identity.profiles import BadProfile
 from penncloud.services.previews.portraits import make_photo
 from penncloud.web.contacts._books import send_book
 from penncloud.web.core.api import Call, Endpoints
-from penncloud.web.core.endpoints import Base64, Body, FileBody, FileResponse, Page, Paging, Refusal
+from penncloud.web.core.endpoints import (
+    Base64,
+    Body,
+    FileBody,
+    FileResponse,
+    IdempotencyKey,
+    Page,
+    Paging,
+    Refusal,
+)
 
 api = Endpoints("contacts")
 
@@ -126,9 +140,15 @@ async def list_address_books(call: Call, paging: Paging) -> Page[PublicAddressBo
 
 
 @api.route("POST", "/contacts/books", _BAD_BOOK, status=201)
-async def create_address_book(call: Call, body: AddressBookSettings) -> PublicAddressBook:
-    """Create an address book."""
-    return _book(await call.cloud.address_books.create(call.user, title=body.title))
+async def create_address_book(
+    call: Call, body: AddressBookSettings, idempotency_key: IdempotencyKey = ""
+) -> PublicAddressBook:
+    """Create an address book, only once for each Idempotency-Key."""
+    books, key = call.cloud.address_books, call.uid(idempotency_key)
+    try:
+        return _book(await books.create(call.user, key, title=body.title))
+    except CollectionExists:
+        return _book(await books.open(call.user, key))
 
 
 @api.route("PATCH", _BOOK, _NO_BOOK, _READ_ONLY, _BAD_BOOK)
@@ -181,10 +201,13 @@ async def import_contact_file(call: Call, book: str, file: FileBody) -> ImportRe
     status=201,
     max_body_bytes=lambda _: _MAX_BODY_BYTES,
 )
-async def add_contact(call: Call, book: str, body: ContactChange) -> PublicContact:
-    """Add a contact."""
+async def add_contact(
+    call: Call, book: str, body: ContactChange, idempotency_key: IdempotencyKey = ""
+) -> PublicContact:
+    """Add a contact, only once for each Idempotency-Key."""
     fields, photo = _changed(Fields(), body), await _photo(call, body)
-    return _contact(await call.cloud.contacts.add(call.user, book, fields, photo or b""))
+    uid = call.uid(idempotency_key)
+    return _contact(await call.cloud.contacts.add(call.user, book, fields, photo or b"", uid))
 
 
 @api.route("GET", _CARD, _NO_BOOK, _NO_CONTACT)

@@ -13,6 +13,7 @@ OpenAPI description. `endpoints` lists the possible parameters and results.
 from __future__ import annotations
 
 import contextlib
+import uuid
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import Any, Final, TypeVar
@@ -99,6 +100,11 @@ class Call:
     @property
     def user(self) -> str:
         return self.rights.account.name
+
+    def uid(self, idempotency_key: str) -> str:
+        """Return the UID of what the user creates with a key, or "" without a key."""
+        name = f"{self.user}@{self.cloud.cluster.domain} {idempotency_key}"
+        return str(uuid.uuid5(uuid.NAMESPACE_OID, name)) if idempotency_key else ""
 
     def name(self, typed: str) -> str:
         """Return the name of a user or group for a name or mail address, as the pages do."""

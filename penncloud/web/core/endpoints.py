@@ -57,6 +57,14 @@ def matching(pattern: str, words: str, **constraints: Any) -> Meta:
 
 # A name, an address or an id. Services decide whether it exists.
 Name = Annotated[str, Meta(min_length=1, max_length=254)]
+IdempotencyKey = Annotated[
+    str,
+    matching(
+        "[!-~]{1,255}",
+        "1 to 255 ASCII characters without spaces",
+        description="a unique text for this request",
+    ),
+]
 # Programs that generate requests do not know the keyword `contentEncoding`.
 _BASE64: Final = "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$"
 Base64 = Annotated[bytes, Meta(extra_json_schema={"pattern": _BASE64})]

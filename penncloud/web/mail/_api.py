@@ -17,7 +17,7 @@ from penncloud.services.mail.destinations import MembersOnly
 from penncloud.services.mail.sending import ForeignSender, InvalidMessage
 from penncloud.services.mail.sending_limits import TooManyRecipients, TooManyToday
 from penncloud.web.core.api import Call, Endpoints
-from penncloud.web.core.endpoints import Base64, Body, Refusal, matching
+from penncloud.web.core.endpoints import Base64, Body, IdempotencyKey, Refusal
 from penncloud.web.mail._draft import MAX_FIELDS_BYTES, MAX_FILES, Draft, Upload
 from penncloud.web.mail._messages import Messages
 from penncloud.web.mail._outgoing import Composer
@@ -29,14 +29,6 @@ _PIECE_BYTES: Final = 256 * 1024
 _Address = Annotated[str, Meta(max_length=1000, examples=["Ada Lovelace <ada@example.org>"])]
 _Addresses = Annotated[list[_Address], Meta(max_length=outbox.MAX_RECIPIENTS)]
 _Text = Annotated[str, Meta(max_length=MAX_FIELDS_BYTES)]
-_Key = Annotated[
-    str,
-    matching(
-        "[!-~]{1,255}",
-        "1 to 255 ASCII characters without spaces",
-        description="a unique text for this message",
-    ),
-]
 
 
 class Attachment(Body, frozen=True):
@@ -106,7 +98,7 @@ class _Attachments:
     Refusal(413, "too_large", outbox.TooLarge),
     max_body_bytes=lambda cluster: cluster.max_message_bytes,
 )
-async def send_mail(call: Call, body: NewMessage, idempotency_key: _Key = "") -> Sent:
+async def send_mail(call: Call, body: NewMessage, idempotency_key: IdempotencyKey = "") -> Sent:
     """Send a message, and keep a copy in Sent: yours, or that of the group's mailbox that it is from.
 
     With the header Idempotency-Key, you can repeat the request for two days, and it is sent only once.

@@ -30,6 +30,20 @@ class CalendarTests(ApiCase):
         busy = await self.ada.call("GET", "/calendars/default/busy-times" + MARCH)
         self.assertEqual(busy["busy_times"][0]["start"], "2026-03-24T10:00:00Z")
 
+    async def test_a_request_with_a_key_creates_one_thing_however_often_it_is_sent(self):
+        for path, body in (
+            (EVENTS, {"start": "2026-03-16T09:00"}),
+            ("/calendars", {"title": "Work"}),
+            ("/contacts/books", {"title": "Work"}),
+            ("/contacts/books/default/contacts", {"full_name": "Kim"}),
+        ):
+            first, again, other = [
+                await self.ada.call("POST", path, body, idempotency_key=key) for key in "aab"
+            ]
+            self.assertEqual(first, again)
+            self.assertNotEqual(first, other)
+        self.assertEqual(len(await self.starts()), 2)
+
     async def test_calendar_is_imported_exported_and_deleted(self):
         data = ics(["X-WR-CALNAME:Lab"], component("DTSTART;VALUE=DATE:20260302"))
         report = await self.ada.call(

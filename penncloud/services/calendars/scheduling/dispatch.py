@@ -71,12 +71,16 @@ class Letter(msgspec.Struct):
 
 
 class Pending(msgspec.Struct):
-    """The messages for a change that `actor` has made to the object `name` in `calendar`."""
+    """The messages for a change that `actor` has made to the object `name` in `calendar`.
+
+    former: the address of the organizer from whom this change takes the event over.
+    """
 
     actor: str
     calendar: str
     name: str
     letters: list[Letter]
+    former: str = ""
 
 
 def pending_cell(uid: str, stamp_s: float, token: str, pending: Pending) -> PutCell:
@@ -105,6 +109,10 @@ class Dispatch:
         async for cell in scan_all(table, row, _PREFIX + (_digest(uid).encode() if uid else b"")):
             pending = msgspec.msgpack.decode(cell.value, type=Pending)
             problems: dict[str, str] = {}
+            if pending.former:
+                await self._reception.drop_invitation(
+                    CalendarObject(pending.letters[0].data), pending.former
+                )
             for number, letter in enumerate(pending.letters):
                 problems |= await self._deliver(pending, letter, f"{cell.col.decode()}-{number}")
             # The attendees have their copies now, so these get the answers of the rooms.
@@ -127,7 +135,9 @@ class Dispatch:
         async def to_user(address: str, user: str) -> None:
             await pace.step()
             try:
-                effect = await self._reception.receive(user, message, "local")
+                effect = await self._reception.receive(
+                    user, message, "local", former=pending.former
+                )
             except (BadObject, QuotaExceeded, NoSuchCollection):
                 problems[address] = "the calendar has no space for it"
             else:
@@ -210,7 +220,7 @@ class Dispatch:
             return await self._common.table.get(CALENDAR_ROWS.row(owner), column) is not None
 
         zone = (await self._common.people.get(pending.actor)).zone
-        refusals = await self._addresses.rooms.book(room, message, zone, is_due)
+        refusals = await self._addresses.rooms.book(room, message, zone, is_due, pending.former)
         if refusals is None:
             return
         draft, answers, news = draft_of(message), [], ""

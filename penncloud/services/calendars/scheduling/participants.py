@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from typing import Final, Literal, NamedTuple
-from urllib.parse import unquote
 
 from penncloud.services.base.addresses import comparable
 from penncloud.services.calendars.components import Component, Property
+from penncloud.services.calendars.fields import written_address
 
 Answer = Literal["ACCEPTED", "TENTATIVE", "DECLINED"]
 UNANSWERED: Final = "NEEDS-ACTION"
@@ -50,13 +50,8 @@ def participants(event: Component) -> list[Participant]:
 
 
 def address_of(line: Property | None) -> str:
-    """Return the mail address in a form for comparing. Apple writes an id as the value, and adds EMAIL."""
-    if line is None:
-        return ""
-    value = line.value.strip()
-    if value[:7].lower() == "mailto:":
-        return comparable(unquote(value[7:]).strip())
-    return comparable(line.parameter("EMAIL") or value)
+    """Return the mail address in a form for comparing."""
+    return "" if line is None else comparable(written_address(line).strip())
 
 
 def label_of(line: Property | None) -> str:

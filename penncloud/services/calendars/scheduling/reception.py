@@ -2,7 +2,7 @@
 
 Anybody can name any ORGANIZER or ATTENDEE in a mail. So without proof of the sender, a message can only add
 an unanswered invitation. All else waits until the user confirms it. No message replaces an event of another
-organizer, even if it has the same UID.
+organizer, even if it has the same UID, unless a colleague takes over from one who has left.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from penncloud.services.calendars.scheduling.incoming import (
 from penncloud.services.calendars.scheduling.outgoing import invited
 from penncloud.services.calendars.scheduling.versions import organizer_of
 from penncloud.services.calendars.times import DAY_S
-from penncloud.services.calendars.view import UNTOUCHED, CalendarView, Item, name_for
+from penncloud.services.calendars.view import UNTOUCHED, CalendarView, Item, NoSuchObject, name_for
 from penncloud.services.common import Common
 from penncloud.services.identity.collections import (
     DEFAULT,
@@ -43,7 +43,7 @@ from penncloud.services.identity.quotas import QuotaExceeded
 
 # Keys of `Item.notes`.
 INVITED: Final = "invited"  # an attendee's copy, from `mail` or from the `cloud`
-ORGANIZER: Final = "organizer"  # under this address, all who can change it send its messages
+ORGANIZER: Final = "organizer"  # the address under which all who can change it send its messages
 TAG: Final = "schedule-tag"
 UNPROVEN: Final = "unproven"  # the sender of that mail may be forged
 # Mail adds no further invitations while so many from the last days are untouched.
@@ -83,11 +83,6 @@ def schedule_tag(item: Item) -> str:
     return item.notes.get(TAG, item.etag)
 
 
-def notes_for_another_owner(item: Item) -> dict[str, str]:
-    """Return the notes of an event without the right to send its messages under the organizer's address."""
-    return {key: value for key, value in item.notes.items() if key != ORGANIZER}
-
-
 class Reception:
     """Every method raises Unavailable."""
 
@@ -113,14 +108,25 @@ class Reception:
             await self.receive(owner, message, "proven" if is_proven else "unproven", sender)
 
     async def receive(
-        self, user: str, message: CalendarObject, trust: Trust, sender: str = ""
+        self, user: str, message: CalendarObject, trust: Trust, sender: str = "", former: str = ""
     ) -> Effect:
-        """Apply a message as far as `trust` allows. Raises BadObject, QuotaExceeded, NoSuchCollection."""
-        effect = await self._apply(user, message, trust, sender)
+        """Apply a message as far as `trust` allows. Raises BadObject, QuotaExceeded, NoSuchCollection.
+
+        former: the address of an organizer of this cloud from whom that of the message takes over.
+        """
+        effect = await self._apply(user, message, trust, sender, former)
         if effect.result and method_of(message) == "REPLY":
             address = replying_attendee(message, sender)
             await self._refresh_others(user, effect.result, message, address)
         return effect
+
+    async def drop_invitation(self, message: CalendarObject, former: str) -> None:
+        """Delete the copy that the new organizer of a message had as an attendee of the `former` one."""
+        views = await self._calendars.owned_by(organizer_of(message).partition("@")[0])
+        for copy in await self.copies(views, message.uid):
+            if INVITED in copy.item.notes and organizer_of(copy.item.content) == former:
+                with suppress(NoSuchObject, NoSuchCollection):
+                    await copy.view.delete(copy.item.name, schedules=False)
 
     async def record_answer(
         self, view: CalendarView, name: str, message: CalendarObject, address: str
@@ -131,7 +137,7 @@ class Reception:
             await self._refresh_others(view.owner, item.content, message, address)
 
     async def effect(
-        self, user: str, message: CalendarObject, trust: Trust, sender: str = ""
+        self, user: str, message: CalendarObject, trust: Trust, sender: str = "", former: str = ""
     ) -> Effect:
         """Return what a message would do, without doing it. Raises BadObject."""
         method, organizer = method_of(message), organizer_of(message)
@@ -152,7 +158,7 @@ class Reception:
         if (
             not organizer
             or organizer == self._addresses.main(user)
-            or (stored and organizer_of(stored) != organizer)
+            or (stored and organizer_of(stored) not in (organizer, former or organizer))
             or (copy and await self._is_organized(user, copy))
         ):
             return Effect(copy, is_foreign=True)
@@ -187,10 +193,12 @@ class Reception:
         return [Copy(view, item) for view, item in zip(views, items, strict=True) if item]
 
     @retry_on_conflict
-    async def _apply(self, user: str, message: CalendarObject, trust: Trust, sender: str) -> Effect:
+    async def _apply(
+        self, user: str, message: CalendarObject, trust: Trust, sender: str, former: str
+    ) -> Effect:
         # It is read first, so that the write fails if another message has added the event meanwhile.
         default = await self._calendars.open(user, DEFAULT)
-        effect = await self.effect(user, message, trust, sender)
+        effect = await self.effect(user, message, trust, sender, former)
         if (result := effect.result) is None:
             return effect
         copy = effect.stored

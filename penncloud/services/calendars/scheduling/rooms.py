@@ -150,18 +150,20 @@ class Rooms:
         message: CalendarObject,
         zone: tzinfo,
         is_due: Callable[[], Awaitable[bool]],
+        former: str,
     ) -> dict[str, str] | None:
         """Apply a complete REQUEST or a CANCEL. Raises NoSuchCollection.
 
         Return the reasons for declining by the keys of components, or None if there is nothing to answer. A
         series is declined as a whole unless only overrides collide. A cancelled booking leaves nothing that
         would make a late message outdated, so `is_due` is asked whether another server has delivered it.
+        `former` is as in `Reception.receive`.
         """
         view = await self.calendar(name)
         stored = await view.find(message.uid)
         if not await is_due():
             return None
-        if stored and organizer_of(stored.content) != organizer_of(message):
+        if stored and organizer_of(stored.content) not in (organizer_of(message), former):
             return {"": "Somebody else has booked it for an event with the same UID."}
         if stored and stamp_of(stored.content.main) > stamp_of(message.components[0]):
             return None
@@ -173,14 +175,6 @@ class Rooms:
         elif stored:
             await view.write([Delete(stored.name)])
         return refusals if is_request else None
-
-    @retry_on_conflict
-    async def release(self, name: str, event: CalendarObject) -> None:
-        with suppress(NoSuchCollection):
-            view = await self.calendar(name)
-            stored = await view.find(event.uid)
-            if stored and organizer_of(stored.content) == organizer_of(event):
-                await view.write([Delete(stored.name)])
 
     async def _collisions(
         self, view: CalendarView, message: CalendarObject, zone: tzinfo

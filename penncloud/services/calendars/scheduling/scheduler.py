@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from math import inf
 from typing import Final
 
+from attrs import evolve
 from twisted.logger import Logger
 
 from penncloud.platform.long_work import Pace
 from penncloud.services.calendars.calendars import Calendars
-from penncloud.services.calendars.components import Component
-from penncloud.services.calendars.fields import MAX_ATTENDEES
+from penncloud.services.calendars.components import Component, Property
+from penncloud.services.calendars.fields import MAX_ATTENDEES, person_property
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.scheduling import outgoing, texts
 from penncloud.services.calendars.scheduling.addresses import Addresses, Post, Route
@@ -51,10 +53,12 @@ from penncloud.services.calendars.scheduling.versions import (
     draft_of,
     organizer_of,
     own_component,
+    with_organizer,
 )
 from penncloud.services.calendars.times import DAY_S, parse_time, time_text
 from penncloud.services.calendars.view import (
     AUTHOR,
+    SEPARATOR,
     UNTOUCHED,
     CalendarView,
     Change,
@@ -63,11 +67,12 @@ from penncloud.services.calendars.view import (
     NotAllowed,
 )
 from penncloud.services.common import Common
-from penncloud.services.identity.collections import BadObject, etag_of
+from penncloud.services.identity.collections import BadObject, NoSuchCollection, etag_of
 from penncloud.store.table import Unavailable
 
 # Keys of `Item.notes`.
 _STAMP: Final = "stamp"  # the DTSTAMP of its last message, in Unix seconds
+_FORMER: Final = "former-organizer"  # the address from which the present organizer has taken over
 
 
 class TooManyAttendees(BadObject):
@@ -131,15 +136,21 @@ class Scheduling:
                 return
             old = twin.content
             notes |= twin.notes
+        # An undo brings back a version from before the takeover.
+        if old and new and organizer_of(new) == notes.get(_FORMER):
+            content = change.new = new = with_organizer(new, _organizer_line(old))
         if old and new and organizer_of(old) != organizer_of(new):
             old = None
             notes.pop(INVITED, None)
         # Messages of the same second still need an order.
         stamp_s = max(int(self._common.environment.now()), int(notes.get(_STAMP, 0)) + 1)
-        draft = new and draft_of(new)
+        draft, former = new and draft_of(new), ""
         if await self._organizes(view, content, notes):
             notes[ORGANIZER] = organizer_of(content)
             letters = await self._as_organizer(change, old, draft, stamp_s)
+            if letters and await self._has_left(view, notes[ORGANIZER]):
+                notes[_FORMER] = former = notes[ORGANIZER]
+                draft, letters = await self._take_over(change, old, new, stamp_s)
         else:
             letters = await self._as_attendee(change, old, draft, stamp_s)
         if new and draft:
@@ -148,7 +159,7 @@ class Scheduling:
             notes[TAG] = etag_of(new.data)
         if letters:
             notes[_STAMP] = str(stamp_s)
-            pending = Pending(view.user, view.collection.name, change.name, letters)
+            pending = Pending(view.user, view.collection.name, change.name, letters, former)
             token = self._common.environment.entropy(8).hex()
             change.operations.append(pending_cell(content.uid, stamp_s, token, pending))
             await self._common.jobs.expect_change(SENDING, view.owner)
@@ -166,13 +177,18 @@ class Scheduling:
             self._log.warn("invitations are left to a job: {error}", error=str(error))
 
     async def forget(self, view: CalendarView, author: str = "") -> None:
-        """Free the rooms of a calendar's events, or of the private ones of an author. People are not told."""
-        rooms = {each.address.lower(): each.name for each in await self.rooms.all()}
-        if rooms:
-            async for item in view.between(self._common.environment.now(), inf, kind="VEVENT"):
-                if ORGANIZER in item.notes and author in ("", item.notes.get(AUTHOR)):
-                    for address in rooms.keys() & outgoing.invited(item.content).keys():
-                        await self.rooms.release(rooms[address], item.content)
+        """Cancel and delete the coming meetings of a calendar, or the private ones of an author.
+
+        `view` is that of the owner. Imported meetings stay, because nobody was invited from here.
+        """
+        async for item in view.between(self._common.environment.now(), inf, kind="VEVENT"):
+            if ORGANIZER in item.notes and author in ("", item.notes.get(AUTHOR)):
+                # Otherwise a group's mailbox could keep the cancellation of a private meeting.
+                own = evolve(view, user=item.notes.get(AUTHOR, view.user))
+                with suppress(NoSuchObject, TooManyAttendees):
+                    await own.delete(item.name)
+        # Undelivered messages would be deleted with their owner.
+        await self.dispatch.run(view.owner)
 
     async def _twin(self, change: Change, content: CalendarObject) -> Item | None:
         """Return the same person's copy of an event in another calendar that the user can change."""
@@ -184,6 +200,9 @@ class Scheduling:
                 view, content, change.notes
             )
             is_same = organizer_of(copy.item.content) == organizer_of(content)
+            # An heir can have a meeting, and also the invitation to it.
+            if change.old and (INVITED in copy.item.notes) != (INVITED in change.notes):
+                continue
             if is_same and (copy.view.owner == view.owner or is_organized):
                 return copy.item
         return None
@@ -193,10 +212,39 @@ class Scheduling:
     ) -> bool:
         organizer = organizer_of(content)
         return INVITED not in notes and (
-            notes.get(ORGANIZER) == organizer
-            or await self.addresses.speaks_for(view.owner, organizer)
-            or (not view.is_own and await self.addresses.speaks_for(view.user, organizer))
+            notes.get(ORGANIZER) == organizer or await self._speaks_for(view, organizer)
         )
+
+    async def _speaks_for(self, view: CalendarView, address: str) -> bool:
+        return await self.addresses.speaks_for(view.owner, address) or (
+            not view.is_own and await self.addresses.speaks_for(view.user, address)
+        )
+
+    async def _has_left(self, view: CalendarView, organizer: str) -> bool:
+        """Return whether nobody with the organizer's address can still change the calendar."""
+        if await self._speaks_for(view, organizer):
+            return False
+        key = view.owner + SEPARATOR + view.collection.name
+        for user in (await self.addresses.route(organizer, view.user)).users:
+            with suppress(NoSuchCollection):
+                if (await self._calendars.open(user, key)).can_write:
+                    return False
+        return True
+
+    async def _take_over(
+        self, change: Change, old: CalendarObject | None, new: CalendarObject | None, stamp_s: int
+    ) -> tuple[CalendarObject | None, list[Letter]]:
+        """Make the change as the new organizer, who invites everybody again. Return the draft and letters."""
+        host = change.view.host
+        change.notes[ORGANIZER] = address = self.addresses.main(host)
+        line = person_property(
+            "ORGANIZER", address, (await self._common.people.get(host)).full_name
+        )
+        draft = new and draft_of(with_organizer(new, line))
+        for event in draft.components if draft else ():
+            set_attendees(event, attendees(event), schedule_force_send="REQUEST")
+        old = old and with_organizer(old, line)
+        return draft, await self._as_organizer(change, old, draft, stamp_s)
 
     async def _as_organizer(
         self, change: Change, old: CalendarObject | None, draft: CalendarObject | None, stamp_s: int
@@ -290,7 +338,7 @@ class Scheduling:
         own = await self.addresses.own(view.owner, old, draft)
         if old and draft:
             outgoing.revise_as_attendee(old, draft, own)
-        line = next(filter(None, (each.get("ORGANIZER") for each in content.components)))
+        line = _organizer_line(content)
         is_forced = line.parameter("SCHEDULE-FORCE-SEND").upper() == "REPLY"
         message = outgoing.reply_for(None if is_forced and draft else old, draft, own, stamp_s)
         # Deleting spam must not tell its sender that the address exists.
@@ -316,6 +364,10 @@ class Scheduling:
 
 def _scheduled(content: CalendarObject | None) -> CalendarObject | None:
     return content if content and content.kind == "VEVENT" and organizer_of(content) else None
+
+
+def _organizer_line(content: CalendarObject) -> Property:
+    return next(filter(None, (each.get("ORGANIZER") for each in content.components)))
 
 
 def _to_repeat(old: CalendarObject | None, draft: CalendarObject | None) -> set[str]:

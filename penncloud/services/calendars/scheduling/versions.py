@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from penncloud.services.calendars.components import BadCalendarData, Component
+from penncloud.services.calendars.components import BadCalendarData, Component, Property
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.rules import rule_parts
-from penncloud.services.calendars.scheduling.participants import address_of
+from penncloud.services.calendars.scheduling.participants import (
+    address_of,
+    find_attendee,
+    set_attendees,
+)
 from penncloud.services.calendars.series import Occurrence, sequence_of
 from penncloud.services.calendars.times import Time, instant, parse_time, time_property
 
@@ -23,6 +27,18 @@ def draft_of(content: CalendarObject) -> CalendarObject:
 def organizer_of(content: CalendarObject) -> str:
     lines = (each.get("ORGANIZER") for each in content.components)
     return next(filter(None, map(address_of, lines)), "")
+
+
+def with_organizer(content: CalendarObject, organizer: Property) -> CalendarObject:
+    """Return the next revision with another organizer, and without the former one (RFC 5546, 3.2.2.4)."""
+    draft, former = draft_of(content), organizer_of(content)
+    for event in draft.components:
+        event.set(organizer)
+        event.set(Property("SEQUENCE", str(sequence_of(event) + 1)))
+        if line := find_attendee(event, [former]):
+            event.properties.remove(line)
+        set_attendees(event, [address_of(organizer)], role="CHAIR", partstat="ACCEPTED", rsvp="")
+    return CalendarObject.build(draft.calendar)
 
 
 def written(content: CalendarObject) -> list[Occurrence]:
