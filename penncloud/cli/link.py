@@ -1,4 +1,4 @@
-"""`penncloud link`: list and revoke the public links to files."""
+"""`penncloud link`: list and revoke the public links to files and calendars."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from penncloud.cli._command import (
     format_table,
 )
 from penncloud.services.cloud import Cloud
-from penncloud.services.files.link_administration import LinkInfo
+from penncloud.services.identity.public_links import LinkInfo
 
 _PAGE_LINKS: Final = 200
 
 
 def add_to(commands: Any) -> None:
-    actions = add_group(commands, "link", "list and revoke the public links to files")
+    actions = add_group(commands, "link", "list and revoke the public links to files and calendars")
     list_ = add_command(actions, "list", "list the links of all users and groups", _list)
     list_.add_argument("--owner", metavar="OWNER", default="", help="only of this user or group")
     add_json_option(list_)
@@ -33,7 +33,7 @@ def add_to(commands: Any) -> None:
         _revoke,
         example="penncloud link revoke https://cloud.example.org/s/0Zk3vXq8TnW1yB5cD7eFgA",
     )
-    revoke.add_argument("link", metavar="LINK", help="its address, or /s/ID as in the list")
+    revoke.add_argument("link", metavar="LINK", help="its address, or its end as in the list")
     for parser in (list_, revoke):
         add_cluster_options(parser)
 
@@ -61,13 +61,13 @@ def _row(link: LinkInfo) -> tuple[str, ...]:
     access = ("upload" if link.upload_only else "view") + (",password" if link.has_password else "")
     day = str(link.last_day or "-")
     creator, path = link.creator or "-", link.path or "-"
-    return f"/s/{link.id}", link.owner, creator, link.state, access, day, path
+    return link.address, link.owner, creator, link.state, access, day, path
 
 
 def _revoke(arguments: argparse.Namespace) -> int:
     async def run(cloud: Cloud) -> int:
         link = await cloud.link_admin.revoke(actor(), arguments.link)
-        print(f"Revoked the link of {link.owner} to {link.path or 'a deleted file or folder'}.")
+        print(f"Revoked the link of {link.owner} to {link.target}.")
         return DONE
 
     return with_cloud(arguments, run)

@@ -16,17 +16,19 @@ from penncloud.services.base.feature import BaseFeature
 from penncloud.services.base.migrator import Migrator
 from penncloud.services.calendars.birthdays import show_birthdays
 from penncloud.services.calendars.feature import CalendarsFeature
+from penncloud.services.calendars.link_administration import CalendarLinks
 from penncloud.services.chat.feature import ChatFeature
 from penncloud.services.cluster.feature import ClusterFeature
 from penncloud.services.common import Common
 from penncloud.services.contacts.feature import ContactsFeature
 from penncloud.services.files.feature import FilesFeature
-from penncloud.services.files.link_administration import LinkAdministration
+from penncloud.services.files.link_administration import FileLinks
 from penncloud.services.files.sharing import Sharing
 from penncloud.services.health.feature import HealthFeature
 from penncloud.services.identity.api_tokens import ApiTokens
 from penncloud.services.identity.feature import IdentityFeature
 from penncloud.services.identity.names import next_owners
+from penncloud.services.identity.public_links import LinkAdministration
 from penncloud.services.joining.feature import JoiningFeature
 from penncloud.services.leaving.feature import LeavingFeature
 from penncloud.services.mail.feature import MailFeature
@@ -101,5 +103,10 @@ class Cloud(Common):
         self.deletions = self.feature(LeavingFeature).deletions
         self.exports = self.feature(LeavingFeature).exports
         self.sharing = Sharing(self, self.files, self.mail.notices.send_to_user)
-        self.link_admin = LinkAdministration(self, self.files)
+        calendar_links = CalendarLinks(
+            table, self.calendars, self.feature(CalendarsFeature).sharing
+        )
+        self.link_admin = LinkAdministration(
+            table, self.audit, (FileLinks(self, self.files), calendar_links)
+        )
         self.api_tokens = ApiTokens(table, environment, self.audit, FEATURE_SCOPES)

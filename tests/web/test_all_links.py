@@ -1,6 +1,7 @@
 """Administrators see and revoke the links of all owners."""
 
 from penncloud.services.base.migrations import DataVersion
+from penncloud.services.calendars.feature import CalendarsFeature
 from penncloud.services.files.entries import ROOT
 from penncloud.services.files.feature import FilesFeature
 from penncloud.services.files.links import INDEX_LINKS, LINK_INDEX
@@ -40,6 +41,23 @@ class AllLinksTests(TeamCase):
         await self.cloud.migrations.advance(DataVersion(*[self.cloud.migrations.latest] * 3))
         self.assertEqual(await self.listed(), expected)
 
+    async def test_links_of_calendars_are_listed_and_revoked_like_those_of_files(self):
+        sharing, calendars = self.cloud.feature(CalendarsFeature).sharing, self.cloud.calendars
+        views = [await calendars.create(name, "Talks") for name in ("ann", "bob", "bob", "sam")]
+        paths = [(await sharing.set_link(view, "read")).path for view in views]
+        await calendars.delete(views[0])
+        await sharing.set_link(views[1], None)
+        self.tokens += ["~".join(path.split("/")[-2:]) for path in paths[2:]]
+        listed = await self.listed()
+        self.assertEqual([each[0] for each in listed], ["ann", "bob", "lab", *["sam"] * 4])
+        self.assertEqual(listed[1], ("bob", None, "Talks", "active"))
+
+        words = await self.words("admin", f"/admin/links?q=https://cloud.example{paths[2]}.ics")
+        self.assertEqual((words.count("Revoke"), "Talks" in words), (1, True))
+        await self.client.call("DELETE", f"/all-links/{self.tokens[-2]}")
+        statuses = [(await self.frontend.browser().get(path)).status for path in paths[2:]]
+        self.assertEqual(statuses, [404, 200])
+
     async def test_only_administrators_see_and_revoke(self):
         first, second = self.tokens[:2]
         for method, path in (("GET", "/all-links"), ("DELETE", f"/all-links/{first}")):
@@ -70,6 +88,8 @@ class AllLinksCostTests(CostCase):
             await self.cloud.groups.create(name)
         file = await self.cloud.files.tree(f"with{number:03}").create_file(ROOT, "a", b"")
         await self.cloud.files.shares(f"with{number:03}").create_link(file)
+        view = await self.cloud.calendars.open(f"with{number:03}")
+        await self.cloud.feature(CalendarsFeature).sharing.set_link(view, "busy")
 
     async def requests(self):
         return {"page": ("More", "GET", "/admin/links")}

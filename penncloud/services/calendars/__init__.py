@@ -12,7 +12,7 @@ One calendar
 - `calendar_files`, `importing`, `subscriptions`, `birthdays`: events from files, other servers and contacts
 
 Other people
-- `sharing`: shares and public links
+- `sharing`, `link_administration`: shares and public links; the links of all owners
 - `scheduling`: invitations, answers and rooms
 - `reminders`, `notifications`: sending alarms; the kinds of notifications
 

@@ -19,6 +19,7 @@ from penncloud.services.calendars.components import CONTROLS
 from penncloud.services.calendars.view import (
     COLOR,
     DESCRIPTION,
+    LINK,
     PERSONAL_ROWS,
     SEPARATOR,
     TITLE,
@@ -52,6 +53,12 @@ CALENDAR_ROWS: Final = RowKind(
     },
     is_counted=True,
 )
+LINK_INDEX: Final = b"calendar-links"
+LINK_ROW: Final = RowKind(
+    LINK_INDEX.decode(),
+    "The public links to the calendars of all owners. An entry is written before its link.",
+    {"OWNER OWNER~SECRET": "the Unix time at which it was created"},
+)
 CLEANUP: Final = JobKind(
     "calendars-cleanup", "Removes deleted calendars, and forgets old deletions.", is_per_owner=True
 )
@@ -65,6 +72,11 @@ _COLOR: Final = re.compile(r"#[0-9a-fA-F]{6}(?:[0-9a-fA-F]{2})?")
 def busy_item(collection: Collection) -> str:
     """Return the item whose grant shows only the busy times of a calendar."""
     return f"{collection.id}:busy"
+
+
+def link_column(owner: str, secret: str) -> bytes:
+    """Return a column of `LINK_INDEX`, which is the `LinkInfo.position` of the link."""
+    return f"{owner} {owner}{SEPARATOR}{secret}".encode()
 
 
 class Calendars:
@@ -169,6 +181,8 @@ class Calendars:
             present = await self.collections.refreshed(view.collection)
             await self.scheduler.forget(self._view(view.owner, present, Access.MANAGE))
         await self.collections.delete(view.collection)
+        if secret := view.collection.properties.get(LINK):
+            await self._common.table.delete(LINK_INDEX, link_column(view.owner, secret))
         for grant in await self._common.grants.given(FEATURE, view.owner):
             if grant.item in (view.collection.id, busy_item(view.collection)):
                 await self._common.grants.revoke(FEATURE, view.owner, grant.item, grant.grantee)

@@ -13,7 +13,10 @@ from penncloud.services.calendars.calendars import (
     CALENDAR_ROWS,
     CLEANUP,
     FEATURE,
+    LINK_INDEX,
+    LINK_ROW,
     Calendars,
+    link_column,
 )
 from penncloud.services.calendars.editing import Editor
 from penncloud.services.calendars.leaving import exported_files, hand_over, remove_personal, visited
@@ -27,13 +30,14 @@ from penncloud.services.calendars.sharing import CalendarSharing
 from penncloud.services.calendars.subscriptions import REFRESH, Subscriptions
 from penncloud.services.calendars.view import PERSONAL_ROWS
 from penncloud.services.common import Common
+from penncloud.store.table import delete_all, prefix_stop
 
 
 class CalendarsFeature(Feature):
     """Calendars with events, tasks and journal entries."""
 
     name = FEATURE
-    rows = (CALENDAR_ROWS, PERSONAL_ROWS)
+    rows = (CALENDAR_ROWS, PERSONAL_ROWS, LINK_ROW)
     group_switch = "has_calendar"
     has_pages = True
     result_kinds = (EVENT,)
@@ -84,6 +88,8 @@ class CalendarsFeature(Feature):
             await self._scheduling.forget(view, owner)
             await remove_personal(view, owner)
         await super().delete(owner)
+        prefix = link_column(owner, "")
+        await delete_all(self._table, LINK_INDEX, prefix, prefix_stop(prefix))
 
     async def repair_restored(self, row: bytes) -> None:
         await self.calendars.collections.invalidate_tokens(row.decode().partition("/")[2])

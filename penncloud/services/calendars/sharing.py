@@ -1,7 +1,7 @@
 """Sharing a calendar with people and groups, and by a public link.
 
-The secret of a link is a property of its calendar, and its address names the owner. So it needs no index, and
-it ends with the calendar.
+The secret of a link is a property of its calendar, and its address names the owner. So it ends with the
+calendar, and only the list for administrators needs an index.
 """
 
 from __future__ import annotations
@@ -18,7 +18,14 @@ from attrs import frozen
 from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.notifications import Notification
 from penncloud.services.calendars.calendar_files import join_objects
-from penncloud.services.calendars.calendars import FEATURE, Calendars, busy_item, require_managing
+from penncloud.services.calendars.calendars import (
+    FEATURE,
+    LINK_INDEX,
+    Calendars,
+    busy_item,
+    link_column,
+    require_managing,
+)
 from penncloud.services.calendars.notifications import SHARED, share_key
 from penncloud.services.calendars.objects import CalendarObject
 from penncloud.services.calendars.view import LINK, SEPARATOR, Access, CalendarView, NotAllowed
@@ -121,10 +128,16 @@ class CalendarSharing:
         collections = self._calendars.collections
         old = await collections.refreshed(view.collection)
         properties = {k: x for k, x in old.properties.items() if k not in (LINK, _LINK_RIGHT)}
+        table, environment = self._common.table, self._common.environment
+        secret = old.properties.get(LINK) or environment.entropy(16).hex()
+        column = link_column(view.owner, secret)
         if right is not None:
-            secret = old.properties.get(LINK) or self._common.environment.entropy(16).hex()
             properties |= {LINK: secret, _LINK_RIGHT: right}
+            if LINK not in old.properties:
+                await table.put(LINK_INDEX, column, b"%d" % environment.now())
         view.collection = await collections.update(old, properties=properties)
+        if right is None:
+            await table.delete(LINK_INDEX, column)
         return self.link(view)
 
     async def open_link(self, owner: str, secret: str) -> CalendarView:
@@ -132,14 +145,15 @@ class CalendarSharing:
         collections = self._calendars.collections
         for each in await collections.all(owner) if is_valid_name(owner) and secret else ():
             is_linked = hmac.compare_digest(each.properties.get(LINK, "").encode(), secret.encode())
-            if is_linked and await self._is_active(owner):
+            if is_linked and await self.is_active(owner):
                 shows_all = each.properties.get(_LINK_RIGHT) == "read"
                 access = Access.READ if shows_all else Access.FREE_BUSY
                 is_of_group = not await self._common.accounts.exists(owner)
                 return CalendarView(collections, None, "", each, access, is_of_group)
         raise NoSuchCollection("this link does not exist, or it has been revoked")
 
-    async def _is_active(self, owner: str) -> bool:
+    async def is_active(self, owner: str) -> bool:
+        """Return whether the links of an owner work."""
         if account := await self._common.accounts.get(owner):
             return not account.disabled
         group = await find_group(self._common.table, owner)

@@ -1,13 +1,11 @@
-"""The public links of all owners, for administrators."""
+"""The public links to the files of all owners, for administrators."""
 
 from __future__ import annotations
 
 import re
-from datetime import date, datetime
 from itertools import groupby
 from typing import Final
 
-import msgspec
 from attrs import frozen
 
 from penncloud.services.base.concurrency import gather
@@ -18,7 +16,7 @@ from penncloud.services.files.links import (
     LINK_INDEX,
     LINKS,
     Link,
-    LinkState,
+    NoSuchLink,
     decode_link,
     find_link_owner,
     index_column,
@@ -28,49 +26,23 @@ from penncloud.services.files.links import (
 from penncloud.services.files.lookups import Locator
 from penncloud.services.files.tree import files_row
 from penncloud.services.files.trees import Trees
-from penncloud.services.identity.accounts import NoSuchAccount, find_account
-from penncloud.services.identity.groups import find_group
+from penncloud.services.identity.accounts import find_account
 from penncloud.services.identity.names import next_owners
+from penncloud.services.identity.public_links import LinkInfo
 from penncloud.store.table import prefix_stop, scan_after
 
 _ADDRESS: Final = re.compile(r"/s/([\w-]{22})(?![\w-])")
 
 
-class LinkInfo(msgspec.Struct, frozen=True):
-    """A public link, whose address ends with `/s/ID`. `path` is among the files of `owner`.
-
-    `creator` is the member who made it in a team folder. A link is suspended while its owner or creator is
-    disabled, its team folder is switched off, or its creator cannot edit there.
-    """
-
-    id: str
-    owner: str
-    creator: str | None
-    path: str | None
-    state: LinkState
-    has_password: bool
-    last_day: date | None
-    upload_only: bool
-    created: datetime
-
-    @property
-    def position(self) -> str:
-        return index_column(self.owner, self.id).decode()
-
-
 @frozen
-class LinkAdministration:
-    """Every method raises Unavailable."""
+class FileLinks:
+    """A `LinkSource`. Every method raises Unavailable."""
 
     _common: Common
     _trees: Trees
 
-    async def following(self, position: str, limit: int, owner: str = "") -> list[LinkInfo]:
-        """Return the first links behind a `position`, of all owners or one. Raises NoSuchAccount."""
+    async def following(self, position: str, limit: int, owner: str) -> list[LinkInfo]:
         last, _, token = position.partition(" ")
-        table = self._common.table
-        if owner and not (await find_account(table, owner) or await find_group(table, owner)):
-            raise NoSuchAccount(f"There is no user or group {owner}.")
         found = await self._links(owner or last, token, limit) if owner or last else []
         while not owner and len(found) < limit:
             missing = limit - len(found)
@@ -86,21 +58,18 @@ class LinkAdministration:
         )
         return [each for links in described for each in links]
 
-    async def find(self, text: str) -> LinkInfo:
-        """Return the link with this id or address, which can lead below its folder. Raises NoSuchLink."""
-        address = _ADDRESS.search(text)
-        token = address[1] if address else text.strip()
-        owner = await find_link_owner(self._common.table, token)
-        link = await self._trees.shares(owner).find_link(token)
+    async def find(self, text: str) -> LinkInfo | None:
+        """An address can also lead below the folder of its link."""
+        token = address[1] if (address := _ADDRESS.search(text)) else text
+        try:
+            owner = await find_link_owner(self._common.table, token)
+            link = await self._trees.shares(owner).find_link(token)
+        except NoSuchLink:
+            return None
         return (await self._describe(owner, [link]))[0]
 
-    async def revoke(self, actor: str, text: str) -> LinkInfo:
-        """Delete a link, see `find`, and return it."""
-        link = await self.find(text)
+    async def delete(self, link: LinkInfo) -> None:
         await self._trees.shares(link.owner).delete_link(link.id)
-        target = f"{link.owner}: {link.path or 'a deleted file or folder'}"
-        await self._common.audit.record(actor, "revoke link", target)
-        return link
 
     async def _next_owners(self, last: str, limit: int) -> list[str]:
         """Return the next owners who may have links."""
@@ -124,6 +93,8 @@ class LinkAdministration:
         return [
             LinkInfo(
                 id=link.token,
+                kind="file",
+                address=f"/s/{link.token}",
                 owner=owner,
                 creator=link.creator or None,
                 path=paths.get(link.entry_id),

@@ -10,7 +10,7 @@ keep access through it after leaving.
 from __future__ import annotations
 
 from datetime import UTC, date, timedelta, tzinfo
-from typing import Final, Literal
+from typing import Final
 
 import msgspec
 from attrs import frozen
@@ -23,6 +23,7 @@ from penncloud.services.files.tree import Tree, files_row
 from penncloud.services.identity.accounts import Account, find_account
 from penncloud.services.identity.grants import Right, member_right
 from penncloud.services.identity.groups import Group, find_group
+from penncloud.services.identity.public_links import LinkState
 from penncloud.store.table import Cell, Table
 
 LINKS: Final = b"link/"
@@ -30,7 +31,6 @@ OWNER: Final = b"owner"
 LINK_INDEX: Final = b"link-index"
 INDEX_LINKS: Final = Migration(9, "Indexes the public links of all owners.")
 
-LinkState = Literal["active", "expired", "suspended", "deleted"]
 _DAY_S: Final = 86_400
 _FIRST_DAY: Final = date(1970, 1, 1)
 # A link ends at most so long before or after midnight UTC. So its time tells its last day without the zone.

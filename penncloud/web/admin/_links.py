@@ -6,9 +6,8 @@ from contextlib import suppress
 from typing import Final
 from urllib.parse import urlencode
 
-from penncloud.services.files.link_administration import LinkInfo
-from penncloud.services.files.links import NoSuchLink
 from penncloud.services.identity.accounts import NoSuchAccount
+from penncloud.services.identity.public_links import LinkInfo, UnknownLink
 from penncloud.web.admin._layout import AdminPages
 from penncloud.web.core.application import see_other
 from penncloud.web.core.request import WebRequest
@@ -34,7 +33,7 @@ class LinkPages(AdminPages):
 
     async def revoke(self, request: WebRequest) -> bytes:
         form = request.form()
-        with suppress(NoSuchLink):
+        with suppress(UnknownLink):
             await self._cloud.link_admin.revoke(request.login.name, form.text("link"))
         query = {"q": form.text("q", ""), "after": form.text("after", ""), "done": "revoke"}
         return see_other(request, f"/admin/links?{urlencode(query)}")
@@ -43,6 +42,6 @@ class LinkPages(AdminPages):
         admin = self._cloud.link_admin
         with suppress(NoSuchAccount):
             return await admin.following(after, PER_PAGE + 1, self._user_name(search))
-        with suppress(NoSuchLink):
+        with suppress(UnknownLink):
             return [await admin.find(search)]
         return []

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from penncloud.services.files.link_administration import LinkInfo
-from penncloud.services.files.links import NoSuchLink
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.api_tokens import ADMIN_SCOPE
+from penncloud.services.identity.public_links import LinkInfo, UnknownLink
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.endpoints import Name, Page, Paging, Refusal
 
@@ -19,7 +18,7 @@ async def list_all_links(call: Call, paging: Paging, owner: str = "") -> Page[Li
     return paging.page(links, lambda each: each.position)
 
 
-@api.route("DELETE", "/all-links/{id}", Refusal(404, "no_such_link", NoSuchLink))
+@api.route("DELETE", "/all-links/{id}", Refusal(404, "no_such_link", UnknownLink))
 async def revoke_link(call: Call, id: Name) -> None:
     """Delete a public link of any owner."""
     await call.cloud.link_admin.revoke(call.user, id)

@@ -1,0 +1,100 @@
+"""The public links of all owners and features, for administrators."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import date, datetime
+from typing import Literal, Protocol
+
+import msgspec
+from attrs import frozen
+
+from penncloud.platform.errors import PennCloudError
+from penncloud.services.base.audit import AuditLog
+from penncloud.services.base.concurrency import gather
+from penncloud.services.identity.accounts import NoSuchAccount, find_account
+from penncloud.services.identity.groups import find_group
+from penncloud.store.table import Table
+
+LinkState = Literal["active", "expired", "suspended", "deleted"]
+
+
+class UnknownLink(PennCloudError):
+    """No public link has this id or address."""
+
+
+class LinkInfo(msgspec.Struct, frozen=True):
+    """A public link, whose address ends with `address`. `path` is that of a file, or the name of a calendar.
+
+    `creator` is the member who made it in a team folder. A link is suspended while its owner or creator is
+    disabled, its team folder or calendar is switched off, or its creator cannot edit there.
+    """
+
+    id: str
+    kind: Literal["file", "calendar"]
+    address: str
+    owner: str
+    path: str | None
+    state: LinkState
+    created: datetime
+    creator: str | None = None
+    has_password: bool = False
+    last_day: date | None = None
+    upload_only: bool = False
+
+    @property
+    def position(self) -> str:
+        return f"{self.owner} {self.id}"
+
+    @property
+    def target(self) -> str:
+        """What it leads to, within a sentence."""
+        if self.kind == "calendar":
+            return f"the calendar “{self.path}”"
+        return self.path or "a deleted file or folder"
+
+
+class LinkSource(Protocol):
+    """The links of one feature."""
+
+    async def following(self, position: str, limit: int, owner: str) -> list[LinkInfo]:
+        """Return the first links behind a `position`, of one owner, or for "" of all."""
+
+    async def find(self, text: str) -> LinkInfo | None:
+        """Return the link with this id or address."""
+
+    async def delete(self, link: LinkInfo) -> None: ...
+
+
+@frozen
+class LinkAdministration:
+    """Every method raises Unavailable."""
+
+    _table: Table
+    _audit: AuditLog
+    _sources: Sequence[LinkSource]
+
+    async def following(self, position: str, limit: int, owner: str = "") -> list[LinkInfo]:
+        """Return the first links behind a `position`, of all owners or one. Raises NoSuchAccount."""
+        table = self._table
+        if owner and not (await find_account(table, owner) or await find_group(table, owner)):
+            raise NoSuchAccount(f"There is no user or group {owner}.")
+        pages = await gather(each.following(position, limit, owner) for each in self._sources)
+        return sorted((x for page in pages for x in page), key=lambda x: x.position)[:limit]
+
+    async def find(self, text: str) -> LinkInfo:
+        """Return the link with this id or address. Raises UnknownLink."""
+        return (await self._find(text))[1]
+
+    async def revoke(self, actor: str, text: str) -> LinkInfo:
+        """Delete a link, see `find`, and return it."""
+        source, link = await self._find(text)
+        await source.delete(link)
+        await self._audit.record(actor, "revoke link", f"{link.owner}: {link.target}")
+        return link
+
+    async def _find(self, text: str) -> tuple[LinkSource, LinkInfo]:
+        for source in self._sources:
+            if link := await source.find(text.strip()):
+                return source, link
+        raise UnknownLink("this link does not exist")
