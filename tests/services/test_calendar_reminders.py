@@ -126,13 +126,17 @@ class TimeTests(ReminderCase):
             return self.event(in_s, f"RECURRENCE-ID:{self.stamp(HOUR + day * DAY)}", *lines)
 
         declined = f"ATTENDEE;PARTSTAT=DECLINED:MAILTO:Berta@{self.cloud.cluster.domain}"
+        by_id = (
+            f"ATTENDEE;PARTSTAT=DECLINED;EMAIL=berta@{self.cloud.cluster.domain}:/aMTk/principal/"
+        )
         self.put(
             self.event(
-                HOUR, "RRULE:FREQ=DAILY;COUNT=6", f"EXDATE:{self.stamp(HOUR + DAY)}", *alarm("PT0S")
+                HOUR, "RRULE:FREQ=DAILY;COUNT=7", f"EXDATE:{self.stamp(HOUR + DAY)}", *alarm("PT0S")
             ),
             override(2, 2 * DAY + 5 * HOUR, *alarm("PT0S")),
             override(3, 3 * DAY + HOUR, "STATUS:CANCELLED", *alarm("PT0S")),
             override(4, 4 * DAY + HOUR, declined, *alarm("PT0S")),
+            override(6, 6 * DAY + HOUR, by_id, *alarm("PT0S")),
         )
         self.until(10 * DAY)
         self.assertEqual(

@@ -6,9 +6,8 @@ from collections.abc import Collection, Iterable
 from datetime import UTC, tzinfo
 from typing import NamedTuple
 
-from penncloud.services.base.addresses import comparable
 from penncloud.services.calendars.components import Component
-from penncloud.services.calendars.fields import written_address
+from penncloud.services.calendars.fields import answers_of
 from penncloud.services.calendars.view import CalendarView
 
 
@@ -20,12 +19,7 @@ class Busy(NamedTuple):
 
 def busy_kind(event: Component, addresses: Collection[str] = ()) -> str:
     """Return how an event occupies the person with some `comparable` mail addresses, or ""."""
-    answers = {
-        each.parameter("PARTSTAT").upper() or "NEEDS-ACTION"
-        for each in event.all("ATTENDEE")
-        if comparable(written_address(each)) in addresses
-    }
-    status = event.word("STATUS")
+    answers, status = answers_of(event, addresses), event.word("STATUS")
     if event.word("TRANSP") == "TRANSPARENT" or status == "CANCELLED" or "DECLINED" in answers:
         return ""
     is_open = status == "TENTATIVE" or answers & {"TENTATIVE", "NEEDS-ACTION"}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import timedelta
 from typing import Final
 from urllib.parse import unquote
@@ -95,6 +95,11 @@ def attendees_of(event: Component) -> list[Attendee]:
         )
         for each in event.all("ATTENDEE")
     ]
+
+
+def answers_of(event: Component, addresses: Collection[str]) -> set[str]:
+    """Return the answers of the attendees with some `comparable` addresses."""
+    return {x.status for x in attendees_of(event) if comparable(x.address) in addresses}
 
 
 def alarms_of(event: Component) -> list[Alarm]:

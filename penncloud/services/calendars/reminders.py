@@ -17,6 +17,7 @@ from typing import Final
 from attrs import define, field, frozen
 
 from penncloud.platform.long_work import chunks, paced
+from penncloud.services.base.addresses import comparable
 from penncloud.services.base.notifications import (
     NOTIFICATIONS,
     SETTINGS,
@@ -33,6 +34,7 @@ from penncloud.services.calendars.alarms import (
     time_of_key,
 )
 from penncloud.services.calendars.calendars import Calendars
+from penncloud.services.calendars.fields import answers_of
 from penncloud.services.calendars.notifications import REMINDER, reminder_key
 from penncloud.services.calendars.rules import TooManyRepetitions
 from penncloud.services.calendars.series import Occurrence
@@ -143,21 +145,17 @@ class _Search:
         # An alarm at a fixed time is due once, and not for each occurrence.
         for kind, found in ((datetime, written), (timedelta, occurrences)):
             for each in found:
-                if is_wanted(each, self.addresses):
+                if _is_wanted(each, self.addresses):
                     own = alarms[id(each.component)]
                     yield from ((each, alarm) for alarm in own if isinstance(alarm.trigger, kind))
 
 
-def is_wanted(occurrence: Occurrence, addresses: Collection[str]) -> bool:
+def _is_wanted(occurrence: Occurrence, addresses: Collection[str]) -> bool:
     """Return False if it is cancelled or completed, or the user with these addresses has declined it."""
     component = occurrence.component
     if component.word("STATUS") in ("CANCELLED", "COMPLETED") or component.get("COMPLETED"):
         return False
-    return not any(
-        each.parameter("PARTSTAT").upper() == "DECLINED"
-        and each.value.strip().lower().removeprefix("mailto:") in addresses
-        for each in component.all("ATTENDEE")
-    )
+    return "DECLINED" not in answers_of(component, addresses)
 
 
 class Reminders:
@@ -174,7 +172,7 @@ class Reminders:
         account = await common.accounts.get(user)
         if account is None or account.disabled:
             return None
-        addresses = {f"{user}@{domain}" for domain in common.cluster.domains}
+        addresses = {comparable(f"{user}@{domain}") for domain in common.cluster.domains}
         search = _Search(common.environment.now(), await self._zone(user), addresses)
         for view in await self._calendars.of(user):
             is_stored_here = SOURCE not in view.collection.properties

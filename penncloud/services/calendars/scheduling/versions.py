@@ -13,7 +13,8 @@ from penncloud.services.calendars.scheduling.participants import (
     set_attendees,
 )
 from penncloud.services.calendars.series import Occurrence, sequence_of
-from penncloud.services.calendars.times import Time, instant, parse_time, time_property
+from penncloud.services.calendars.series_changes import as_override
+from penncloud.services.calendars.times import Time, instant, parse_time
 
 RULES: Final = ("RRULE", "RDATE", "EXRULE", "EXDATE")
 _TOLD: Final = ("SUMMARY", "LOCATION", "DESCRIPTION", "URL", "ATTACH", "CONFERENCE")
@@ -62,13 +63,9 @@ def recurrence_id_of(message: CalendarObject, event: Component) -> Time | None:
 
 def as_component(occurrence: Occurrence) -> Component:
     """Return a copy of the master, or an override that describes only this occurrence."""
-    event = occurrence.component.copy()
-    if occurrence.recurrence_id is not None:
-        event.remove(*RULES, "DURATION")
-        event.set(time_property("RECURRENCE-ID", occurrence.recurrence_id))
-        event.set(time_property("DTSTART", occurrence.start))
-        event.set(time_property("DTEND", occurrence.end))
-    return event
+    return (
+        occurrence.component.copy() if occurrence.recurrence_id is None else as_override(occurrence)
+    )
 
 
 def own_component(draft: CalendarObject, occurrence: Occurrence) -> Component:
