@@ -108,7 +108,7 @@ async def hand_over(common: Common, calendars: Calendars, owner: str, heir: str)
         if new.name != DEFAULT:  # whose other events are not for these people
             items |= {old.id: new.id, busy_item(old): busy_item(new)}
     await common.grants.hand_over(FEATURE, owner, heir, items)
-    # They go on with the heir, so the deletion of the owner must not find and cancel them.
+    # The heir continues these meetings. If they stayed here, deleting the owner would cancel them.
     for view, name in meetings:
         await retry_on_conflict(view.write)([Delete(name)])
 

@@ -48,7 +48,7 @@ class LinkInfo(msgspec.Struct, frozen=True):
 
     @property
     def target(self) -> str:
-        """What it leads to, within a sentence."""
+        """The name of its file or calendar, for use within a sentence."""
         if self.kind == "calendar":
             return f"the calendar “{self.path}”"
         return self.path or "a deleted file or folder"

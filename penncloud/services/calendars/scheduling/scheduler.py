@@ -221,7 +221,7 @@ class Scheduling:
         )
 
     async def _has_left(self, view: CalendarView, organizer: str) -> bool:
-        """Return whether nobody with the organizer's address can still change the calendar."""
+        """Return whether the organizer has lost the address, or the right to change the calendar."""
         if await self._speaks_for(view, organizer):
             return False
         key = view.owner + SEPARATOR + view.collection.name
