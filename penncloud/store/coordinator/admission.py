@@ -115,6 +115,18 @@ class Admissions:
         members.sort(key=lambda node: node.state == "dead")
         return [address_text(node.host, node.port) for node in members]
 
+    async def _read(self) -> Invitations:
+        invitations = await read_invitations(self._records)
+        invitations.follow_root(self._authority.oldest_root)
+        return invitations
+
+    async def _change(self, change: Callable[[Invitations], None]) -> Invitations:
+        def apply(invitations: Invitations) -> None:
+            invitations.follow_root(self._authority.oldest_root)
+            change(invitations)
+
+        return await change_invitations(self._records, apply)
+
     # -- invitations -----------------------------------------------------------------------------
 
     async def _invite(self, connection: RpcProtocol, call: Invite) -> Invited:
@@ -124,42 +136,42 @@ class Admissions:
             await self._check_password(call.password)
         now = self._environment.now()
         invitation = Invitation(call.by, now, now + call.valid_s)
-        after = await change_invitations(self._records, lambda it: it.add(call.digest, invitation))
+        after = await self._change(lambda it: it.add(call.digest, invitation))
         made = after.describe(call.digest)
         self.log.info("invitation {id} made by {caller}", id=made.id, caller=str(caller))
         return Invited(made, self._coordinators(), pin_of(authority.certificate(authority.signing)))
 
     async def _list(self, connection: RpcProtocol, call: ListInvitations) -> InvitationList:
-        found = await read_invitations(self._records)
+        found = await self._read()
         now = self._environment.now()
         listed = [found.describe(key) for key, one in found.by_digest.items() if now < one.expires]
         return InvitationList(listed, bool(found.password_hash))
 
     async def _revoke(self, connection: RpcProtocol, call: RevokeInvitation) -> Done:
-        await change_invitations(self._records, lambda it: it.revoke(call.id))
+        await self._change(lambda it: it.revoke(call.id))
         return Done()
 
     async def _set_password(self, connection: RpcProtocol, call: SetInvitePassword) -> Done:
         hashed = ""
         if call.password:
             hashed = await self._environment.hash_in_thread(_hash_password, call.password)
-        await change_invitations(self._records, lambda it: it.set_password(hashed))
+        await self._change(lambda it: it.set_password(hashed))
         return Done()
 
     async def _check_password(self, password: str) -> None:
         # The attempt counts from its start, so that parallel ones gain nothing. It is in the record,
         # because a frontend can have a coordinator restarted.
         now = self._environment.now()
-        found = await change_invitations(self._records, lambda it: it.count_attempt(now))
+        found = await self._change(lambda it: it.count_attempt(now))
         if not await self._environment.hash_in_thread(_is_password, found.password_hash, password):
             self.log.warn("a frontend has sent a wrong password for adding machines")
             raise CallFailed("WRONG_PASSWORD", "this is not the password for adding machines")
-        await change_invitations(self._records, lambda it: it.attempts.clear())
+        await self._change(lambda it: it.attempts.clear())
 
     # -- guests ----------------------------------------------------------------------------------
 
     async def _check(self, connection: RpcProtocol, call: Check) -> Checked:
-        invitations = await read_invitations(self._records)
+        invitations = await self._read()
         invitations.find(call.secret, call.attempt, self._environment.now())
         self._authority.require()
         seen_host = connection.peer.rpartition(":")[0].removeprefix("::ffff:")
@@ -179,14 +191,12 @@ class Admissions:
 
     async def _admit(self, connection: RpcProtocol, call: Admit) -> Admitted:
         now = self._environment.now()
-        (await read_invitations(self._records)).find(call.secret, call.attempt, now)
+        (await self._read()).find(call.secret, call.attempt, now)
         # A request that cannot be signed must not use the token up.
         self._sign_for(0, call)
         # Servers that were set up by hand may have taken ids of later machines.
         lowest = max(map(number_in, self._raft.state.nodes), default=1) + 1
-        after = await change_invitations(
-            self._records, lambda it: it.use(call.secret, call.attempt, now, lowest)
-        )
+        after = await self._change(lambda it: it.use(call.secret, call.attempt, now, lowest))
         machine = after.find(call.secret, call.attempt, now).machine
         configuration = await read_record(self._records, CONFIGURATION)
         self.log.info("admitted machine-{number} at {peer}", number=machine, peer=connection.peer)
@@ -207,7 +217,7 @@ class Admissions:
         return certificates
 
     async def _withdraw(self, connection: RpcProtocol, call: Withdraw) -> Done:
-        await change_invitations(self._records, lambda it: it.withdraw(call.secret, call.attempt))
+        await self._change(lambda it: it.withdraw(call.secret, call.attempt))
         return Done()
 
     # -- certificates ----------------------------------------------------------------------------

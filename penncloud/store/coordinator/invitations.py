@@ -39,6 +39,7 @@ class Invitations(msgspec.Struct):
     """The record. `by_digest` is in the order of creation. `barred`: numbers of removed machines.
 
     `attempts`: the times at which frontends have sent a password, since the last right one.
+    `root`: the number of the oldest trusted root when the record was last changed.
     """
 
     by_digest: dict[str, Invitation] = {}
@@ -46,10 +47,17 @@ class Invitations(msgspec.Struct):
     barred: list[int] = []
     password_hash: str = ""
     attempts: list[float] = []
+    root: int = 1
 
     @classmethod
     def decode(cls, value: bytes) -> Invitations:
         return msgspec.json.decode(value, type=cls) if value else cls()
+
+    def follow_root(self, oldest: int) -> None:
+        """Forget tokens and password after a rotation, because the thief of a key may have set them."""
+        if oldest > self.root:
+            self.root, self.by_digest = oldest, {}
+            self.set_password("")
 
     def add(self, digest: str, invitation: Invitation) -> None:
         """Add an invitation unless it exists. Raises CallFailed."""

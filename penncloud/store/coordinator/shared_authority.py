@@ -41,6 +41,11 @@ class SharedAuthority:
         calls.on_call(FetchAuthority, self._hand_over, ("coordinator",))
         calls.on_call(RefreshAuthority, self._refresh, (ADMIN,))
 
+    @property
+    def oldest_root(self) -> int:
+        """The number of the oldest trusted root, or 0 if this machine has no authority."""
+        return min(self._authority.numbers, default=0) if self._tls else 0
+
     def require(self) -> CertificateAuthority:
         """Return the authority. Raises CallFailed if this machine has none."""
         if self._tls is None:

@@ -28,9 +28,11 @@ from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.listening import listen_internal, port_of
 from penncloud.platform.tls import Credentials, PeerName
 from penncloud.platform.tls.authority import (
+    STEPS,
     CertificateAuthority,
     all_issued,
     new_key,
+    pin_of,
     public_bytes,
     read_issued,
 )
@@ -76,7 +78,8 @@ class Cloud(TestCase):
         self.topology = Topology("penncloud", "127.0.0.1", "", 1, servers)
         await ensure_certificates(self.environment(), self.first, self.topology)
         self.addresses = self.topology.coordinators
-        self.node = await self.coordinator(self.first, servers[0], self.addresses)
+        self.disk = MemoryDisk(reactor, random.Random(3))
+        self.node = await self.coordinator(self.first, servers[0], self.addresses, self.disk)
         self.admin = self.client(self.first, "admin")
         self.invitations = MachineInvitations(self.environment(), self.admin)
 
@@ -89,7 +92,7 @@ class Cloud(TestCase):
             credentials=Credentials.at(str(layout.tls), name) if layout else None,
         )
 
-    async def coordinator(self, layout, server, addresses):
+    async def coordinator(self, layout, server, addresses, disk=None):
         role = Coordinator(
             id=server.id, port=server.port, raft_heartbeat_ms=10, election_timeout_ms=200
         )
@@ -98,7 +101,7 @@ class Cloud(TestCase):
             Cluster(coordinators=addresses, tls_dir=str(layout.tls)),
             role,
             CollectorRegistry(),
-            MemoryDisk(reactor, random.Random(3)),
+            disk or MemoryDisk(reactor, random.Random(3)),
         )
         await node.start()
         self.addCleanup(lambda: ensureDeferred(node.stop()))
@@ -373,6 +376,31 @@ class RotationTests(Cloud):
         await agent.start()
         self.addCleanup(agent.close_connections)
         self.addCleanup(lambda: ensureDeferred(agent.stop()))
+
+    async def test_what_a_thief_has_prepared_ends_with_the_old_root(self):
+        """A guest need not check the hash in its token, and can repeat the call that has admitted it."""
+        unused, used = await self.token(), await self.token()
+        await self.invitations.set_password(PASSWORD)
+
+        def admit(token):
+            call = messages.Admit(token.secret, b"mine", [("admin", public_bytes(new_key()))], [])
+            pin = pin_of(authority.certificate(authority.signing))
+            return guests.call_as_guest(
+                self.environment(), self.addresses[0], pin, call, messages.Admitted
+            )
+
+        authority = CertificateAuthority(self.first.authority, time.time)
+        await admit(used)
+        for step in STEPS:
+            authority.rotate(step, self.first.tls)
+        await self.node.stop()
+        await self.coordinator(self.first, self.topology.servers[0], self.addresses, self.disk)
+        admin = MachineInvitations(self.environment(), self.client(self.first, "admin"))
+        listed = await admin.list()
+        for token in (unused, used):
+            self.assertIn("does not know this token", await self.refusal(admit(token), CallFailed))
+        self.assertEqual((listed.invitations, listed.has_password), ([], False))
+        await admit(parse_token((await admin.create("test")).token))
 
     async def test_all_machines(self):
         """Machines with and without a coordinator get the new root. A failed rotation is continued."""
