@@ -17,6 +17,7 @@ from attrs import frozen
 from penncloud.deploy.topology import ROLES
 from penncloud.platform.config import SECTIONS, Section, Smtp, cluster_section, section
 from penncloud.platform.errors import ConfigurationError
+from penncloud.services.backup_plan.plan import WRITABLE_PLACES
 
 USER: Final = "penncloud"
 TARGET: Final = "penncloud.target"
@@ -217,7 +218,7 @@ def service(role: str, paths: Paths, ports: Sequence[int] = ()) -> str:
         "KillMode=mixed",
         "LimitNOFILE=65536",
         "LimitCORE=0",
-        *_sandbox(paths, ports),
+        *_sandbox(role, paths, ports),
         "",
         "[Install]",
         f"WantedBy={TARGET}",
@@ -237,7 +238,7 @@ def _command(role: str, paths: Paths) -> str:
     )
 
 
-def _sandbox(paths: Paths, ports: Sequence[int]) -> list[str]:
+def _sandbox(role: str, paths: Paths, ports: Sequence[int]) -> list[str]:
     bind = (
         "CAP_NET_BIND_SERVICE" if any(0 < port < _FIRST_UNPRIVILEGED_PORT for port in ports) else ""
     )
@@ -250,6 +251,9 @@ def _sandbox(paths: Paths, ports: Sequence[int]) -> list[str]:
     ]
     if paths.writable:
         lines.append("ReadWritePaths=" + " ".join(map(str, paths.writable)))
+    if role in ("agent", SINGLE, MACHINE):
+        lines.append("# For backups, where the user may write. A directory with - may be missing.")
+        lines.append("ReadWritePaths=" + " ".join(f"-{each}" for each in WRITABLE_PLACES))
     return [
         *lines,
         "ProtectHome=yes",

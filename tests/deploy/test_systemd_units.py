@@ -40,6 +40,11 @@ class UnitTests(SynchronousTestCase):
         expected["50-penncloud.rules"] = systemd_units.polkit_rule()
         self.assertEqual({path.name: path.read_text() for path in ETC.iterdir()}, expected)
 
+    def test_only_services_that_make_backups_may_write_to_other_disks(self) -> None:
+        roles = (*SERVICES, "single", "machine")
+        writing = [role for role in roles if "\nReadWritePaths=-/mnt " in service(role, Paths())]
+        self.assertEqual(writing, ["agent", "single", "machine"])
+
     def test_low_port(self) -> None:
         """Only a service with a port below 1024 gets a capability."""
         low = service("smtp", Paths(), [25])

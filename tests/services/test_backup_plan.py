@@ -1,6 +1,8 @@
 from __future__ import annotations
 
 import base64
+import errno
+import os
 import shutil
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -23,12 +25,14 @@ from penncloud.services.backup_plan.plan import (
     next_time,
 )
 from penncloud.services.backup_plan.plans import BACKUP
+from penncloud.services.backups import files
 from penncloud.services.backups.create import create_backup
 from penncloud.services.backups.planned import PlannedRun
 from penncloud.services.backups.repository import Repository, no_progress
+from penncloud.services.base.job_runner import MAX_ERROR_CHARACTERS
 from penncloud.services.cloud import Cloud
 from penncloud.store.coordinator.messages import NodeInfo
-from penncloud.store.table import BACKUP_PLAN, BACKUP_ROW
+from penncloud.store.table import BACKUP_PLAN, BACKUP_ROW, Unavailable
 from tests.harness.jobs import run_due_jobs
 from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_table import MemoryTable
@@ -101,6 +105,32 @@ class PlanTests(SynchronousTestCase):
             self.assertRaises(BadPlan, checked_plan, Plan(target=target))
         for fields in ({"at": "24:00"}, {"zone": "Europe"}, {"zone": "../x"}, {"keep_latest": 0}):
             self.assertRaises(BadPlan, checked_plan, Plan(target="/b", **fields))
+
+
+class DirectoryTests(SynchronousTestCase):
+    def refusal(self, directory, number, service="penncloud-machine.service"):
+        def lock(_):
+            raise ConfigurationError("not writable") from OSError(number, os.strerror(number))
+
+        groups = Path(self.mktemp())
+        groups.write_text(f"0::/system.slice/{service}\n")
+        self.patch(files, "_CONTROL_GROUPS", groups)
+        self.patch(files, "DirectoryLock", lock)
+        text = str(self.assertRaises(ConfigurationError, files.Directory(Path(directory)).lock))
+        self.assertLess(len(text), MAX_ERROR_CHARACTERS)
+        return text
+
+    def test_refusal_says_what_to_do(self):
+        read_only = self.refusal("/data/b", errno.EROFS)
+        self.assertIn("systemctl edit penncloud-machine", read_only)
+        self.assertIn("ReadWritePaths=-/data/b", read_only)
+        self.assertIn("'/mnt/my disk'`", self.refusal("/mnt/my disk", errno.EACCES))
+        self.assertNotIn("systemctl", self.refusal("/mnt/b", errno.EROFS))
+        self.assertNotIn("systemctl", self.refusal("/data/b", errno.EROFS, "cron.service"))
+
+    def test_service_refuses_directories_that_systemd_hides_or_deletes(self):
+        for directory in ("/var/tmp/b", "/home/ada/b"):
+            self.assertIn("below /mnt", self.refusal(directory, errno.EIO))
 
 
 class AutomaticBackupTests(BackupTestCase):
@@ -232,6 +262,28 @@ class AutomaticBackupTests(BackupTestCase):
             self.run_now(self.plans.set("admin", elsewhere, is_new_key=True)),
             (None, self.recovery_key),
         )
+
+    def test_new_key_is_shown_if_the_store_fails_after_the_plan_is_saved(self):
+        mutate = self.table.mutate
+
+        async def fail_later(row, *arguments, **options):
+            if BACKUP_ROW in self.table.rows():
+                raise Unavailable("no primary")
+            return await mutate(row, *arguments, **options)
+
+        patch = self.patch(self.table, "mutate", fail_later)
+        self.recovery_key = self.run_now(self.plans.set("admin", self.plan))
+        patch.restore()
+        self.assertEqual([self.after(BACKUP.delay_s).latest.name], self.names())
+
+    def test_backup_from_a_wrong_clock_does_not_count_as_recent(self):
+        self.now += 400 * DAY_S
+        self.start()
+        self.now -= 400 * DAY_S
+        self.assertEqual(self.problems(), {"backups:future": "bad"})
+        self.run_now(self.plans.request("admin", is_check=False))
+        self.assertLess(self.after(0).next, self.now + DAY_S)
+        self.assertEqual(self.problems(), {})
 
     def test_directory_needs_its_machine(self):
         for machine in ("", "machine-3"):

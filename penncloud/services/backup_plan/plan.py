@@ -18,6 +18,8 @@ NAME_FORMAT: Final = "%Y%m%dT%H%M%SZ"
 MAX_KEPT: Final = 100
 MAX_CHECK_DAYS: Final = 90
 _MAX_TARGET_CHARACTERS: Final = 1000
+# Our systemd units let the agent write below these directories.
+WRITABLE_PLACES: Final = ("/mnt", "/media", "/srv", "/var/backups")
 
 Every = Literal["hour", "6-hours", "day", "week"]
 HOURS: Final[dict[Every, int]] = dict(zip(get_args(Every), (1, 6, 24, 168), strict=True))

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hmac
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Final
 
 import msgspec
@@ -22,7 +23,14 @@ from penncloud.services.base.concurrency import retry_on_conflict
 from penncloud.services.base.jobs import Job, JobKind
 from penncloud.services.common import Common
 from penncloud.store.coordinator.machines import by_machine
-from penncloud.store.table import BACKUP_PLAN, BACKUP_ROW, DeleteCell, IfVersion, PutCell
+from penncloud.store.table import (
+    BACKUP_PLAN,
+    BACKUP_ROW,
+    DeleteCell,
+    IfVersion,
+    PutCell,
+    Unavailable,
+)
 
 BACKUP: Final = JobKind("backup", "Makes, checks and thins the automatic backups.", runs=1)
 _STATE: Final = b"state"
@@ -236,7 +244,9 @@ class BackupPlans:
         # The first request is for a crash right after the change.
         await self._common.jobs.schedule(BACKUP, "", BACKUP.delay_s)
         cells = await self._change(change)
-        await self._run_soon()
+        # The caller must learn of the change, because it may have to show a new key.
+        with suppress(Unavailable):
+            await self._run_soon()
         return cells
 
     async def _run_soon(self) -> None:

@@ -41,6 +41,11 @@ class Made(msgspec.Struct, frozen=True):
     missing: int = 0
 
 
+def is_in_future(at: float, now: float) -> bool:
+    """Return whether the time of a backup shows that a clock was or is wrong."""
+    return at > now + _GRACE_S
+
+
 class Check(msgspec.Struct, frozen=True):
     """The reading back of the backup `name`. `problem` is empty if it was intact."""
 
@@ -112,6 +117,16 @@ def _age(plan: Plan | None, state: State, now: float) -> Finding:
         if plan is not None:
             text = "the first backup is not complete yet"
         return Finding("warn", _SUBJECT, text, advice, "never", _URL)
+    if is_in_future(state.latest.at, now):
+        # The schedule counts from that time, so it would make no backup until then.
+        text = f"the latest, {state.latest.name}, is dated in the future"
+        advice = (
+            "correct the clocks, and make a backup: on the page Backups, or with `penncloud backup-plan"
+            " run --now` and then `penncloud backup-plan resume`"
+        )
+        if plan is None:
+            advice = "correct the clocks, and make a backup"
+        return Finding("warn" if plan is None else "bad", _SUBJECT, text, advice, "future", _URL)
     age_s = now - state.latest.at
     text = f"the last good one is {_age_text(age_s)} old"
     if plan is None or plan.paused:

@@ -5,16 +5,22 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import re
+import shlex
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, Protocol
 
 from penncloud.platform.errors import ConfigurationError, DirectoryLocked, PennCloudError
 from penncloud.platform.lockfile import DirectoryLock
+from penncloud.services.backup_plan.plan import WRITABLE_PLACES
 
 FOLDERS: Final = ("backups", "layers", "packs")
 LOCK: Final = "LOCK"
 _MAX_SMALL_FILE_BYTES: Final = 64 * 1024 * 1024
+_CONTROL_GROUPS: Final = Path("/proc/self/cgroup")
+# Our services cannot see these directories, or have their own, which systemd deletes when they stop.
+_HIDDEN_PLACES: Final = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")
 
 
 class BackupDamaged(PennCloudError):
@@ -146,6 +152,12 @@ class Directory:
                 path.parent.rmdir()
 
     def lock(self) -> None:
+        service = _own_service()
+        if service and _is_below(self._root, _HIDDEN_PLACES):
+            raise ConfigurationError(
+                f"{self._root}: systemd hides home directories from the service, and deletes its temporary"
+                f" ones. Choose a directory below {' or '.join(WRITABLE_PLACES)}"
+            )
         try:
             self._lock = DirectoryLock(str(self._root))
         except DirectoryLocked:
@@ -153,9 +165,7 @@ class Directory:
         except ConfigurationError as error:
             cause = error.__cause__
             assert isinstance(cause, OSError)
-            hint = ""
-            if cause.errno == errno.EROFS:
-                hint = "; if systemd runs the cloud, add it to ReadWritePaths of the service"
+            hint = _how_to_allow(self._root, cause.errno, service)
             raise ConfigurationError(
                 f"{self._root}: not writable: {cause.strerror}{hint}"
             ) from error
@@ -164,6 +174,33 @@ class Directory:
         if self._lock is not None:
             self._lock.release()
             self._lock = None
+
+
+def _own_service() -> str:
+    """Return the systemd service of PennCloud in which this process runs, or ""."""
+    with contextlib.suppress(OSError):
+        groups = _CONTROL_GROUPS.read_text(errors="replace")
+        if found := re.search(r"/(penncloud-(?:agent|single|machine))\.service\b", groups):
+            return found[1]
+    return ""
+
+
+def _is_below(path: Path, places: tuple[str, ...]) -> bool:
+    return any(Path(os.path.realpath(path)).is_relative_to(each) for each in places)
+
+
+def _how_to_allow(directory: Path, error_number: int | None, service: str) -> str:
+    """Return the end of the message about a directory that is not writable."""
+    if error_number in (errno.EACCES, errno.EPERM):
+        owner = f"-o {os.geteuid()} -g {os.getegid()}"
+        return f". As root, run `install -d -m 700 {owner} {shlex.quote(str(directory))}`"
+    if error_number == errno.EROFS and service and not _is_below(directory, WRITABLE_PLACES):
+        return (
+            f". Choose a directory below {' or '.join(WRITABLE_PLACES)}. Or create this one, run"
+            f" `systemctl edit {service}`, add the lines `[Service]` and"
+            f" `ReadWritePaths={shlex.quote(f'-{directory}')}`, and run `systemctl restart {service}`"
+        )
+    return ""
 
 
 def _walk(directory: Path) -> Iterator[tuple[Path, int]]:
