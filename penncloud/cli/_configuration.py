@@ -116,6 +116,12 @@ async def change(
 
     Raises PennCloudError if they are refused, Unavailable.
     """
+    for name, path in changes.paths.items():
+        if shared.is_server_file(path, cloud.cluster.tls_dir):
+            raise ConfigurationError(
+                f"{name}: {path} belongs to one server, and must not go to other machines; set it there"
+                " with `penncloud up --set`"
+            )
     coordinators = cloud.directory
     if changes.values:
         if not isinstance(coordinators, CoordinatorClient):

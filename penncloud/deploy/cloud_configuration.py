@@ -15,6 +15,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping
 from contextlib import suppress
+from os.path import realpath
 from pathlib import Path
 from typing import Any, Final
 
@@ -152,6 +153,13 @@ def shown(configuration: CloudConfiguration) -> dict[str, str]:
     return texts
 
 
+def is_server_file(path: str, tls_dir: str) -> bool:
+    """Return whether a file is among the certificates between servers, whose keys never leave a machine."""
+    # The directory can be a link, and so can the file.
+    places = (realpath(Path(path).parent), realpath(path))
+    return bool(tls_dir) and any(Path(each).is_relative_to(realpath(tls_dir)) for each in places)
+
+
 def read_named_file(name: str, path: str) -> str:
     """Return the content of the file that a key names. Raises ConfigurationError."""
     try:
@@ -210,8 +218,7 @@ def read_local(layout: Layout) -> CloudConfiguration:
             ports[name] = value
         elif is_shared(name) and not is_file(name):
             values[name] = value
-        # A file in DIR/tls belongs to one server.
-        elif is_file(name) and value and not Path(value).is_relative_to(layout.tls):
+        elif is_file(name) and value and not is_server_file(value, str(layout.tls)):
             values[name] = read_named_file(name, value)
             if Path(value).parent != _copies(layout):
                 paths[name] = str(Path(value).absolute())

@@ -1,15 +1,17 @@
 """The configuration that an encrypted backup carries, so that a new machine can become the same cloud.
 
 It has no certificate between servers and no key of their authority: a new cloud makes its own. It also lacks
-[store], because a restored cloud must not overwrite the database or bucket of the original.
+[store], because a restored cloud must not overwrite the database or bucket of the original, and
+`min_members`, because a new cloud with fewer copies would refuse all writes.
 """
 
 from __future__ import annotations
 
 import msgspec
+from msgspec.structs import replace
 
 from penncloud.deploy import cloud_configuration as shared
-from penncloud.deploy.cloud_configuration import CloudConfiguration
+from penncloud.deploy.cloud_configuration import CloudConfiguration, Values
 from penncloud.deploy.configuration import read_cluster, read_topology
 from penncloud.deploy.layout import Layout
 from penncloud.platform.config import Store, cluster_section, read_file
@@ -45,8 +47,9 @@ class SavedSetup(msgspec.Struct, frozen=True):
         topology = read_topology(layout)
         if topology is None:
             raise ConfigurationError(f"{layout.etc} has no configuration")
+        local = shared.read_local(layout)
         return cls(
-            shared.read_local(layout),
+            replace(local, values=_saved(local.values)),
             topology.host,
             topology.advertise,
             topology.single,
@@ -57,13 +60,18 @@ class SavedSetup(msgspec.Struct, frozen=True):
     def of_file(cls, path: str) -> SavedSetup:
         """Read the file of a host that is configured by hand. Raises ConfigurationError."""
         document = read_file(path)
-        values = {
-            name: shared.read_named_file(name, value) if shared.is_file(name) else value
-            for role, keys in document.items()
-            for key, value in keys.items()
-            if shared.is_shared(name := f"{role}.{key}") and (value or not shared.is_file(name))
-        }
-        has_external_store = cluster_section(document, f"{path}: ").store != Store()
-        return cls(
-            CloudConfiguration(shared.changed({}, values)), has_external_store=has_external_store
-        )
+        cluster = cluster_section(document, f"{path}: ")
+        values = {}
+        for role, keys in document.items():
+            for key, value in keys.items():
+                if not shared.is_shared(name := f"{role}.{key}"):
+                    continue
+                if not shared.is_file(name):
+                    values[name] = value
+                elif value and not shared.is_server_file(value, cluster.tls_dir):
+                    values[name] = shared.read_named_file(name, value)
+        return cls(CloudConfiguration(_saved(values)), has_external_store=cluster.store != Store())
+
+
+def _saved(values: Values) -> Values:
+    return shared.changed(values, {"cluster.min_members": None})

@@ -11,6 +11,7 @@ from penncloud.deploy import cloud_configuration as shared
 from penncloud.deploy.configuration import Setting, current_value, write_configuration
 from penncloud.deploy.configuration_duty import machines_keeping_turn
 from penncloud.deploy.layout import Layout
+from penncloud.deploy.saved_setup import SavedSetup
 from penncloud.deploy.topology import NEW_CLUSTER, Options, add_server, plan_topology
 from penncloud.store.client.directory import ClusterView, NodeInfo
 from tests.deploy.test_topology import all_free
@@ -70,6 +71,25 @@ class SharingTests(SynchronousTestCase):
         settings = shared.agreed_settings(layout, "coordinator")
         write_configuration(layout, add_server(topology, "coordinator", all_free)[0], settings)
         self.assertEqual(current_value(layout, (), "coordinator", "repair_after_s"), 5)
+
+    def test_keys_of_servers_are_neither_shared_nor_backed_up(self):
+        self.first.tls.mkdir()
+        (self.first.tls / "http-1.key").write_text(PEM)
+        link = Path(self.mktemp()).absolute()
+        link.symlink_to(self.first.tls)
+        for directory in (self.first.tls, link):
+            setting = Setting("http", "tls_key", f"{directory}/http-1.key")
+            write_configuration(self.first, self.topology, [setting])
+            self.assertNotIn("http.tls_key", shared.read_local(self.first).values)
+            by_hand = SavedSetup.of_file(str(self.first.configuration("http-1")))
+            self.assertNotIn("http.tls_key", by_hand.cloud.values)
+
+    def test_a_backup_does_not_demand_several_copies_of_the_new_cloud(self):
+        write_configuration(self.first, self.topology, [Setting("cluster", "min_members", 2)])
+        by_hand = SavedSetup.of_file(str(self.first.configuration("smtp-1")))
+        for saved in (SavedSetup.of_directory(self.first), by_hand):
+            self.assertEqual(saved.cloud.values["smtp.tls_cert"], PEM)
+            self.assertNotIn("cluster.min_members", saved.cloud.values)
 
     def test_an_interrupted_trial_is_undone(self):
         shared.agree(self.first, self.shared.values)
