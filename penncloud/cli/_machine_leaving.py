@@ -16,9 +16,6 @@ from typing import Any, Final
 
 import msgspec
 from attrs import evolve
-from twisted.internet.defer import CancelledError
-from twisted.internet.error import ConnectError
-from twisted.internet.protocol import Factory, Protocol
 
 from penncloud.cli._cluster import (
     add_data_option,
@@ -36,7 +33,7 @@ from penncloud.deploy.topology import Topology
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.platform.real_disk import RealDisk
-from penncloud.rpc.endpoints import client_endpoint
+from penncloud.rpc.endpoints import can_connect
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Identity
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, NoSuchNode
@@ -248,7 +245,7 @@ def _take_over(arguments: argparse.Namespace) -> int:
 
 
 def _number(name: str) -> int:
-    number = removal.number_in(name.strip(","))
+    number = removal.parse_machine_name(name.strip(","))
     if number is None:
         raise ConfigurationError(f"“{name}” is not the name of a machine, such as machine-1")
     return number
@@ -287,20 +284,12 @@ async def _check_lost(
             )
     for node in nodes:
         is_checked = node.machine in lost and node.role in ("agent", "coordinator")
-        if is_checked and await _listens(environment, node):
+        if is_checked and await can_connect(
+            environment.reactor, node.host, node.port, _CONNECT_TIMEOUT_S
+        ):
             raise PennCloudError(
                 f"{node.machine} still answers at {node.host}: stop it first, or there would be two clouds"
             )
-
-
-async def _listens(environment: Environment, node: Identity) -> bool:
-    endpoint = client_endpoint(environment.reactor, node.host, node.port, _CONNECT_TIMEOUT_S)
-    try:
-        connection: Any = await endpoint.connect(Factory.forProtocol(Protocol))
-    except (ConnectError, CancelledError, OSError):
-        return False
-    connection.transport.loseConnection()
-    return True
 
 
 async def _rewrite(

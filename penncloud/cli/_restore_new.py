@@ -8,26 +8,20 @@ from __future__ import annotations
 
 import argparse
 import shlex
+import shutil
 import subprocess
 import sys
 from collections.abc import Callable
 from typing import Final
 
 from penncloud.deploy import cloud_configuration as shared
-from penncloud.deploy.layout import Layout, replace_file
+from penncloud.deploy.layout import Layout
 from penncloud.deploy.saved_setup import SavedSetup
-from penncloud.deploy.topology import is_port_free
+from penncloud.deploy.topology import PORT_OPTIONS, is_port_free
 from penncloud.platform.addresses import is_loopback
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.platform.lockfile import DirectoryLock
 
-# In the data directory until the cloud is complete, so that the same command can begin again.
-_MARK: Final = "RESTORING"
-_PORT_OPTIONS: Final = {
-    "lb.port": "base-port",
-    "smtp.port": "smtp-port",
-    "lb.imap_port": "imap-port",
-    "lb.submission_port": "submission-port",
-}
 _OPTIONS: Final = ("host", "advertise", "base_port", "smtp_port", "single", "set")
 _ALL_ADDRESSES: Final = ("0.0.0.0", "::")
 
@@ -58,7 +52,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def is_new(arguments: argparse.Namespace) -> bool:
     """Return whether `--data` names a place for a new cloud. Raises ConfigurationError."""
-    root = Layout.at(arguments.data).root
+    layout = Layout.at(arguments.data)
+    root = layout.root
     if not (arguments.coordinators or arguments.config):
         # A forgotten option must not start a second cloud, which would send the waiting mail again.
         is_chosen = not isinstance(arguments.data, _Default)
@@ -68,7 +63,7 @@ def is_new(arguments: argparse.Namespace) -> bool:
                 f"no cloud in {root}; with --data, name the directory of a running cloud, or an empty"
                 " one for a new cloud"
             )
-        if is_empty or (root / _MARK).exists():
+        if is_empty or layout.restoring.exists():
             return True
     for name in _OPTIONS:
         if getattr(arguments, name) is not None:
@@ -84,16 +79,28 @@ def restore_into_new_cloud(
 ) -> None:
     """Start a cloud, call `restore`, and start it again with the saved settings."""
     layout = Layout.at(arguments.data)
-    data = f"--data={layout.root}"
     layout.create()
-    replace_file(layout.root / _MARK, b"", 0o600)
+    # While this mark exists, the same command begins again.
+    mark = DirectoryLock(str(layout.restoring))
+    try:
+        _restore_and_start(arguments, layout, setup, restore)
+    finally:
+        mark.release()
+
+
+def _restore_and_start(
+    arguments: argparse.Namespace, layout: Layout, setup: SavedSetup, restore: Callable[[], object]
+) -> None:
+    data = f"--data={layout.root}"
     host, advertise = _addresses(arguments, setup)
     settings = [f"--set={text}" for text in arguments.set or ()]
     ports = _ports(arguments, setup)
     is_single = setup.single if arguments.single is None else arguments.single
     options = [f"--domain={setup.cloud.domain}", "--single" if is_single else "--no-single"]
     options += [
-        f"--{option}={ports.pop(name)}" for name, option in _PORT_OPTIONS.items() if name in ports
+        f"--{option.replace('_', '-')}={ports.pop(name)}"
+        for name, option in PORT_OPTIONS.items()
+        if name in ports
     ]
     print(f"Starting a new cloud in {layout.root}", flush=True)
     _penncloud("down", data)
@@ -111,7 +118,7 @@ def restore_into_new_cloud(
     output = _penncloud(
         "up", "--detach", data, f"--host={host}", f"--advertise={advertise}", *settings
     )
-    (layout.root / _MARK).unlink()
+    shutil.rmtree(layout.restoring)
     print(*(line for line in output.splitlines() if line.startswith("PennCloud is ready")))
     quoted = shlex.quote(str(layout.root))
     if is_loopback(host):

@@ -24,7 +24,7 @@ from penncloud.cli._command import DONE, FAILED, add_command, add_group
 from penncloud.cli._last_server import may_stop
 from penncloud.cli._node_invite import add_invite_commands
 from penncloud.deploy.agent_client import NOT_SUPERVISED, AgentControl
-from penncloud.deploy.machine_removal import number_in
+from penncloud.deploy.machine_removal import parse_machine_name
 from penncloud.platform.config import Cluster
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import PennCloudError
@@ -228,7 +228,7 @@ async def _remove(
     node_id: str = arguments.id
     view = await coordinators.view()
     node = _find(view, node_id)
-    if node is None and (number := number_in(node_id)):
+    if node is None and (number := parse_machine_name(node_id)):
         await _machine_leaving.remove_machine(arguments, coordinators, number)
         return
     if node is None:

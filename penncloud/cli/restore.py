@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import time
 from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
@@ -21,6 +22,7 @@ from penncloud.deploy.saved_setup import SavedSetup
 from penncloud.platform.environment import Environment
 from penncloud.platform.errors import ConfigurationError, PennCloudError
 from penncloud.rpc.errors import RpcError
+from penncloud.services.backup_plan.state import is_in_future
 from penncloud.services.backups.contents import ContentsMissing, describe_gaps, verify_backup
 from penncloud.services.backups.create import get_cluster_id
 from penncloud.services.backups.files import BackupDamaged
@@ -101,11 +103,17 @@ def run_restore(arguments: argparse.Namespace) -> int:
 
 def _find_manifest(repository: Repository, name: str | None) -> Manifest:
     try:
-        return repository.manifest(name) if name else repository.latest()
+        manifest = repository.manifest(name) if name else repository.latest()
     except BackupDamaged as error:
         raise BackupDamaged(
             f"{error}\nNothing was changed. --name selects another backup."
         ) from error
+    if not name and is_in_future(manifest.at, time.time()) and len(repository.names()) > 1:
+        raise ConfigurationError(
+            f"{manifest.name} is dated in the future, so it may not be the latest backup. Correct this"
+            " machine's clock, or select a backup with --name"
+        )
+    return manifest
 
 
 def _verify(

@@ -29,6 +29,7 @@ from penncloud.deploy.machine_removal import (
 from penncloud.deploy.topology import (
     HOW_TO_OPEN,
     NEW_CLUSTER,
+    PORT_OPTIONS,
     IsFree,
     Options,
     Topology,
@@ -50,13 +51,6 @@ _PROBE_TIMEOUT_S: Final = 3.0
 _STOP_WAIT_S: Final = 30.0
 _POLL_S: Final = 0.2
 _ANY_ADDRESS: Final = ("0.0.0.0", "::")
-# The options for the public ports that a topology has, by their key.
-_PORT_OPTIONS: Final = {
-    "lb.port": "base_port",
-    "smtp.port": "smtp_port",
-    "lb.imap_port": "imap_port",
-    "lb.submission_port": "submission_port",
-}
 # Other machines connect to the main ports of these roles. They reach mail servers at `proxy_port`.
 _INTERNAL_ROLES: Final = ("coordinator", "storage", "http", "agent")
 # A directory with only these counts as empty. A new file system has lost+found.
@@ -259,14 +253,14 @@ def plan_machine(options: Options, cloud: Checked, is_free: IsFree) -> Plan:
         ports = {key: port for key, port in ports.items() if key == "smtp.port"}
     inherited: dict[str, Any] = {
         name: ports[key]
-        for key, name in _PORT_OPTIONS.items()
+        for key, name in PORT_OPTIONS.items()
         if key in ports and getattr(options, name) is None
     }
     single = _has_single_processes(cloud.nodes) if options.single is None else options.single
     options = evolve(options, host=host, advertise=advertise, single=single, **inherited)
     # The coordinators choose the number later.
     topology = plan_topology(options, evolve(NEW_CLUSTER, number=2), is_free)
-    further = {key: port for key, port in ports.items() if key not in _PORT_OPTIONS}
+    further = {key: port for key, port in ports.items() if key not in PORT_OPTIONS}
     for key, port in further.items():
         if not is_free(host, port):
             raise ConfigurationError(

@@ -1,6 +1,7 @@
 """Files in the data directory of a local cluster.
 
 DIR/LOCK            locked by the agent; contains its pid
+DIR/RESTORING/      exists until `penncloud restore` has made a new cloud here, and is locked while it runs
 DIR/cluster.json    addresses and pids of all servers (`cluster_file`)
 DIR/tls/            certificates and keys of the servers and of the administrator
 DIR/tls/authority/  the certificate authority, mode 700
@@ -34,6 +35,10 @@ class Layout:
     @property
     def lock(self) -> Path:
         return self.root / "LOCK"
+
+    @property
+    def restoring(self) -> Path:
+        return self.root / "RESTORING"
 
     @property
     def cluster_file(self) -> Path:

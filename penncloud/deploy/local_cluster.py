@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -99,6 +100,7 @@ def lock_directory(layout: Layout) -> DirectoryLock:
     """Create and lock the data directory. Raises ConfigurationError if a cluster is running in it."""
     require_member(layout)
     layout.create()
+    _end_interrupted_restore(layout)
     try:
         return DirectoryLock(str(layout.root))
     except DirectoryLocked as error:
@@ -106,6 +108,14 @@ def lock_directory(layout: Layout) -> DirectoryLock:
             f"the cluster in {layout.root} is already running (agent pid {layout.agent_pid()});"
             f" stop it with `penncloud down --data {layout.root}`"
         ) from error
+
+
+def _end_interrupted_restore(layout: Layout) -> None:
+    """Once somebody starts the cloud, a restore must no longer replace its data without `--replace`."""
+    if layout.restoring.exists():
+        with suppress(DirectoryLocked):
+            DirectoryLock(str(layout.restoring)).release()
+            shutil.rmtree(layout.restoring)
 
 
 class Launcher(Protocol):

@@ -19,7 +19,7 @@ from penncloud.store.coordinator.records import Records, update_record
 _MACHINE: Final = re.compile(r"machine[-_ ]?([0-9]{1,6})", re.IGNORECASE)
 
 
-def number_in(name: str) -> int | None:
+def parse_machine_name(name: str) -> int | None:
     """Return the number of a machine's name, or None if it is something else."""
     found = _MACHINE.fullmatch(name.strip())
     return int(found[1]) if found else None

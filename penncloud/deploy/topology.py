@@ -26,6 +26,14 @@ from penncloud.rpc.endpoints import address_text
 STOP_ORDER: Final = ("lb", "smtp", "imap", "http", "storage", "coordinator")
 ROLES: Final = tuple(reversed(STOP_ORDER))
 
+# The fields of `Options` for the public ports, by their key.
+PORT_OPTIONS: Final = {
+    "lb.port": "base_port",
+    "smtp.port": "smtp_port",
+    "lb.imap_port": "imap_port",
+    "lb.submission_port": "submission_port",
+}
+
 # Coordinators need a majority: an even number tolerates no more failures than one less.
 COORDINATOR_COUNTS: Final = (1, 3, 5, 7)
 

@@ -110,7 +110,7 @@ class Checks:
             Check("machines", "machines", self._check_machines),
             Check("reports", "clocks and versions", self._check_reports, _REPORTS_KEPT_S),
             Check("hosts", "disks and certificates", self._check_hosts, _REPORTS_KEPT_S),
-            Check("features", "backups", self._check_features),
+            Check("features", "backups and settings", self._check_features),
             Check("certificate", "the public certificate", self._check_certificate, 5, _HOUR_S),
             Check("data", "the version of the data", self._check_data, 0, _HOUR_S),
             Check("password", "the default password", self._check_password, 0, _HOUR_S),
