@@ -1,0 +1,33 @@
+"""All tests, in an order that keeps the processor busy: `trial --jobs=4 tests.all`.
+
+Tests with real servers mostly wait, so they are spread among those that compute. The journeys stay
+together, because they share clusters. The run ends with short tests, so that no worker is left alone.
+"""
+
+from twisted.trial._asyncrunner import _iterateTests
+from twisted.trial.runner import TestLoader, TestSuite
+
+_WAITING = (
+    "tests.processes.",
+    "tests.compatibility.test_release_data.",
+    "tests.documentation.test_commands.",
+    "tests.imap.test_thunderbird.",
+    "tests.web.dav.test_programs.",
+    "tests.web.nextcloud.test_desktop_client.",
+)
+# The share of the other tests among which the waiting ones are spread.
+_SHARE = 0.8
+
+
+def test_suite():
+    journeys, waiting, others = [], [], []
+    for test in _iterateTests(TestLoader().loadByName("tests", recurse=True)):
+        if test.id().startswith("tests.journeys."):
+            journeys.append(test)
+        else:
+            (waiting if test.id().startswith(_WAITING) else others).append(test)
+    journeys.sort(key=lambda test: not getattr(test, "needs_replicas", False))
+    placed = list(enumerate(others))
+    step = _SHARE * len(others) / len(waiting)
+    placed += [(number * step, test) for number, test in enumerate(waiting)]
+    return TestSuite([*journeys, *(test for _, test in sorted(placed, key=lambda each: each[0]))])
