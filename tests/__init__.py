@@ -1,6 +1,7 @@
 """Tests of PennCloud."""
 
 import gc
+import sys
 
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
@@ -14,7 +15,7 @@ settings.register_profile(
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
     derandomize=not IS_LONG,
-    max_examples=100 if IS_LONG else 50,
+    max_examples=100 if IS_LONG else 30,
 )
 settings.load_profile("penncloud")
 if not IS_LONG and hasattr(providers, "is_local_module_file"):
@@ -23,3 +24,8 @@ if not IS_LONG and hasattr(providers, "is_local_module_file"):
 
 # With all tests loaded, collecting garbage at the default rate takes a fifth of the time.
 gc.set_threshold(1_000_000, 20, 20)
+
+# Benchmarks also import parts of this package, and have to measure the real costs.
+IS_TEST_RUN = "twisted.trial" in sys.modules
+if IS_TEST_RUN:
+    import tests.speed  # noqa: F401

@@ -42,7 +42,7 @@ class CommandCase(SynchronousTestCase):
 
     def run_command(self, *command: str) -> str:
         """Run a command, which has to succeed, and return its output."""
-        parsed = parser().parse_args(command)
+        parsed = parser(command[0]).parse_args(command)
         with contextlib.redirect_stdout(io.StringIO()) as output:
             self.assertEqual(parsed.run(parsed), 0, command)
         return output.getvalue()
@@ -75,7 +75,7 @@ class LinkTests(CommandCase):
         self.assertTrue(link.startswith("https://example.org/signup?invitation="), link)
 
     def test_address_of_another_cluster_is_required(self) -> None:
-        parsed = parser().parse_args(["user", "invite", "--coordinators=a:1"])
+        parsed = parser("user").parse_args(["user", "invite", "--coordinators=a:1"])
         self.assertRaises(ConfigurationError, parsed.run, parsed)
 
 

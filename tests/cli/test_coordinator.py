@@ -66,7 +66,7 @@ class CoordinatorCommandTests(SynchronousTestCase):
         return 0
 
     def _start(self, *arguments: str) -> Deferred[int]:
-        parsed = parser().parse_args(["coordinator", *arguments])
+        parsed = parser("coordinator").parse_args(["coordinator", *arguments])
         act: Callable[[argparse.Namespace], int] = parsed.run
         act(parsed)
         return self.started.pop()

@@ -36,7 +36,7 @@ class JobCommandTests(SynchronousTestCase):
         return outcome[0]
 
     def command(self, *words):
-        parsed = parser().parse_args([*words, "--coordinators=a:1"])
+        parsed = parser(words[0]).parse_args([*words, "--coordinators=a:1"])
         with contextlib.redirect_stdout(io.StringIO()) as output:
             self.assertEqual(parsed.run(parsed), 0)
         return output.getvalue()

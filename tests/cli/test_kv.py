@@ -30,7 +30,7 @@ class KvTests(SynchronousTestCase):
 
     def kv(self, action: str, *arguments: str, stdin: bytes = b"") -> tuple[int, bytes, str]:
         """Return exit code, stdout and stderr."""
-        parsed = parser().parse_args(["kv", action, *arguments])
+        parsed = parser("kv").parse_args(["kv", action, *arguments])
         streams = kv.Streams(io.BytesIO(stdin), io.BytesIO(), io.BytesIO())
         ran = Deferred.fromCoroutine(kv.run_kv(COMMANDS[action], self.table, parsed, streams))
         code = self.successResultOf(ran)
@@ -165,7 +165,7 @@ class KvTests(SynchronousTestCase):
         async def fail(*_: object) -> int:
             raise StorageFailed("DAMAGED", "why")
 
-        parsed = parser().parse_args(["kv", "get", "row", "col"])
+        parsed = parser("kv").parse_args(["kv", "get", "row", "col"])
         streams = kv.Streams(io.BytesIO(), io.BytesIO(), io.BytesIO())
         ran = Deferred.fromCoroutine(kv.run_kv(fail, self.table, parsed, streams))
         self.assertEqual(self.successResultOf(ran), 3)
@@ -178,7 +178,7 @@ class KvTests(SynchronousTestCase):
             (("cput", "r", "c"), "EXPECTED"),
             (("cput", "r", "c", "a", "b", "x"), "x"),
         ):
-            parsed = parser().parse_args(["kv", *arguments])
+            parsed = parser("kv").parse_args(["kv", *arguments])
             streams = kv.Streams(io.BytesIO(), io.BytesIO(), io.BytesIO())
             command = COMMANDS[arguments[0]]
             failure = self.failureResultOf(
@@ -190,7 +190,7 @@ class KvTests(SynchronousTestCase):
     def test_unavailable(self) -> None:
         """Unavailable is not caught, because `_main` handles it."""
         self.table.unavailable = True
-        parsed = parser().parse_args(["kv", "get", "r", "c"])
+        parsed = parser("kv").parse_args(["kv", "get", "r", "c"])
         streams = kv.Streams(io.BytesIO(), io.BytesIO(), io.BytesIO())
         self.failureResultOf(
             Deferred.fromCoroutine(kv.run_kv(kv.get_cell, self.table, parsed, streams)),

@@ -46,7 +46,7 @@ class DirectoryCommandTests(SynchronousTestCase):
 
     def run_command(self, command: Command, *arguments: str) -> str:
         """Return the output."""
-        parsed = parser().parse_args(arguments)
+        parsed = parser(arguments[0]).parse_args(arguments)
         out = io.StringIO()
 
         async def run() -> int:
@@ -97,7 +97,9 @@ class DirectoryCommandTests(SynchronousTestCase):
     def test_status_json(self) -> None:
         """The document has the keys that scripts rely on."""
         document = json.loads(self.run_command(status.show, "status", "--json"))
-        self.assertEqual(set(document), {"balanced", "nodes", "coordinators", "tablets"})
+        self.assertEqual(
+            set(document), {"balanced", "nodes", "coordinators", "tablets", "machines", "survives"}
+        )
         self.assertEqual(
             document["nodes"][2],
             {
@@ -106,6 +108,7 @@ class DirectoryCommandTests(SynchronousTestCase):
                 "host": "127.0.0.1",
                 "port": 8081,
                 "pid": 1001,
+                "machine": "127.0.0.1",
                 "state": "suspected",
                 "mail": "",
                 "workers": [],

@@ -86,7 +86,7 @@ class NodeCommandTests(SynchronousTestCase):
         self.directory.current = ClusterView(nodes, [], list(tablets))
 
     def _start(self, *arguments: str) -> Deferred[None]:
-        parsed = parser().parse_args(["node", *arguments])
+        parsed = parser("node").parse_args(["node", *arguments])
         directory: Any = self.directory
         control: Any = self.control
         cluster = Cluster(coordinators=["10.0.0.1:8600", "10.0.0.2:8600"])
@@ -222,6 +222,6 @@ class NodeCommandTests(SynchronousTestCase):
         self.assertIn("twistd -n penncloud-storage", text)
 
     def test_force_primary_needs_confirmation(self) -> None:
-        parsed = parser().parse_args(["tablet", "force-primary", "3", "storage-1"])
+        parsed = parser("tablet").parse_args(["tablet", "force-primary", "3", "storage-1"])
         with self.assertRaisesRegex(ConfigurationError, "would be lost"):
             tablet.run(parsed)

@@ -17,7 +17,7 @@ from penncloud.services.identity.passwords import BadPassword
 class UpTests(SynchronousTestCase):
     def test_missing_options(self) -> None:
         """Options that are not given are None, which keeps their previous values."""
-        options = up.cluster_options(parser().parse_args(["up"]))
+        options = up.cluster_options(parser("up").parse_args(["up"]))
         self.assertEqual((options.base_port, options.smtp_port, options.host), (None, None, None))
         self.assertEqual(set(options.counts.values()), {None})
 
@@ -25,12 +25,12 @@ class UpTests(SynchronousTestCase):
         for domain in ("@club.example", "me@club.example", "https://club.example", ""):
             errors = io.StringIO()
             with contextlib.redirect_stderr(errors), self.assertRaises(SystemExit):
-                parser().parse_args(["up", f"--domain={domain}"])
+                parser("up").parse_args(["up", f"--domain={domain}"])
             self.assertIn("is not a domain", errors.getvalue())
 
     def test_advertised_name_is_no_url(self) -> None:
         for name in ("https://club.example", "club.example:8080", "wolke.münchen.test"):
-            options = up.cluster_options(parser().parse_args(["up", f"--advertise={name}"]))
+            options = up.cluster_options(parser("up").parse_args(["up", f"--advertise={name}"]))
             with self.assertRaisesRegex(ConfigurationError, "write only a name"):
                 plan_topology(options, None, lambda host, port: True)
 
@@ -42,7 +42,7 @@ class UpTests(SynchronousTestCase):
 
         def start() -> int:
             self.patch(sys, "stdin", io.StringIO("admin123\n"))
-            return up.run(parser().parse_args(["up", *options]))
+            return up.run(parser("up").parse_args(["up", *options]))
 
         self.assertRaises(BadPassword, start)
         layout.configuration("http-1").write_text("[http]\n")
@@ -51,7 +51,7 @@ class UpTests(SynchronousTestCase):
     def password(self, *options: str, stdin: str = "") -> str | None:
         self.patch(sys, "stdin", io.StringIO(stdin))
         layout = Layout.at(self.mktemp())
-        return up.admin_password(parser().parse_args(["up", *options]), layout)
+        return up.admin_password(parser("up").parse_args(["up", *options]), layout)
 
     def test_admin_password(self) -> None:
         """A password is needed if other machines can connect, and is never an argument."""

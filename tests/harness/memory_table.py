@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
+from functools import lru_cache
 from itertools import islice
 
 from attrs import define, field
@@ -36,6 +37,7 @@ from penncloud.store.wire.messages import GetMany
 
 _TABLES = ("tests.harness.", "tests.services.unreliable_table", "penncloud.store.")
 _PRODUCT = ("penncloud.services.", "penncloud.web.", "penncloud.smtp.", "penncloud.imap.")
+_NO_CELLS = SortedDict()
 
 
 def _check_declared(row: bytes) -> None:
@@ -48,6 +50,7 @@ def _check_declared(row: bytes) -> None:
         assert _is_declared(row), f"{module} writes the row {row!r}, which no feature declares"
 
 
+@lru_cache(10_000)
 def _is_declared(row: bytes) -> bool:
     from penncloud.services.base.declarations import Feature
     from penncloud.services.cloud import find_row_kind
@@ -89,7 +92,7 @@ class MemoryTable(ReadMethods):
 
     async def _read_cells(self, request: GetMany, deadline_s: float | None) -> Page:
         self._check_available()
-        cells = self._rows.get(request.row) or SortedDict()
+        cells = self._rows.get(request.row, _NO_CELLS)
         cols = [col for col in request.cols if col in cells]
         for each in request.ranges:
             cols += islice(cells.irange(each.start, each.stop or None, (True, False)), each.limit)
@@ -138,7 +141,9 @@ class MemoryTable(ReadMethods):
             _check_condition(operation, cells)
         changes, sums = _execute(operations, cells, self._version + 1)
         self._version += 1
-        cells = self._rows.setdefault(row, SortedDict())
+        if row not in self._rows:
+            self._rows[row] = SortedDict()
+        cells = self._rows[row]
         for col, new_value in changes.items():
             if new_value is None:
                 cells.pop(col, None)
@@ -161,7 +166,7 @@ class MemoryTable(ReadMethods):
     ) -> Page:
         self._check_available()
         check_scan(row, limit)
-        cells = self._rows.get(row) or SortedDict()
+        cells = self._rows.get(row, _NO_CELLS)
         cols = cells.irange(start, stop or None, (True, False), reverse)
         return _page(cells, cols, limit, max_value)
 

@@ -34,6 +34,8 @@ _FLAGS: Final = [
     "--disable-background-networking",
     "--disable-component-update",
     "--disable-sync",
+    # Reusing a frame for its next page saves a tenth of the time. This replaces Playwright's own list.
+    "--enable-features=CDPScreenshotNew,RenderDocument:level/crashed-frame",
 ]
 
 _REPORT_VIOLATIONS: Final = """

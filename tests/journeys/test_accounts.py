@@ -8,8 +8,6 @@ from tests.journeys.journey import PASSWORD, Journey
 
 
 class AccountJourney(Journey):
-    needs_replicas = True  # like the journeys that follow, which then keep the cluster
-
     def test_sign_up_log_in_and_change_the_password(self) -> None:
         """After the change, the old password is rejected."""
         visitor = self.new_visitor("ada")

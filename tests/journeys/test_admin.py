@@ -15,8 +15,8 @@ from tests.long import long_test
 from tests.waiting import PATIENCE_S, wait_until
 
 
-class AdminJourney(Journey):
-    """Pages below /admin, for the administrator and for other users."""
+class ServersJourney(Journey):
+    """Stopping and starting the servers of the store."""
 
     needs_replicas = True
 
@@ -97,6 +97,10 @@ class AdminJourney(Journey):
     def _start(self, page: Page, server: str) -> None:
         page.get_by_role("link", name=f"Start {server}", exact=True).click()
         page.get_by_role("button", name=f"Start {server}", exact=True).click()
+
+
+class AdminJourney(Journey):
+    """Pages below /admin, for the administrator and for other users."""
 
     def test_cells_are_found_by_row_and_downloaded(self) -> None:
         """Binary values are not changed by the command line and the console."""

@@ -32,6 +32,7 @@ from penncloud.deploy import cluster_file
 from penncloud.deploy.cluster_file import ClusterFile
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.processes import find_orphans
+from tests import IS_TEST_RUN
 from tests.processes import forked_commands
 from tests.waiting import PATIENCE_S
 
@@ -42,7 +43,7 @@ _FIRST_PORT, _LAST_PORT, _BLOCK = 20_000, 31_000, 30
 WITHOUT_REPLICAS = ("--coordinators=1", "--storage=1")
 # Commands with the option --timeout, whose default can be too short on a busy machine.
 _WITH_TIMEOUT = ("coordinator", "kv", "lb", "mail", "node", "status", "tablet", "user")
-# Commands that become the agent, which is recognized by its command line.
+# Commands that may keep running as the agent. `up --detach` leaves that to a child.
 _STARTING = ("agent", "join", "setup", "up")
 
 
@@ -200,7 +201,9 @@ class RunningCluster:
     ) -> subprocess.CompletedProcess[bytes]:
         """Run a `penncloud` command. `prefix` is a command that runs the rest of its arguments."""
         done = None
-        if not prefix and arguments[0] not in _STARTING:
+        # Benchmarks measure the memory of the agent, which a fork would change.
+        is_detached = IS_TEST_RUN and list(arguments[:2]) == ["up", "--detach"]
+        if not prefix and (is_detached or arguments[0] not in _STARTING):
             done = forked_commands.run(arguments, stdin, program_environment(), timeout_s)
         if done is None:
             done = subprocess.run(

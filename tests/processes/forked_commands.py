@@ -1,7 +1,7 @@
 """Runs `penncloud` commands in forks of one process, because the imports take most of a command's time.
 
 That process imports what most commands import. A command still has its own process, arguments,
-environment, working directory and standard streams.
+working directory and standard streams.
 """
 
 from __future__ import annotations
@@ -18,6 +18,8 @@ from pathlib import Path
 from threading import Lock
 
 _RUNNING = Lock()
+# Room for the command line of a command. The agent is recognized by it.
+_PADDING = " " * 4096
 
 
 def run(
@@ -39,13 +41,13 @@ def run(
 def _run(
     arguments: Sequence[str], stdin: bytes, environment: Mapping[str, str], timeout_s: float
 ) -> subprocess.CompletedProcess[bytes]:
-    parent = _parent(environment["PYTHONPATH"])
+    parent = _parent(frozenset(environment.items()))
     assert parent.stdin is not None
     assert parent.stdout is not None
     with tempfile.TemporaryDirectory(prefix="penncloud-command-") as directory:
         streams = [Path(directory, name) for name in ("stdin", "stdout", "stderr")]
         streams[0].write_bytes(stdin)
-        request = [arguments, dict(environment), os.getcwd(), list(map(str, streams)), timeout_s]
+        request = [arguments, os.getcwd(), list(map(str, streams)), timeout_s]
         print(json.dumps(request), file=parent.stdin, flush=True)
         code = int(parent.stdout.readline())
         return subprocess.CompletedProcess(
@@ -54,20 +56,23 @@ def _run(
 
 
 @cache
-def _parent(python_path: str) -> subprocess.Popen[str]:
-    """Start the process that forks. It ends with this one, which closes its input."""
+def _parent(environment: frozenset[tuple[str, str]]) -> subprocess.Popen[str]:
+    """Start the process that forks. It ends with this one, which closes its input.
+
+    Each environment needs its own, because modules read variables when they are imported.
+    """
     return subprocess.Popen(
-        [sys.executable, "-P", __file__],
+        [sys.executable, "-P", __file__, _PADDING],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
-        env={**os.environ, "PYTHONPATH": python_path},
+        env=dict(environment),
         cwd="/",
         text=True,
     )
 
 
 def _serve() -> None:
-    from penncloud.platform.process import loading_code
+    from penncloud.platform.process import loading_code, set_command_line
 
     with loading_code():
         import penncloud.services.cloud  # noqa: F401
@@ -76,7 +81,7 @@ def _serve() -> None:
     # The commands must find sys.stdin and sys.stdout unused.
     with open(os.dup(0)) as requests:
         for line in requests:
-            arguments, environment, directory, streams, timeout_s = json.loads(line)
+            arguments, directory, streams, timeout_s = json.loads(line)
             pid = os.fork()
             if pid == 0:
                 break
@@ -87,10 +92,9 @@ def _serve() -> None:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT)
         os.dup2(descriptor, number)
         os.close(descriptor)
-    os.environ.clear()
-    os.environ.update(environment)
     os.chdir(directory)
     signal.alarm(int(timeout_s))
+    set_command_line([sys.executable, "-m", "penncloud.cli", *arguments])
     sys.argv = ["penncloud", *arguments]
     main()
 

@@ -15,6 +15,7 @@ from pathlib import Path
 import psycopg
 
 from tests.processes.cluster import free_ports
+from tests.waiting import PATIENCE_S, wait_until
 
 # Newest version first.
 BINARIES = sorted(Path("/usr/lib/postgresql").glob("*/bin"), reverse=True)
@@ -61,8 +62,7 @@ class PostgresServer:
         """Kill the server with all its connections."""
         pid = int(Path(self._directory, "data", "postmaster.pid").read_text("ascii").split()[0])
         os.kill(pid, signal.SIGQUIT)
-        while Path(f"/proc/{pid}").exists():
-            pass
+        wait_until(lambda: not Path(f"/proc/{pid}").exists(), "PostgreSQL runs", PATIENCE_S)
 
     def stop(self) -> None:
         """Stop the server and delete its data."""

@@ -63,7 +63,7 @@ class SetupTests(SynchronousTestCase):
     def test_new_machine(self) -> None:
         """The administrator can log in over TLS. The second run changes nothing."""
         output = self.machine.call(self.run_setup)
-        self.addCleanup(self.machine.call, self.cluster.stop)
+        self.addCleanup(self.cluster.kill_all)
         self.assertIn("Certificate: ok", output)
         self.assertIn("The cloud is at https://cloud.example.org/", output)
         self.assertNotIn(PASSWORD, self.cluster.layout.configuration("http-1").read_text())
@@ -90,6 +90,9 @@ class SetupTests(SynchronousTestCase):
         self.assertIn("_domainkey.example.org", output)
         output = self.machine.call(self.run_mail_command, "dkim", "rotate")
         self.assertIn("is not in DNS yet", output)
+        self.machine.call(self.cluster.stop)
+        self.check_sample_users_are_refused()
+        self.check_first_clients_after_a_restart_get_the_public_certificate()
 
     def check_only_the_standard_ports_are_public(self) -> None:
         sockets = self.machine.call(subprocess.getoutput, "ss -Hltnp")
@@ -100,18 +103,13 @@ class SetupTests(SynchronousTestCase):
             {f"0.0.0.0:{port}" for port in (25, 80, 143, 443, 465, 587, 993)},
         )
 
-    def test_sample_users_are_refused(self) -> None:
+    def check_sample_users_are_refused(self) -> None:
         """Their passwords are known, and the cloud is public although it advertises a loopback address."""
-        self.machine.call(self.run_setup)
-        self.machine.call(self.cluster.stop)
-        self.addCleanup(self.cluster.kill_all)
         up = ["up", "--detach", "--demo", f"--data={self.cluster.layout.root}"]
         done = self.machine.call(self.cluster.command, up, b"", None)
         self.assertIn(b"--demo: everyone knows the passwords", done.stdout + done.stderr)
 
-    def test_first_clients_after_a_restart_get_the_public_certificate(self) -> None:
-        self.machine.call(self.run_setup)
-        self.machine.call(self.cluster.stop)
+    def check_first_clients_after_a_restart_get_the_public_certificate(self) -> None:
         context = ssl.create_default_context(cadata=self.machine.call(self.pebble.root))
         waiting_ports = {443, 465, 993}
 
@@ -132,5 +130,4 @@ class SetupTests(SynchronousTestCase):
             with subprocess.Popen(up, stdout=subprocess.DEVNULL, env=program_environment()):
                 wait_until(have_all_ports_answered, "no answer with TLS", PATIENCE_S)
 
-        self.addCleanup(self.machine.call, self.cluster.stop)
         self.machine.call(restart_and_connect)

@@ -199,7 +199,8 @@ class UpTests(SynchronousTestCase):
         first = free_ports()
         ports = [f"--base-port={first}", f"--smtp-port={first + 9}"]
         up = ["up", "--detach", f"--data={cluster.layout.root}", *ports]
-        result = cluster.command(up, expect=1, timeout_s=PATIENCE_S * 2)
+        # With a prefix, the command is a new program instead of a fork.
+        result = cluster.command(up, expect=1, timeout_s=PATIENCE_S * 2, prefix=["env"])
         text = (result.stdout + result.stderr).decode()
         self.assertIn("storage-2 does not start", text)
         self.assertIn("not writable", text)

@@ -15,7 +15,6 @@ import os
 import shutil
 import smtplib
 import subprocess
-import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -27,7 +26,7 @@ from twisted.trial.unittest import SynchronousTestCase
 
 from penncloud.deploy.configuration import to_toml
 from tests.certificates import TestAuthority
-from tests.processes.cluster import ROOT, free_ports, program_environment
+from tests.processes.cluster import ROOT, RunningCluster, free_ports
 from tests.processes.role_process import start_role
 from tests.processes.user import RequestFailed, User
 from tests.waiting import PATIENCE_S, wait_until
@@ -75,12 +74,7 @@ class Machine:
     def data_finding(self) -> str:
         """Return what `penncloud doctor` says about the version of the data."""
         options = ["doctor", "--json", "--config", str(self._configuration)]
-        output = subprocess.run(
-            [sys.executable, "-m", "penncloud.cli", *options],
-            env=program_environment(ROOT),
-            capture_output=True,
-            check=False,
-        ).stdout
+        output = RunningCluster(str(self._directory)).command(options, expect=None).stdout
         findings = json.loads(output)["findings"]
         return "".join(each["text"] for each in findings if each["subject"] == "data")
 

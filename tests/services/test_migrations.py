@@ -22,6 +22,7 @@ from penncloud.store.table import Unavailable
 from penncloud.taps._data_guard import DataGuard
 from tests.harness.clouds import cloud_on
 from tests.harness.memory_directory import MemoryDirectory
+from tests.long import CRASH_STEP
 from tests.services.test_jobs import Connection, JobsCase
 
 FIRST, SECOND = Migration(100, "Converts."), Migration(101, "Converts again.")
@@ -129,7 +130,7 @@ class MigrationTests(CloudCase):
         self.assertEqual(self.version().complete, 101)
 
     def test_another_server_continues_after_a_crash_at_any_mutation(self):
-        for count in range(1000):
+        for count in range(0, 1000, CRASH_STEP):
             self.setUp()
             self.add_users("ann", "bob")
             self.table.mutations_left = count

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import os
 import signal
+import struct
 import zlib
 from collections.abc import AsyncGenerator
 from io import BytesIO
 from typing import Any
 
-from PIL import Image
+from PIL import Image, PngImagePlugin
 from twisted.internet import reactor
 from twisted.internet.defer import Deferred
 from twisted.trial.unittest import TestCase
@@ -25,6 +26,16 @@ def image_file(size: tuple[int, int], file_format: str = "PNG", **options: Any) 
     image.paste(BLUE, (0, size[1] // 2, *size))
     output = BytesIO()
     image.save(output, file_format, **options)
+    return output.getvalue()
+
+
+def black_png(side: int) -> bytes:
+    """Return a square with one bit per pixel. Pillow would need a byte of memory for each."""
+    output = BytesIO()
+    output.write(b"\x89PNG\r\n\x1a\n")
+    PngImagePlugin.putchunk(output, b"IHDR", struct.pack(">IIB4x", side, side, 1))
+    PngImagePlugin.putchunk(output, b"IDAT", zlib.compress(bytes(side * (1 + side // 8))))
+    PngImagePlugin.putchunk(output, b"IEND")
     return output.getvalue()
 
 
@@ -110,11 +121,9 @@ class RendererTests(TestCase):
 
     async def test_decompression_bombs(self) -> None:
         """Small files with huge images and pages fail, and other files are still rendered."""
-        bomb = BytesIO()
-        Image.new("1", (40_000, 40_000)).save(bomb, "PNG")
         gif = BytesIO()
         Image.new("P", (13_000, 13_000)).save(gif, "GIF")
-        for content in (bomb.getvalue(), gif.getvalue()):
+        for content in (black_png(40_000), gif.getvalue()):
             self.assertLess(len(content), 1_000_000)
             with self.assertRaises(CannotRender):
                 await self.render(content)

@@ -10,6 +10,7 @@ from PIL import Image
 from twisted.internet import reactor
 from twisted.trial.unittest import TestCase
 
+from penncloud.services.previews import renderer
 from penncloud.services.previews.render_child import MAX_TEXT_BYTES
 from penncloud.services.previews.renderer import CannotRender, Renderer
 from tests.services.test_charsets import JAPANESE, RUSSIAN
@@ -46,6 +47,10 @@ def saved(image, file_format, **options):
 
 class PreviewTests(TestCase):
     timeout = 300
+
+    def setUp(self):
+        # The child has a low priority, so it gets little time beside other tests.
+        self.patch(renderer, "_TIMEOUT_S", self.timeout)
 
     async def render(self, content, kind="thumbnail", path=""):
         return await Renderer(reactor).render("ann", kind, path, pieces(content))

@@ -6,12 +6,11 @@ import random
 import re
 from collections.abc import Callable
 from functools import cache, partial
-from typing import Any, cast
+from typing import Any
 
 import treq
-from argon2 import PasswordHasher
 from attrs import define, field
-from jinja2 import MemcachedBytecodeCache
+from jinja2.bccache import Bucket, BytecodeCache
 from prometheus_client import CollectorRegistry
 from treq.client import HTTPClient
 from twisted.internet.defer import Deferred, maybeDeferred, succeed
@@ -31,40 +30,58 @@ from tests.harness.memory_directory import MemoryDirectory
 from tests.harness.memory_raw_cells import MemoryRawCells
 from tests.harness.memory_table import MemoryTable
 from tests.services.fake_server_control import FakeServerControl
-
-# The fastest parameters of argon2.
-QUICK = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
+from tests.speed import QUICK
 
 
-class _CompiledTemplates(dict[str, bytes]):
+class _CompiledTemplates(BytecodeCache):
     """Cache for Jinja in memory, so that each frontend does not compile the templates again."""
 
-    def set(self, key: str, value: bytes, timeout: int | None = None) -> None:
-        self[key] = value
+    def __init__(self) -> None:
+        self._buckets: dict[tuple[str, str], Bucket] = {}
+
+    def get_bucket(self, environment: Any, name: str, filename: Any, source: str) -> Bucket:
+        if (name, source) not in self._buckets:
+            self._buckets[name, source] = Bucket(environment, name, "")
+        return self._buckets[name, source]
+
+    def set_bucket(self, bucket: Bucket) -> None:
+        pass  # Jinja has put the code into the bucket
 
 
-_TEMPLATE_CACHE = MemcachedBytecodeCache(cast(Any, _CompiledTemplates()))
-rendering.Templates = partial(rendering.Templates, bytecode_cache=_TEMPLATE_CACHE)
+rendering.Templates = partial(rendering.Templates, bytecode_cache=_CompiledTemplates())
 # The static files have some megabytes, which each frontend would read and hash again.
 web_server.Statics = cache(web_server.Statics)
-_COMPILED_RULES: dict[str, Any] = {}
+_COMPILED_MAPS: dict[tuple[str, ...], MatchingMap] = {}
 
 
-class _MapOfCompiledRules(MatchingMap):
-    """Compiles each route once for all frontends. The name of an endpoint includes URL and methods."""
+class _SharedMap(MatchingMap):
+    """Compiles a list of routes once for all frontends. The name of an endpoint includes URL and methods."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._added: list[Any] = []
 
     def add(self, rulefactory: Any) -> None:
-        rule = _COMPILED_RULES.setdefault(rulefactory.endpoint, rulefactory)
-        if rule is rulefactory:
-            super().add(rule)
-        else:
-            self._match.cache_clear()
-            self._matcher.add(rule)
-            self._rules_by_endpoint.setdefault(rule.endpoint, []).append(rule)
-            self._remap = True
+        self._added.append(rulefactory)
+        self._remap = True
+
+    def update(self) -> None:
+        if not self._remap:
+            return
+        endpoints = tuple(rule.endpoint for rule in self._added)
+        if endpoints not in _COMPILED_MAPS:
+            compiled = _COMPILED_MAPS[endpoints] = MatchingMap()
+            for setting in ("strict_slashes", "merge_slashes", "converters"):
+                setattr(compiled, setting, getattr(self, setting))
+            for rule in self._added:
+                compiled.add(rule.empty())
+            compiled.update()
+        compiled = _COMPILED_MAPS[endpoints]
+        self._matcher, self._rules_by_endpoint = compiled._matcher, compiled._rules_by_endpoint
+        self._remap = False
 
 
-application.MatchingMap = _MapOfCompiledRules
+application.MatchingMap = _SharedMap
 
 
 def run_here(f: Callable[..., Any], *args: Any, **kwargs: Any) -> Deferred[Any]:
