@@ -37,7 +37,7 @@ from penncloud.rpc.endpoints import can_connect
 from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.registration import Identity
 from penncloud.store.client.directory import ClusterView, CoordinatorClient, NoSuchNode
-from penncloud.store.coordinator.invitations import bar_machine
+from penncloud.store.coordinator.invitations import bar_machine, read_invitations
 from penncloud.store.coordinator.machines import by_machine, survival
 from penncloud.store.coordinator.raft_store import RaftStore, inspect
 from penncloud.store.coordinator.take_over import StoredCoordinator
@@ -174,6 +174,10 @@ async def remove_machine(
     """Forget a machine that is down and will not return."""
     machine, view = f"machine-{number}", await coordinators.view()
     nodes = removal.nodes_of(view, machine)
+    if not nodes and await _was_admitted(coordinators, number):
+        await bar_machine(coordinators, number)
+        print(f"{machine} has no servers. The coordinators refuse its certificates from now on.")
+        return
     if not nodes:
         names = ", ".join(one.name for one in by_machine(view.nodes))
         raise NoSuchNode(f"no machine {machine}; the cloud has {names}")
@@ -194,6 +198,15 @@ async def remove_machine(
     # The leader forgets a removed coordinator a moment later.
     left = [node for node in view.nodes if node.machine != machine]
     print(survival(msgspec.structs.replace(view, nodes=left)).sentence)
+
+
+async def _was_admitted(coordinators: CoordinatorClient, number: int) -> bool:
+    """Return whether a machine has used a token and is not barred. It may never have started."""
+    try:
+        invitations = await read_invitations(coordinators)
+    except CallFailed:
+        return False  # Coordinators of 0.3 have no records.
+    return 1 < number < invitations.next_machine and number not in invitations.barred
 
 
 def _only_copies(count: int, machines: Sequence[str]) -> str:

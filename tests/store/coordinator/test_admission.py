@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import io
 import random
 import socket
 import time
@@ -16,6 +18,7 @@ from twisted.internet.task import Clock, deferLater
 from twisted.internet.testing import StringTransport
 from twisted.trial.unittest import SynchronousTestCase, TestCase
 
+from penncloud.cli._machine_leaving import remove_machine
 from penncloud.deploy.admission import Admission, AdmissionFailed, Token, parse_token
 from penncloud.deploy.agent import HostAgent
 from penncloud.deploy.agent_client import RenewCertificates, Servers
@@ -41,7 +44,7 @@ from penncloud.rpc.errors import CallFailed
 from penncloud.rpc.frames import Heartbeat, Hello, encode_frame
 from penncloud.rpc.protocol import VERSION, Calls
 from penncloud.services.cluster.machine_invitations import MachineInvitations, NotInvited
-from penncloud.store.client.directory import CoordinatorClient
+from penncloud.store.client.directory import CoordinatorClient, NoSuchNode
 from penncloud.store.coordinator import admission_messages as messages
 from penncloud.store.coordinator.invitations import MAX_WRONG_PASSWORDS, RECORD, bar_machine
 from penncloud.store.coordinator.messages import ViewCluster
@@ -139,6 +142,15 @@ class Cloud(TestCase):
 
 
 class JoinTests(Cloud):
+    async def test_machine_that_has_used_a_token_and_never_started_can_be_removed(self):
+        layout, _ = await self.join()
+        with contextlib.redirect_stdout(io.StringIO()):
+            await remove_machine(None, self.admin, 2)
+        refusal = await self.refusal(self.client(layout, "admin").read_records(""), CallFailed)
+        self.assertIn("was removed", refusal)
+        for number in (1, 2, 3):
+            await self.refusal(remove_machine(None, self.admin, number), NoSuchNode)
+
     async def test_admit(self):
         """A token gives certificates for the machine's own keys, which the cloud accepts."""
         await self.admin.write_record("configuration", b"settings", 0)
