@@ -56,6 +56,11 @@ class ChatWritingTests(Journey):
         page.keyboard.press("Escape")
         expect(page.get_by_role("dialog")).to_be_hidden()
 
+        field.fill("\n  if a:\n    b")
+        field.press("Enter")
+        expect(message).to_have_count(2)
+        self.assertEqual(message.last.locator(".message-text p").inner_text(), "  if a:\n    b")
+
         field.fill("x" * 4002)
         field.press("Enter")
         expect(page.get_by_text("Remove 2 characters")).to_be_visible()

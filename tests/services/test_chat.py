@@ -110,6 +110,11 @@ class MessageTests(ChatCase):
         self.say("a\u202eb\x07c\r\nd\te")
         self.assertEqual(self.texts(), ["abc\nd\te"])
 
+    def test_pasted_lines_keep_the_indentation_of_the_first(self):
+        self.say(" \n    if a:\n        b\n")
+        self.say("  one line \n")
+        self.assertEqual(self.texts(), ["    if a:\n        b", "one line"])
+
     def test_a_flood_is_refused_until_the_sender_has_waited(self):
         for _ in range(BURST):
             self.say("again")
@@ -140,6 +145,17 @@ class MessageTests(ChatCase):
         self.do(self.messages.delete(self.open("berta"), reply.id))
         self.assertEqual(self.texts(), [])
         self.assertRaises(NoSuchMessage, self.say, "late", thread=root.id)
+
+    def test_a_thread_forgets_the_author_and_time_of_a_deleted_reply(self):
+        root, replies = self.say("question"), []
+        for user in ("berta", "anna", "berta", "carl"):
+            self.clock.advance(60)
+            replies.append(self.say("answer", user, thread=root.id))
+        for repliers in (("anna", "berta"), ("berta", "anna")):
+            last = replies.pop()
+            self.do(self.messages.delete(self.open(last.author), last.id))
+            root = self.do(self.history.get(GENERAL.id, root.id))
+            self.assertEqual((root.repliers, root.last_reply), (repliers, replies[-1].sent))
 
     def test_each_user_reacts_once_with_an_emoji(self):
         message = self.say("done")

@@ -99,6 +99,11 @@ class MessageTests(SearchCase):
             }
         )
 
+    def test_an_emoji_is_found_where_its_name_was_typed(self):
+        self.post("done :tada::+1::skin-tone-3:")
+        self.post("10:100:00")
+        self.check({"🎉": ["done 🎉👍🏼"], "👍🏼": ["done 🎉👍🏼"], "💯": []})
+
     def test_channels_and_authors(self):
         self.do(self.cloud.people.update("berta", full_name="Berta Müller"))
         self.create("lab")

@@ -8,7 +8,7 @@ from penncloud.services.chat.flood import FloodLimit, TooManyMessages
 from penncloud.services.chat.history import PAGE_SIZE
 from penncloud.services.chat.model import GENERAL, GENERAL_ID
 from penncloud.web.chat._rendering import rendered
-from tests.harness.chat import latest, say
+from tests.harness.chat import attach, latest, say
 from tests.harness.costs import CostCase
 from tests.web.api.case import ApiCase
 
@@ -107,6 +107,37 @@ class ReadingTests(MessagesCase):
         self.assertEqual(await after_the_line(), [])
         answer = await self.ask(phone, f"{PAGE}/unread", {"message": ids[2]})
         self.assertEqual((answer, await after_the_line()), ((200, {"read": ids[1]}), ids[2:]))
+
+    async def test_opening_a_channel_ends_the_count_of_deleted_messages(self):
+        chat, browser = self.cloud.chat, await self.log_in("ada")
+        for _ in range(2):  # without and with a message that was read
+            (deleted,) = await self.fill(1)
+            await chat.messages.delete(await chat.channels.open("grace", "general"), deleted)
+            await browser.get(PAGE)
+            self.assertEqual([each.unread for each in await chat.lists.of("ada")], [0])
+            (kept,) = await self.fill(1)
+            await browser.get(PAGE)
+            self.assertEqual([each.unread for each in await chat.lists.of("ada")], [1])
+            await browser.post(f"{PAGE}/read", {"message": kept})
+
+    async def test_a_conversation_tells_that_the_other_account_is_disabled(self):
+        browser = await self.log_in("ada")
+        url = (await self.cloud.chat.channels.direct("ada", ["grace"])).channel.url()
+        for is_enabled in (False, True):
+            await self.cloud.user_admin.set_enabled("admin", "grace", is_enabled)
+            page = (await browser.get(url)).text
+            self.assertEqual("This account is disabled" in page, not is_enabled)
+
+    async def test_pages_with_the_used_space_show_the_attachments(self):
+        await attach(self.cloud, "ada", "scan.txt", bytes(3000))
+        ada, admin = await self.log_in("ada"), await self.log_in("admin")
+        for browser, url in (
+            (ada, "/file/storage"),
+            (ada, "/account"),
+            (admin, "/admin/users/ada"),
+        ):
+            self.assertIn("Files in chat take another 3.0 kB", (await browser.get(url)).text)
+        self.assertNotIn("Files in chat", (await admin.get("/account")).text)
 
     async def test_days_and_groups_are_those_of_the_reader(self):
         await self.cloud.people.update("ada", time_zone="Europe/Berlin")

@@ -24,7 +24,7 @@ from markdown_it.rules_inline import StateInline, emphasis, strikethrough
 from markdown_it.token import Token
 
 from penncloud.services.chat._highlighting import is_language
-from penncloud.services.chat.emojis import emoji_for
+from penncloud.services.chat.emojis import SHORTCODE, emoji_for
 
 _BlockRule = Callable[[StateBlock, int, int, bool], bool]
 
@@ -46,7 +46,6 @@ _SPECIAL: Final = re.compile(
     re.VERBOSE,
 )
 _REST_OF_NAME: Final = re.compile(r"(?:\.?[\w-])++")
-_SHORTCODE: Final = re.compile(r":[^:]+:(?::skin-tone-[2-6]:)?")
 _SAFE_URL: Final = re.compile(r"(?i)https?://[^/]|mailto:.|/(?![/\\])")
 _ESCAPABLE: Final = frozenset("*_~`[]@#:>|")
 _ESCAPED_ITEM: Final = re.compile(r" *(?:\\-|\d+\\[.)])")
@@ -54,6 +53,8 @@ _LITERAL_BACKSLASHES: Final = re.compile(r"\\[0-9A-Za-z\\]|¯\\_")
 _BEFORE_EMPHASIS: Final = frozenset("([{\"'“„\u2018«»¿¡—\u2013*_~")
 _AFTER_EMPHASIS: Final = re.compile(r"[)\]}\"'“”\u2019«»—\u2013*_~,;:!?…-]|\.(?!\w)")
 _MAX_WORD_CHARACTERS: Final = 200
+# An emphasis that has begun before so many other marks does not end an address or a name.
+_MAX_OPEN_MARKS: Final = 20
 # Deeper lists and quotes stay text; markdown-it would drop them. A list has two levels.
 _MAX_LEVELS: Final = 10
 
@@ -167,10 +168,10 @@ def _text(state: StateInline, is_silent: bool) -> bool:
     if kind is None:
         return False
     if kind == "url":
-        text = _without_punctuation(text)
+        text = _without_punctuation(state, text)
     elif kind == "channel":
         text = _with_marks(state, text)
-    if kind in ("mention", "channel") and _is_in_underscores(state):
+    if kind in ("mention", "channel") and _is_open(state, "_"):
         text = text.rstrip("_")
     state.pos += len(text)
     if is_silent:
@@ -196,19 +197,25 @@ def _with_marks(state: StateInline, name: str) -> str:
     return state.src[state.pos : end]
 
 
-def _is_in_underscores(state: StateInline) -> bool:
-    return any(each.marker == ord("_") and each.open for each in state.delimiters[-2:])
+def _is_open(state: StateInline, mark: str) -> bool:
+    """Return whether an emphasis with this mark has begun, and has not ended."""
+    latest = state.delimiters[-_MAX_OPEN_MARKS:]
+    return sum(each.open - each.close for each in latest if each.marker == ord(mark)) > 0
 
 
-def _without_punctuation(url: str) -> str:
-    """Return an address without the end of the sentence or the brackets that it stands in."""
+def _without_punctuation(state: StateInline, url: str) -> str:
+    """Return an address without the end of the sentence, emphasis or brackets that it stands in."""
+    if state.src.startswith(f"<{url}>", max(0, state.pos - 1)):
+        return url
     depth = 0
     for position, character in enumerate(url):
         depth += (character in "([{") - (character in ")]}")
         if depth < 0:
             url = url[:position]
             break
-    shorter = url.rstrip(".,;:!?'\u2019*~…")
+    marks = "".join(each for each in "*~_" if _is_open(state, each))
+    # Only the value in a query is likely to end with `*` or `~`.
+    shorter = url.rstrip(".,;:!?'\u2019…" + marks + ("" if "=" in url else "*~"))
     return shorter if shorter.strip("w.") else url
 
 
@@ -224,7 +231,7 @@ def _push_link(state: StateInline, text: str, *, is_mail: bool) -> None:
 
 
 def _push_emoji(state: StateInline, text: str) -> None:
-    for shortcode in _SHORTCODE.findall(text):
+    for shortcode in SHORTCODE.findall(text):
         if emoji := emoji_for(shortcode):
             token = state.push("emoji", "", 0)
             token.content, token.markup = emoji, shortcode

@@ -151,6 +151,10 @@ class Attachments:
                     return file
         raise NoSuchAttachment
 
+    async def used_bytes(self, user: str) -> int:
+        """Return the counted size of a user's files, which `Quotas.usage` leaves out."""
+        return counter_value(await self._table.get(UPLOAD_ROWS.row(user), USED))
+
     def read(self, file: StoredFile) -> AsyncGenerator[bytes, None]:
         return self.blobs.read(file.blob)
 
@@ -269,10 +273,8 @@ class Attachments:
 
     async def _usage(self, user: str) -> Usage:
         """Return the usage of a user with the attachments as another part."""
-        usage, used = await both(
-            self._quotas.room(user), self._table.get(UPLOAD_ROWS.row(user), USED)
-        )
-        parts = {**usage.parts, "chat": counter_value(used)}
+        usage, used = await both(self._quotas.room(user), self.used_bytes(user))
+        parts = {**usage.parts, "chat": used}
         return Usage(parts, usage.quota, {**usage.labels, "chat": "files in chat"})
 
     async def _count(self, channel_id: str, file: StoredFile, usage: Usage) -> None:

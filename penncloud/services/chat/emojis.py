@@ -12,6 +12,8 @@ from typing import Final
 
 _VARIATION: Final = "\ufe0f"
 _TONES: Final = "🏻🏼🏽🏾🏿"
+_NAMES_IN_TEXT: Final = re.compile(r"(?<![0-9A-Za-z:])(?::[\w+-]{1,60}+:)++")
+SHORTCODE: Final = re.compile(r":[^:]+:(?::skin-tone-[2-6]:)?")
 _TONED: Final = re.compile(r"(.+)::skin_tone_([2-6])(?:_[2-6])?")
 
 # Slack's names that the package lacks or gives to another emoji, and that `_SLACK_PATTERNS` do not cover.
@@ -70,6 +72,12 @@ def emoji_for(name: str) -> str | None:
         for pattern, replacement in _SLACK_PATTERNS:
             name = re.sub(pattern, replacement, name)
     return by_name.get(name)
+
+
+def named_emoji(text: str) -> list[str]:
+    """Return the emoji whose names, such as `:tada:`, are in a text."""
+    names = (name for run in _NAMES_IN_TEXT.findall(text) for name in SHORTCODE.findall(run))
+    return list(filter(None, map(emoji_for, dict.fromkeys(names))))
 
 
 def one_emoji(text: str) -> str | None:

@@ -67,7 +67,9 @@ class ChatFeature(Feature):
         common.notifications.sources.append(
             ChatNotifications(common.table, self.lists, self.history)
         )
-        self.messages = Messages(common, self.channels, self._notifier, self.attachments)
+        self.messages = Messages(
+            common, self.channels, self.history, self._notifier, self.attachments
+        )
         self.webhooks = Webhooks(common, self.channels, self.lists, self.messages)
         self.typing = Typing(common.table, common.environment)
         self.unread = UnreadCounts(common.table, common.environment, self.lists)

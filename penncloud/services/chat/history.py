@@ -65,10 +65,6 @@ class Changes:
     is_reset: bool = False
 
 
-def is_cursor(text: str) -> bool:
-    return _CURSOR.fullmatch(text) is not None
-
-
 class History:
     """Reads channels by their ids, without checking access. The methods raise Unavailable."""
 

@@ -27,6 +27,7 @@ from penncloud.services.base.text_index.index import INDEX_COLUMNS, State, TextI
 from penncloud.services.base.text_index.merging import STATE
 from penncloud.services.base.text_index.segments import Document
 from penncloud.services.chat.access import find_access
+from penncloud.services.chat.emojis import named_emoji
 from penncloud.services.chat.history import START, History
 from penncloud.services.chat.model import (
     GENERAL_ID,
@@ -99,8 +100,13 @@ def parts_of(document_id: str) -> tuple[str, str]:
     return channel_id, message_id
 
 
-def searched_text(message: Message) -> str:
+def typed_text(message: Message) -> str:
     return "\n".join((message.text, *(each.name for each in message.attachments)))
+
+
+def searched_text(message: Message) -> str:
+    """Readers see an emoji where its name was typed, and search for what they see."""
+    return "\n".join((typed_text(message), *named_emoji(message.text)))
 
 
 def author_names(message: Message) -> set[str]:

@@ -21,6 +21,7 @@ from penncloud.services.chat.channels import Channels, check_not_archived
 from penncloud.services.chat.emojis import emoji_for, one_emoji
 from penncloud.services.chat.expiry import EXPIRY
 from penncloud.services.chat.flood import FloodLimit
+from penncloud.services.chat.history import History
 from penncloud.services.chat.indexing import INDEXING
 from penncloud.services.chat.mentions import resolve_names
 from penncloud.services.chat.model import (
@@ -68,8 +69,11 @@ _FORBIDDEN: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f\u202a-\u202e\u2066-\u20
 
 
 def clean_text(text: str) -> str:
-    """Return the text of a message as it is stored."""
-    return _FORBIDDEN.sub("", text.replace("\r\n", "\n").replace("\r", "\n")).strip()
+    """Return the text of a message as it is stored. The first of several lines keeps its indentation."""
+    text = _FORBIDDEN.sub("", text.replace("\r\n", "\n").replace("\r", "\n")).rstrip()
+    space = text[: len(text) - len(text.lstrip())]
+    text = text.lstrip()
+    return space.rpartition("\n")[2] + text if "\n" in text else text
 
 
 class Messages:
@@ -80,12 +84,18 @@ class Messages:
     """
 
     def __init__(
-        self, common: Common, channels: Channels, notifier: Notifier, attachments: Attachments
+        self,
+        common: Common,
+        channels: Channels,
+        history: History,
+        notifier: Notifier,
+        attachments: Attachments,
     ) -> None:
         self._table = common.table
         self._jobs = common.jobs
         self._audit = common.audit
         self._environment = common.environment
+        self._history = history
         self._channels = channels
         self._notifier = notifier
         self._attachments = attachments
@@ -210,8 +220,7 @@ class Messages:
             operations += _pin_operations(message_id, is_pinned=False)
         if message.thread:
             root, unchanged = await self._read(channel, message.thread, may_be_deleted=True)
-            root = msgspec.structs.replace(root, replies=root.replies - 1)
-            operations += [unchanged, _put_or_delete(root)]
+            operations += [unchanged, _put_or_delete(await self._without(channel, root, message))]
         empty = Message(
             "",
             "",
@@ -229,6 +238,19 @@ class Messages:
         if message.attachments:
             with suppress(Unavailable):  # A job does it later.
                 await self._attachments.release(channel.id)
+
+    async def _without(self, channel: Channel, root: Message, reply: Message) -> Message:
+        """Return the first message of a thread as it is after the deletion of a reply."""
+        page = await self._history.latest(channel.id, thread=root.id)
+        others = [each for each in page.messages if each.id != reply.id]
+        # The replies before this page are not read, so their authors stay.
+        authors = [*(root.repliers if page.more else ()), *(x.author for x in others if x.author)]
+        return msgspec.structs.replace(
+            root,
+            replies=root.replies - 1,
+            repliers=tuple(dict.fromkeys(reversed(authors)))[:MAX_REPLIERS][::-1],
+            last_reply=max((each.sent for each in others), default=0.0),
+        )
 
     async def react(self, access: Access, message_id: str, emoji: str, *, is_on: bool) -> Message:
         """Add the user's reaction, or take it back. `emoji` is one, or its name.

@@ -35,6 +35,7 @@ from penncloud.services.chat.indexing import (
     document_of,
     parts_of,
     searched_text,
+    typed_text,
 )
 from penncloud.services.chat.lists import Lists
 from penncloud.services.chat.markup import plain_text
@@ -335,7 +336,7 @@ def _result(
     if channel.is_direct:
         others = [people[each].label for each in channel.people if each != user]
         place = f"Conversation with {', '.join(others) or 'yourself'}"
-    text = searched_text(message)
+    text = typed_text(message)
     author = message.shown_as or people[message.author].label
     return Result(
         MESSAGE.name,

@@ -28,10 +28,11 @@ from penncloud.services.chat.model import Attachment, NoSuchChannel, NotAllowed
 from penncloud.services.files.contents import Contents
 from penncloud.services.files.entries import Entry, FilesError
 from penncloud.services.files.pictures import Pictures, picture_size
+from penncloud.web.chat._pages import ChatPages
 from penncloud.web.core.api import Call, Endpoints
 from penncloud.web.core.application import Application, ErrorStatuses, json_response
 from penncloud.web.core.conditions import is_cached
-from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.context import WebContext
 from penncloud.web.core.endpoints import FileBody, FileResponse, Refusal
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.request import WebRequest
@@ -130,7 +131,7 @@ async def _store(
     return (await attachments.set_preview(access, entry.id, *picture_size(picture))).attachment
 
 
-class _AttachmentRoutes(Pages):
+class _AttachmentRoutes(ChatPages):
     async def upload(self, request: WebRequest, name: str) -> bytes:
         """Store the body as a file with the `name` in the query."""
         access, body = await self._open(request, name), request.body
@@ -178,9 +179,6 @@ class _AttachmentRoutes(Pages):
         return await picture_response(
             context, request, contents, entry, kind, cache_control=_REVALIDATE
         )
-
-    async def _open(self, request: WebRequest, name: str) -> Access:
-        return await self._cloud.chat.channels.open(request.login.name, name)
 
 
 @api.route(

@@ -14,13 +14,14 @@ from penncloud.services.chat.channels import (
     ChannelChanges,
 )
 from penncloud.services.chat.lists import Level
-from penncloud.services.chat.model import GENERAL_ID, BadChannel, NoSuchChannel, NotAllowed
+from penncloud.services.chat.model import GENERAL_ID, BadChannel, NoSuchChannel
 from penncloud.services.identity.accounts import NoSuchAccount
 from penncloud.services.identity.profiles import Persons
 from penncloud.services.identity.user_names import AmbiguousNames, user_names
 from penncloud.web.chat._frame import Title, channel_page, frame_values
+from penncloud.web.chat._pages import ERRORS, ChatPages
 from penncloud.web.core.application import Application, see_other
-from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError, sentence
 from penncloud.web.core.forms import Form
 from penncloud.web.core.group_members import DONE, PER_PAGE
@@ -33,7 +34,7 @@ _SWITCHER_CHANNELS: Final = 6
 
 def mount(app: Application, context: WebContext) -> None:
     pages = _ChannelPages(context)
-    get = partial(app.route, errors={NoSuchChannel: 404, NotAllowed: 403, BadChannel: 409})
+    get = partial(app.route, errors=ERRORS)
     post = partial(get, methods=["POST"])
     get("/chat")(pages.show)
     get("/chat/c/<name>")(pages.show)
@@ -53,7 +54,7 @@ def mount(app: Application, context: WebContext) -> None:
     get("/chat/switcher")(pages.switcher)
 
 
-class _ChannelPages(Pages):
+class _ChannelPages(ChatPages):
     async def show(self, request: WebRequest, name: str = GENERAL_ID) -> bytes:
         try:
             access = await self._open(request, name)
@@ -205,9 +206,6 @@ class _ChannelPages(Pages):
 
     async def unarchive(self, request: WebRequest, name: str) -> bytes:
         return await self.archive(request, name, is_archived=False)
-
-    async def _open(self, request: WebRequest, name: str) -> Access:
-        return await self._cloud.chat.channels.open(request.login.name, name)
 
     async def _page(
         self, request: WebRequest, template: str, access: Access | None = None, **values: Any

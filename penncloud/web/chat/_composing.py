@@ -14,11 +14,12 @@ from penncloud.services.chat.emoji_groups import emoji_groups
 from penncloud.services.chat.markup import line_to_html, to_html
 from penncloud.services.chat.mentions import mentioned_outsiders, suggest_channels
 from penncloud.services.chat.messages import MAX_CHARACTERS
-from penncloud.services.chat.model import Message, NoSuchChannel
+from penncloud.services.chat.model import Message
 from penncloud.services.identity.people import MAX_SUGGESTIONS
 from penncloud.services.identity.profiles import Person, Persons
-from penncloud.web.core.application import Application, ErrorStatuses, json_response
-from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.chat._pages import ERRORS, ChatPages
+from penncloud.web.core.application import Application, json_response
+from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 
 _EVERYBODY: Final = {"channel": "Everybody in this channel", "here": "Everybody who is online"}
@@ -35,7 +36,7 @@ def _message_html(message: Message, people: Persons) -> Markup:
     return Markup(to_html(message.text, labels, urls))
 
 
-class _Composing(Pages):
+class _Composing(ChatPages):
     def emoji(self, request: WebRequest) -> bytes:
         request.setHeader("content-type", "application/json")
         request.setHeader("cache-control", "private, max-age=86400")
@@ -94,9 +95,6 @@ class _Composing(Pages):
         hint = f"{listed} cannot see this {place}, and will not be notified." if names else ""
         return json_response(request, {"hint": hint})
 
-    async def _open(self, request: WebRequest, name: str) -> Access:
-        return await self._cloud.chat.channels.open(request.login.name, name)
-
 
 def mount(app: Application, context: WebContext) -> None:
     context.templates.filters["message_html"] = _message_html
@@ -107,7 +105,6 @@ def mount(app: Application, context: WebContext) -> None:
         "bytes": MAX_ATTACHMENT_BYTES,
     }
     pages = _Composing(context)
-    errors: ErrorStatuses = {NoSuchChannel: 404}
     app.route("/chat/emoji")(pages.emoji)
-    app.route("/chat/c/<name>/suggestions", errors=errors)(pages.suggestions)
-    app.route("/chat/c/<name>/outsiders", methods=["POST"], errors=errors)(pages.outsiders)
+    app.route("/chat/c/<name>/suggestions", errors=ERRORS)(pages.suggestions)
+    app.route("/chat/c/<name>/outsiders", methods=["POST"], errors=ERRORS)(pages.outsiders)

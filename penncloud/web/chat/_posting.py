@@ -8,10 +8,10 @@ from penncloud.services.chat.access import Access
 from penncloud.services.chat.flood import TooManyMessages
 from penncloud.services.chat.model import BadMessage, NoSuchMessage
 from penncloud.web.chat._frame import channel_page
+from penncloud.web.chat._pages import ERRORS, ChatPages
 from penncloud.web.chat._rendering import rendered
-from penncloud.web.chat._timeline import ERRORS
 from penncloud.web.core.application import Application, json_response, see_other
-from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.context import WebContext
 from penncloud.web.core.request import WebRequest
 
 
@@ -54,7 +54,7 @@ async def post_form(context: WebContext, request: WebRequest, access: Access) ->
     )
 
 
-class _Posting(Pages):
+class _Posting(ChatPages):
     async def post(self, request: WebRequest, name: str) -> bytes:
         access = await self._open(request, name)
         if request.wants_page:
@@ -90,9 +90,6 @@ class _Posting(Pages):
         access = await self._open(request, name)
         await self._cloud.chat.messages.pin(access, message_id, is_on=request.json(_Pin).on)
         return json_response(request, {})
-
-    async def _open(self, request: WebRequest, name: str) -> Access:
-        return await self._cloud.chat.channels.open(request.login.name, name)
 
 
 def mount(app: Application, context: WebContext) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 from attrs import evolve, field, frozen
@@ -12,29 +12,19 @@ from penncloud.services.base.concurrency import gather
 from penncloud.services.chat.access import Access
 from penncloud.services.chat.history import PAGE_SIZE, History
 from penncloud.services.chat.model import (
-    BadChannel,
-    BadMessage,
+    NO_ID,
     Message,
-    NoSuchChannel,
     NoSuchMessage,
-    NotAllowed,
     is_message_id,
 )
 from penncloud.services.identity.profiles import Persons
+from penncloud.web.chat._pages import ERRORS, ChatPages
 from penncloud.web.chat._rendering import people_of, rendered
-from penncloud.web.core.application import Application, ErrorStatuses, json_response, see_other
-from penncloud.web.core.context import Pages, WebContext
+from penncloud.web.core.application import Application, json_response, see_other
+from penncloud.web.core.context import WebContext
 from penncloud.web.core.errors import WebError
 from penncloud.web.core.forms import Form
 from penncloud.web.core.request import WebRequest
-
-ERRORS: Final[ErrorStatuses] = {
-    NoSuchChannel: 404,
-    NoSuchMessage: 404,
-    NotAllowed: 403,
-    BadChannel: 409,
-    BadMessage: 422,
-}
 
 
 @frozen
@@ -88,6 +78,10 @@ async def timeline_values(
     window, panel, listed, can_moderate = await gather(reads)
     people = await people_of(context, [*window.messages, *(panel.messages if panel else ())])
     read_id = listed.entry.read_id
+    # The unread messages have been deleted, so scripts would find none to mark as read.
+    is_all_read = main == Place() and all(each.id <= read_id for each in window.messages)
+    if listed.unread and is_all_read:
+        listed = await chat.lists.mark_read(access, read_id or NO_ID)
     # Imported messages count as read, also if they stand after the position.
     is_later = window.older > read_id or any(
         "." in x.id and x.id > read_id for x in window.messages
@@ -164,7 +158,7 @@ async def _window(history: History, channel_id: str, place: Place) -> Window:
     return Window(messages, thread, ends[0] if has_older else "", ends[-1] if has_newer else "")
 
 
-class _Timeline(Pages):
+class _Timeline(ChatPages):
     async def messages(self, request: WebRequest, name: str) -> bytes:
         access = await self._open(request, name)
         window = await _window(self._cloud.chat.history, access.channel.id, _place(request.query))
@@ -207,9 +201,6 @@ class _Timeline(Pages):
         access = await self._open(request, name)
         listed = await self._cloud.chat.lists.mark_unread(access, request.json(_Position).message)
         return json_response(request, {"read": listed.entry.read_id})
-
-    async def _open(self, request: WebRequest, name: str) -> Access:
-        return await self._cloud.chat.channels.open(request.login.name, name)
 
 
 def mount(app: Application, context: WebContext) -> None:

@@ -33,8 +33,9 @@ from penncloud.services.chat.webhooks import (
 from penncloud.services.identity.sessions import Session
 from penncloud.web.chat._api_channels import open_for
 from penncloud.web.chat._frame import frame_values
+from penncloud.web.chat._pages import ERRORS, ChatPages
 from penncloud.web.core.api import CODES, UPGRADE_PENDING, Call, Endpoints
-from penncloud.web.core.application import Application, ErrorStatuses, see_other
+from penncloud.web.core.application import Application, see_other
 from penncloud.web.core.context import Pages, WebContext
 from penncloud.web.core.endpoints import Body, Page, Paging, Refusal
 from penncloud.web.core.errors import WebError, sentence
@@ -45,7 +46,6 @@ api = Endpoints("chat")
 
 _ROOT: Final = "/hooks"
 _SLACK_CODES: Final = {400: "invalid_payload", 404: "no_service", 429: "rate_limited"}
-_ERRORS: Final[ErrorStatuses] = {NoSuchChannel: 404, NotAllowed: 403}
 _ENDPOINT: Final = "/chat/channels/{name}/webhooks"
 _NO_CHANNEL: Final = Refusal(404, "no_such_channel", NoSuchChannel)
 _NOT_ALLOWED: Final = Refusal(403, "not_allowed", NotAllowed)
@@ -110,7 +110,7 @@ def _error_body(request: WebRequest, error: WebError) -> bytes:
     return _plain(request, error.message if isinstance(error, _SlackError) else code)
 
 
-class _WebhookPages(Pages):
+class _WebhookPages(ChatPages):
     async def show(
         self, request: WebRequest, name: str, problem: str = "", new_url: str = ""
     ) -> bytes:
@@ -150,7 +150,7 @@ class _WebhookPages(Pages):
         return see_other(request, f"/chat/c/{access.channel.id}/webhooks?done=revoked")
 
     async def _open(self, request: WebRequest, name: str) -> Access:
-        access = await self._cloud.chat.channels.open(request.login.name, name)
+        access = await super()._open(request, name)
         if access.channel.is_direct:
             raise WebError(404, "Only channels have webhooks.")
         return access
@@ -215,6 +215,6 @@ def mount(app: Application, context: WebContext) -> None:
         max_body_bytes=MAX_PAYLOAD_BYTES,
     )(receiver.receive)
     page = "/chat/c/<name>/webhooks"
-    app.route(page, errors=_ERRORS)(pages.show)
-    app.route(page, methods=["POST"], errors=_ERRORS)(pages.create)
-    app.route(page + "/revoke", methods=["POST"], errors=_ERRORS)(pages.revoke)
+    app.route(page, errors=ERRORS)(pages.show)
+    app.route(page, methods=["POST"], errors=ERRORS)(pages.create)
+    app.route(page + "/revoke", methods=["POST"], errors=ERRORS)(pages.revoke)

@@ -89,6 +89,7 @@ class Details(FilePages):
             "files/storage.html",
             path="/files",
             use=use,
+            chat_bytes=await self._cloud.chat.attachments.used_bytes(request.login.name),
             teams=list(zip(teams, usages, strict=True)),
             deleted=bool(request.query.text("deleted", "")),
         )

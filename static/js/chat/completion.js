@@ -16,9 +16,20 @@ const NUMBER = /^#\d+\.?$/;
 const beforeCaret = (field) => field.value.slice(0, field.selectionStart);
 
 /** Return whether the caret is in a block of code that has begun at the start of a line. */
-export function isInCodeBlock(field) {
+function isInCodeBlock(field) {
   const parts = beforeCaret(field).split(/`{3,}/);
   return parts.length % 2 === 0 && /(^|\n)[ >]*$/.test(parts.at(-2));
+}
+
+/** Return whether a key in the field of a message sends it. */
+export function isSendKey(event) {
+  // Safari ends a composition before it reports the Enter that has ended it; only the key code tells.
+  if (event.key !== "Enter" || event.defaultPrevented || event.isComposing || event.keyCode === 229) {
+    return false;
+  }
+  // The keyboard of a phone has no Shift+Enter, so Enter has to begin a new line there.
+  const isOnPhone = matchMedia("(pointer: coarse) and (hover: none)").matches;
+  return event.ctrlKey || event.metaKey || !(event.shiftKey || event.altKey || isOnPhone || isInCodeBlock(event.target));
 }
 
 /** Replace a part of a field's text as if it was typed, so that it can be undone. */

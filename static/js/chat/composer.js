@@ -2,15 +2,13 @@
 
 import { postJson, request, userName } from "../http.js";
 import { AttachedFiles } from "./attached-files.js";
-import { Completion, isInCodeBlock, replaceText } from "./completion.js";
+import { Completion, isSendKey, replaceText } from "./completion.js";
 import { pickEmoji } from "./emoji-picker.js";
 
 const TYPING_MS = 3000;
 const HINT_DELAY_MS = 500;
 // The counter appears when so few characters are left.
 const FEW_LEFT = 500;
-// The keyboard of a phone has no Shift+Enter, so Enter has to begin a new line there.
-const touchScreen = matchMedia("(pointer: coarse) and (hover: none)");
 
 const composers = new WeakMap();
 let typedMs = -Infinity;
@@ -79,19 +77,14 @@ class Composer {
   }
 
   #onKey(event) {
-    // Safari ends a composition before it reports the Enter that has ended it; only the key code tells.
-    if (event.key !== "Enter" || event.defaultPrevented || event.isComposing || event.keyCode === 229) {
-      return;
-    }
-    const isNewLine = event.shiftKey || event.altKey || touchScreen.matches || isInCodeBlock(this.#field);
-    if (event.ctrlKey || event.metaKey || !isNewLine) {
+    if (isSendKey(event)) {
       event.preventDefault();
       this.#send();
     }
   }
 
   #send() {
-    const text = this.#field.value.trim();
+    const text = trimmed(this.#field.value);
     const excess = [...text].length - this.#limits.characters;
     this.#sendsAfterUploads = excess <= 0 && this.#files.isUploading;
     if (excess > 0) {
@@ -151,7 +144,7 @@ class Composer {
       field.style.height = "";
       field.style.height = field.value ? `${field.scrollHeight}px` : "";
     }
-    const left = this.#limits.characters - [...field.value.trim()].length;
+    const left = this.#limits.characters - [...trimmed(field.value)].length;
     const counter = this.#form.querySelector(".composer-count");
     counter.textContent = left > FEW_LEFT ? "" : `${characters(Math.abs(left))} ${left < 0 ? "too many" : "left"}`;
     counter.classList.toggle("is-over", left < 0);
@@ -191,6 +184,8 @@ class Composer {
   }
 }
 
+// As on the server, the first of several lines keeps its indentation.
+const trimmed = (text) => (text.trim().includes("\n") ? text.trimEnd().replace(/^\s*\n/, "") : text.trim());
 const characters = (count) => `${count.toLocaleString("en")} character${count === 1 ? "" : "s"}`;
 
 function composerOf(form) {

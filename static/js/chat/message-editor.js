@@ -1,7 +1,7 @@
 // The form that edits a message in its place. Its text survives a reload.
 
 import { userName } from "../http.js";
-import { Completion, isInCodeBlock } from "./completion.js";
+import { Completion, isSendKey } from "./completion.js";
 import { ask, channelUrl } from "./requests.js";
 
 export class MessageEditor {
@@ -72,15 +72,10 @@ export class MessageEditor {
   }
 
   #press(event) {
-    // Safari reports the Enter that ends a composition only by this key code.
-    if (event.defaultPrevented || event.isComposing || event.keyCode === 229) {
-      return;
-    }
-    const isNewLine = event.shiftKey || matchMedia("(pointer: coarse)").matches || isInCodeBlock(this.#field);
-    if (event.key === "Escape") {
+    if (event.key === "Escape" && !event.defaultPrevented && !event.isComposing && event.keyCode !== 229) {
       event.preventDefault();
       this.#close();
-    } else if (event.key === "Enter" && event.target === this.#field && (event.ctrlKey || event.metaKey || !isNewLine)) {
+    } else if (event.target === this.#field && isSendKey(event)) {
       event.preventDefault();
       this.#save();
     }

@@ -51,7 +51,7 @@ _decode_differences: Final = msgspec.msgpack.Decoder(list[int]).decode
 _TERMS: Final = b"terms/"
 _WORDS: Final = b"words/"
 
-# Date in Unix seconds, and id of the document.
+# The time of a document, in a unit that its feature chooses, and its id.
 Document = tuple[int, str]
 # The numbers of each term as the bytes of an `array("I")`. So many lists would hold up the garbage collector.
 Postings = dict[str, bytearray]
