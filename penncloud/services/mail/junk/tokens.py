@@ -9,10 +9,12 @@ import hashlib
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from html import unescape
 from itertools import pairwise
 from typing import Final, NamedTuple
 
+from penncloud.platform.addresses import is_public
 from penncloud.services.mail import mime
 from penncloud.services.mail.headers import Headers, parse_date, parse_headers
 from penncloud.services.mail.summary import HEAD_BYTES
@@ -54,6 +56,7 @@ _SHAPES: Final = (
 )
 # Imported messages lack this, so it would become a sign of new mail.
 _OUR_SERVER: Final = re.compile(r"\bby \S+ \(penncloud\)[^;]*")
+_OUR_CLIENT: Final = re.compile(rb"\s*from \S+ \(\[(?:IPv6:)?([\w.:]+)\]\)\s+by \S+ \(PennCloud\)")
 # Fields that the receiving systems and mail programs add. They tell how a message came into a mailbox, for
 # example by an import, or repeat the opinion of a filter.
 _IGNORED: Final = re.compile(
@@ -152,10 +155,18 @@ def _fields_and_route(headers: Headers) -> tuple[list[tuple[str, str]], list[str
     fields = [
         (name, value[:_MAX_FIELD_CHARS].decode("latin-1"))
         for name, value in headers.fields
-        if not _IGNORED.fullmatch(name)
+        if not _IGNORED.fullmatch(name) and not (name == "received" and _is_from_gateway(value))
     ][:_MAX_FIELDS]
     route = [_OUR_SERVER.sub("", value.lower()) for name, value in fields if name == "received"]
     return fields, route
+
+
+def _is_from_gateway(received: bytes) -> bool:
+    """Return whether our server got the message from a private address. All mail may take that hop."""
+    found = _OUR_CLIENT.match(received[:_MAX_FIELD_CHARS])
+    with suppress(ValueError):
+        return found is not None and not is_public(found[1].decode())
+    return False
 
 
 def _header_tokens(headers: Headers, fields: Sequence[tuple[str, str]]) -> Iterator[str]:
