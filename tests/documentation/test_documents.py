@@ -13,10 +13,15 @@ from io import StringIO
 from pathlib import Path
 from unittest.mock import patch
 
+from twisted.internet.task import Clock
 from twisted.trial.unittest import SynchronousTestCase
 
+from penncloud.platform.config import Cluster
+from penncloud.services.cloud import Cloud
 from tests.documentation.commands import commands
 from tests.documentation.generated import PAGES
+from tests.harness.memory_table import MemoryTable
+from tests.web.frontend import environment_for
 
 _ROOT = Path(__file__).parents[2]
 _DOCS = _ROOT / "docs"
@@ -110,6 +115,16 @@ class DocumentTests(SynchronousTestCase):
         pages = ("reference/metrics.md", "reference/compatibility.md")
         text = "".join((_DOCS / page).read_text() for page in pages)
         self.assertEqual([name for name in names if f"`{name}`" not in text], [])
+
+    def test_all_jobs_and_notifications_are_described(self) -> None:
+        cloud = Cloud(MemoryTable(), environment_for(Clock()), Cluster())
+        for page, kinds in (
+            ("running/monitor.md", cloud.jobs.kinds),
+            ("using/notifications.md", cloud.notifications.kinds),
+        ):
+            self.assertGreater(len(kinds), 10)
+            text = (_DOCS / page).read_text()
+            self.assertEqual([each.name for each in kinds if f"`{each.name}`" not in text], [])
 
     def test_decisions(self) -> None:
         """The index lists all design decisions with their titles."""
