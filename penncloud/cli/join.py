@@ -234,7 +234,7 @@ class _Join:
             await show_growth(self._environment.reactor, coordinators, self._layout, self._stop)
 
     async def _undo(self, cause: Exception) -> None:
-        """Leave the cloud and empty the directory. If the cloud still lists the machine, keep it."""
+        """Leave the cloud and empty the directory. If the machine cannot leave, keep the directory."""
         try:
             if self._cluster is not None or self._unit:
                 await self._leave(cause)

@@ -63,7 +63,7 @@ CLIENT_ROLES: Final = frozenset(("admin", "http"))
 SCALING_ROLES: Final = frozenset(("admin",))
 # Servers of these roles can be added and removed while the others run.
 SCALABLE: Final = frozenset(("storage", "coordinator"))
-# The coordinators send changes at once. Renewals only replace one that has stopped to answer.
+# The coordinators send changes at once. The subscription is renewed only to notice a silent coordinator.
 _RENEW_S: Final = 30.0
 
 

@@ -92,7 +92,7 @@ class _Connection(Protocol):
             return
         self._timeout.cancel()
         factory = port.rpc if is_rpc else port.key_value
-        # A server that has stopped would never close this connection, if its process goes on.
+        # A stopped server would never close this connection, and its process can outlive it.
         selected: Any = None if port.is_stopped else factory.buildProtocol(self._address)
         if selected is None:  # also if there are too many connections
             self._is_rejected = True

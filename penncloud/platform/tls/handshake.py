@@ -298,7 +298,7 @@ class _HandshakeFactory:
     def buildProtocol(self, addr: Any) -> _Handshake:
         def completed(transport: _TlsTransport) -> None:
             if self._is_stopped:
-                # The server has closed the connections that it knows, and its process may go on.
+                # The server has stopped during the handshake. Nothing else would close this connection.
                 transport.abortConnection()
             elif transport.verification.is_guest:
                 transport.replace_protocol(self._reactor, self._credentials, self._guests)

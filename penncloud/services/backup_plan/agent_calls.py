@@ -39,7 +39,7 @@ class BackupFailed(PennCloudError):
 
 
 async def run_at_agent(environment: Environment, agent: str) -> None:
-    """Let the agent at HOST:PORT follow the plan, and wait until it is done. Raises BackupFailed."""
+    """Have the agent at HOST:PORT do what is due in the plan, and wait for it. Raises BackupFailed."""
     host, port = parse_address(agent)
     client = RpcClient(environment, host, port, roles=("agent",))
     client.start()

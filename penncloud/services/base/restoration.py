@@ -10,7 +10,7 @@ from attrs import define, field
 
 @define
 class Restoration:
-    """What is wanted, and what one feature has done so far.
+    """The options of a restore for one owner, and the progress of one feature.
 
     day: the date of the backup, for names. folder: only this one, with all below it; levels as a tuple.
     replaces: the saved content of a changed file becomes the current one. Otherwise it is put beside that.

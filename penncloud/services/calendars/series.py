@@ -35,7 +35,7 @@ from penncloud.services.calendars.times import (
 )
 from penncloud.services.calendars.zones import Zones
 
-# Days and times that are considered when an object is checked, and when it is asked for a range.
+# Limits of the days and times that expanding a rule examines: to validate an object, and to query a range.
 MAX_CHECK_STEPS: Final = 20_000
 MAX_QUERY_STEPS: Final = 60_000
 # A rule that repeats more often has to end within `MAX_CHECK_STEPS`.

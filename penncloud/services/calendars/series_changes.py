@@ -125,7 +125,7 @@ def following(content: CalendarObject, occurrence: Occurrence) -> list[Component
 def moved(
     content: CalendarObject, occurrence: Occurrence, start: Time, end: Time, rule: str | None
 ) -> list[Component]:
-    """Return the series after all of it has moved like one occurrence. `rule` is None unless it changes.
+    """Move the whole series so that `occurrence` gets `start` and `end`. `rule` None keeps the rule.
 
     With the same rule, the third occurrence stays the third, with its override or exclusion. With another
     rule, these stay on their days, and overrides of days without an occurrence are dropped.

@@ -594,7 +594,7 @@ class PartialUploads:
 
 
 async def end_uploads_of_others(trees: Trees, owner: str) -> None:
-    """Let the users who have uploaded files to an owner record that, before the owner's row is deleted.
+    """Before an owner's row is deleted, record in the rows of uploaders which uploads have created a file.
 
     Otherwise they would take the parts for their own, and delete them although an heir has the file.
     """

@@ -42,7 +42,7 @@ class Hint(msgspec.Struct, frozen=True, gc=False):
 
 
 class OwnerHint(msgspec.Struct, frozen=True, gc=False):
-    """What determines the cells that a request reads about an owner, outside of the tree."""
+    """Facts about an owner that decide which cells a request reads besides those of the tree."""
 
     is_group: bool = False
     has_quota: bool = False

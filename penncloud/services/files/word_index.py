@@ -248,7 +248,7 @@ class WordIndex:
         return {f"{file_id}/{stamp}" for file_id, stamp in stamps.items()}
 
     async def _plan_pruning(self, state: State, progress: _Progress) -> float | None:
-        """Begin to remove the words of deleted contents if it is time. Return when there is work."""
+        """Begin to remove the words of deleted contents if that is due. Return the time of the next work."""
         cell = await self._table.get(self._row, _DELETED)
         deleted, now = int(cell.value) if cell else 0, self._environment.now()
         if not deleted:

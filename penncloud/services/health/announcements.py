@@ -25,7 +25,7 @@ _log = Logger()
 
 
 class Announcement(msgspec.Struct, frozen=True):
-    """What one checkup has to tell. With its random `id`, sending it again has no effect."""
+    """The problems that have begun or ended at one checkup. The random `id` makes sending idempotent."""
 
     id: str
     time: float

@@ -233,7 +233,7 @@ class Grants:
     async def hand_over(
         self, feature: str, owner: str, heir: str, items: Mapping[str, str]
     ) -> None:
-        """Let the heir give the grants that an owner has given. `items` maps the owner's to the heir's."""
+        """Copy the grants of an owner to the heir. `items` maps the owner's items to those of the heir."""
         for grant in await self.given(feature, owner):
             if grant.item in items and grant.grantee != heir:
                 copy = msgspec.structs.replace(grant, owner=heir, item=items[grant.item])

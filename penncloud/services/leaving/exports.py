@@ -130,7 +130,7 @@ class _Losses:
 async def _remains(
     path: str, content: AsyncIterator[bytes | Lost], size: int | None, losses: _Losses
 ) -> AsyncGenerator[bytes, None]:
-    """Yield what is left of a content. That is no piece at all only if even its beginning is lost."""
+    """Yield the readable part of a content: at least one piece, unless even its beginning is lost."""
     position = 0
     try:
         async for piece in content:

@@ -274,7 +274,7 @@ class LocalDelivery:
         return vacations
 
     async def _pass_on(self, owner: str, new_entry: NewEntry, folder_id: str) -> bool:
-        """Deliver to those who have the address of a closed mailbox now. Return False if nobody has."""
+        """Deliver to the heirs of a closed mailbox's address. Return False if there are none."""
         if await self.mailbox(owner).references.has("inbox", new_entry.id):
             return True  # An earlier attempt has delivered it.
         found = await self.find_users(Address(owner, self.domain))

@@ -45,9 +45,8 @@ class MailSettings(msgspec.Struct, frozen=True):
     # A reader gets push messages. It is here because delivery knows the settings without a read.
     has_push: bool = False
     finds_junk: bool = True  # the spam filter is on
-    junk_model: str = (
-        ""  # the version of what it has learned; here for the same reason as `has_push`
-    )
+    # The version of the spam filter's model. It is here for the same reason as `has_push`.
+    junk_model: str = ""
 
     @property
     def forwarding_targets(self) -> frozenset[str]:

@@ -110,7 +110,7 @@ class Admissions:
             )
 
     def _coordinators(self) -> list[str]:
-        """Return the addresses of the members, those that answer first."""
+        """Return the addresses of the coordinators, with the dead ones last."""
         members = [node for node in self._nodes() if node.id in self._raft.membership.everyone]
         members.sort(key=lambda node: node.state == "dead")
         return [address_text(node.host, node.port) for node in members]

@@ -355,7 +355,7 @@ class Block(Cached):
         ]
 
     def fixed_value(self, index: int, layout: Struct) -> Any:
-        """Return the unpacked value of a cell in such a block."""
+        """Return the unpacked value of a cell in a block whose values all have the size of `layout`."""
         return layout.unpack_from(self._content, self._offsets[index + 1] - layout.size)
 
     def raw(self) -> list[RawCell]:

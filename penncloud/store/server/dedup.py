@@ -111,7 +111,7 @@ class _Client(msgspec.Struct, gc=False):
 
     @property
     def outcomes(self) -> dict[int, Outcome]:
-        """By `seq`, in the order of recording."""
+        """The outcomes by `seq`, in the order in which they were recorded."""
         if isinstance(self.stored, bytes):
             self.stored = dict(_OUTCOMES_DECODER.decode(self.stored))
         return self.stored

@@ -36,7 +36,7 @@ class _Pin(msgspec.Struct, forbid_unknown_fields=True):
 
 
 async def post_form(context: WebContext, request: WebRequest, access: Access) -> bytes:
-    """Store the message of a browser without scripts. The page of a refusal has its text."""
+    """Store the message of a browser without scripts. If it is refused, the page keeps the typed text."""
     chat, form = context.cloud.chat, request.form()
     new = _NewMessage(form.text("id"), form.text("text", ""), form.text("thread", ""))
     try:

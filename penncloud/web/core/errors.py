@@ -39,7 +39,7 @@ class TooManyBodies(PennCloudError):
 
 
 def sentence(error: Exception) -> str:
-    """Return the text of an error as a sentence. One that is a sentence already can begin with a name."""
+    """Return the text of an error as a sentence. A sentence stays as it is: it may begin with a name."""
     text = str(error)
     return text if text.endswith(".") else f"{text[:1].upper()}{text[1:]}."
 

@@ -73,7 +73,7 @@ class PartReader:
         return Part(headers, size)
 
     async def content(self) -> AsyncIterator[bytes]:
-        """Yield the rest of the present part. It ends only if the part has its announced size."""
+        """Yield the rest of the present part. Raises WebError unless it has its announced size."""
         while self._unread_bytes:
             if not self._buffer and not await self._fill():
                 raise WebError(400, "The last part is incomplete.")

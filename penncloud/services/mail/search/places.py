@@ -57,7 +57,7 @@ async def _scan(mailbox: MailboxReader, prefixes: list[bytes]) -> tuple[list[Cel
         if not page.more:
             return cells, []
         start = after(page.cells[-1].col)
-        # The last of those that were reached may have further cells.
+        # The last prefix that the scan has reached may have further cells.
         complete = bisect_left(prefixes, start) - 1
         if len(cells) > complete * _MAX_CELLS_PER_ID:
             return [each for each in cells if each.col < prefixes[complete]], prefixes[complete:]

@@ -129,7 +129,7 @@ class ComponentFilter:
                 return _rings(found[:_MAX_ALARMS], parent, self.time_range, subject)
             return _occurs(found, self.time_range, subject)
         except TooManyRepetitions:
-            return True  # The client can drop an object too many, but not find one that is missing.
+            return True  # The client can discard a false match, but cannot notice a missing one.
 
 
 def parse_filter(body: Element) -> ComponentFilter:

@@ -110,7 +110,7 @@ def _of_user(url: str, *names: str) -> Property:
 
 
 def _addresses(principal: Principal, tree: ResourceTree[Any]) -> str | None:
-    """They are all mail addresses, because apps put any of them into invitations."""
+    """Return the calendar user addresses. All are `mailto:`, because apps put any into invitations."""
     if principal.person is None:
         return None
     mailto = escape(f"mailto:{_mail_address(principal.person, tree)}")
