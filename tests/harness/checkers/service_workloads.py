@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 
 from penncloud.platform.config import Cluster, Role
@@ -12,7 +12,7 @@ from penncloud.platform.dns import DnsClient
 from penncloud.services.base.addresses import Address
 from penncloud.services.base.blobs import Blobs
 from penncloud.services.cloud import Cloud
-from penncloud.services.files.entries import ROOT
+from penncloud.services.files.entries import ROOT, Entry
 from penncloud.services.files.file_tree import FileTree
 from penncloud.services.mail.bodies import Bodies
 from penncloud.services.mail.destinations import Destination, LocalRecipient
@@ -62,15 +62,15 @@ class Mail(Workload):
 
     async def step(self, user: User) -> None:
         name, subject = user.rng.choice(self._names), user.unique_value().decode()
-        message = _message(subject, *user.rng.choices(_SIZES, _WEIGHTS))
-        await self.invoke(user, name, "send", (subject,), self._send(user.access, name, message))
+        await self.invoke(user, name, "send", (subject,), self.send(user, [name], subject))
 
-    async def _send(self, access: Access, name: str, message: bytes) -> None:
-        delivery = self._services(access)
+    async def send(self, user: User, names: Sequence[str], subject: str) -> None:
+        message = _message(subject, *user.rng.choices(_SIZES, _WEIGHTS))
+        delivery = self._services(user.access)
         # A client in the private network, so that nothing is looked up in the DNS.
         envelope = Envelope(
             None,
-            {Address(name, _DOMAIN): Destination([LocalRecipient(name)])},
+            {Address(name, _DOMAIN): Destination([LocalRecipient(name)]) for name in names},
             "10.0.0.1",
             "mx",
             "ESMTP",
@@ -90,13 +90,14 @@ class Mail(Workload):
 
     async def settle(self, user: User) -> None:
         for name in self._names:
-            self._found[name] = await must_succeed(f"read {name}", self._read(user.access, name))
+            reading = self.subjects(user.access, name, INBOX)
+            self._found[name] = await must_succeed(f"read {name}", reading)
 
-    async def _read(self, access: Access, name: str) -> Counter[str]:
-        """Return how often each subject is in the inbox."""
+    async def subjects(self, access: Access, name: str, folder_id: str) -> Counter[str]:
+        """Return how often each subject is in a folder, and report damaged messages."""
         bodies = Bodies(access.table, access.environment)
         found: Counter[str] = Counter()
-        async for _, entry in self.mailbox(access, name).entries(INBOX):
+        async for _, entry in self.mailbox(access, name).entries(folder_id):
             found[entry.subject] += 1
             content = await _join(bodies.read(entry.id))
             text_bytes = len(content.partition(b"\r\n\r\n")[2])
@@ -142,24 +143,12 @@ class Files(Registers):
             await self.invoke(user, key, "put", (value,), writing)
 
     async def _write(self, user: User, key: str, value: bytes, deadline_s: float) -> None:
-        upload = await self._tree(user.access).upload(ROOT, key, overwrite=True)
-        try:
-            await upload.write(_repeat(value + b"\n", *user.rng.choices(_SIZES, _WEIGHTS)))
-            await upload.finish()
-        except Unavailable:
-            await upload.abort()
-            raise
+        await write_file(user, self._tree(user.access), key, value)
 
     async def _read(self, user: User, key: str, deadline_s: float) -> bytes | None:
         tree = self._tree(user.access)
         entry = await tree.find(ROOT, key)
-        if entry is None:
-            return None
-        content = await _join(tree.read(entry))
-        value = content.partition(b"\n")[0]
-        if content != _repeat(value + b"\n", len(content)):
-            self.report(f"{key} with {len(content)} bytes is damaged")
-        return value
+        return None if entry is None else await read_file(self, tree, entry)
 
     async def settle(self, user: User) -> None:
         # Delete replaced contents immediately. No user reads them any more.
@@ -169,6 +158,26 @@ class Files(Registers):
         )
         await must_succeed("delete unused data", collecting)
         await super().settle(user)
+
+
+async def write_file(user: User, tree: FileTree, name: str, value: bytes) -> None:
+    """Store a file of a random size, whose lines are all `value`."""
+    upload = await tree.upload(ROOT, name, overwrite=True)
+    try:
+        await upload.write(_repeat(value + b"\n", *user.rng.choices(_SIZES, _WEIGHTS)))
+        await upload.finish()
+    except Unavailable:
+        await upload.abort()
+        raise
+
+
+async def read_file(workload: Workload, tree: FileTree, entry: Entry) -> bytes:
+    """Return the value of `write_file`, and report a damaged file."""
+    content = await _join(tree.read(entry))
+    value = content.partition(b"\n")[0]
+    if content != _repeat(value + b"\n", len(content)):
+        workload.report(f"{entry.name} with {len(content)} bytes is damaged")
+    return value
 
 
 def _message(subject: str, text_bytes: int) -> bytes:

@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, ClassVar, Final, TypeVar
 
 from attrs import define, field, frozen
+from twisted.internet.task import deferLater
 
 from penncloud.platform.environment import Environment
 from penncloud.store.table import (
@@ -25,6 +26,8 @@ from tests.harness.checkers.history import History, Operation, Outcome
 
 # Deadline of operations after all faults have ended.
 SETTLE_S: Final = 30.0
+# Time for jobs after all faults have ended. It covers an expired lease and the pause after several failures.
+BACKGROUND_S: Final = 120.0
 
 _T = TypeVar("_T")
 
@@ -77,6 +80,9 @@ class Workload:
 
     def start(self, user: User) -> None:
         """Called when the program of a user starts."""
+
+    async def stop(self) -> None:
+        """End what `start` has begun, after all programs have settled."""
 
     async def step(self, user: User) -> None:
         raise NotImplementedError
@@ -132,6 +138,16 @@ async def must_succeed(what: str, asking: Awaitable[_T]) -> _T:
         return await asking
     except (Unavailable, StorageFailed) as error:
         raise LivenessError(f"{what}: {error}") from error
+
+
+async def must_end(user: User, pending: Callable[[], Awaitable[list[str]]]) -> None:
+    """Wait until `pending` names no more work in the background. Raises LivenessError."""
+    clock: Any = user.access.environment.reactor
+    until_s = clock.seconds() + BACKGROUND_S
+    while left := await must_succeed("read the state of the work", pending()):
+        if clock.seconds() > until_s:
+            raise LivenessError(f"not finished after {BACKGROUND_S:g} s: {'; '.join(left[:3])}")
+        await deferLater(clock, 0.5)
 
 
 class LivenessError(Exception):

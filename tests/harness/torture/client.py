@@ -23,12 +23,18 @@ from penncloud.platform import config
 from penncloud.platform.environment import Environment
 from penncloud.platform.tls import Credentials
 from penncloud.rpc.registration import Registration, identity
+from penncloud.services.base.migrations import DataVersion
 from penncloud.store.client.cluster_table import ClusterTable
 from penncloud.store.client.directory import CoordinatorClient
 from penncloud.store.table import StorageFailed, Unavailable
 from tests.harness.checkers import service_workloads, workloads
+from tests.harness.checkers.calendar_workload import Calendars
+from tests.harness.checkers.chat_workload import Chat
+from tests.harness.checkers.deletion_workload import Deletions
 from tests.harness.checkers.history import History
+from tests.harness.checkers.job_workload import BackgroundJobs
 from tests.harness.checkers.workload import Access, LivenessError, User, Workload
+from tests.harness.clouds import cloud_on
 from tests.harness.torture.client_protocol import (
     MAX_LINE_BYTES,
     CheckHistories,
@@ -59,6 +65,10 @@ WORKLOADS: Final[dict[str, type[Workload]]] = {
         workloads.Flags,
         service_workloads.Mail,
         service_workloads.Files,
+        Chat,
+        Calendars,
+        Deletions,
+        BackgroundJobs,
     )
 }
 # Port under which the frontend of the workload `flags` registers. It does not listen.
@@ -134,12 +144,16 @@ class Client(LineOnlyReceiver):
         answer = Reply(command.number)
         match command:
             case StartUsers():
+                if self._config.node and self._parameters is None:
+                    await self._migrate()
                 self._start_users(command)
             case StopUsers():
                 await self._stop_users()
             case FinalReads():
                 answer = Reply(command.number, await self._run_final_reads())
             case WriteReport():
+                for workload in self._workloads:
+                    await workload.stop()
                 self._write_report(command.file)
             case CheckHistories():
                 answer = self._check_histories(command)
@@ -148,6 +162,12 @@ class Client(LineOnlyReceiver):
         self._answer(answer)
 
     # -- using the cluster -----------------------------------------------------------------------
+
+    async def _migrate(self) -> None:
+        """Give the empty cloud the latest version, with which the services rely on their indexes."""
+        migrations = cloud_on(self._access.table, self._environment).migrations
+        latest = migrations.latest
+        await migrations.advance(DataVersion(begun=latest, scheduled=latest, complete=latest))
 
     def _start_users(self, command: StartUsers) -> None:
         self._parameters, self._stopping = command, False
