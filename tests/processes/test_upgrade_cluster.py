@@ -1,0 +1,195 @@
+"""Upgrade of three machines that each run all servers, as docs/running/upgrade.md describes it."""
+
+from __future__ import annotations
+
+import compileall
+import imaplib
+import itertools
+import json
+import re
+import shutil
+import ssl
+import subprocess
+import sys
+from collections import Counter
+from functools import partial
+from pathlib import Path
+
+from twisted.trial.unittest import SynchronousTestCase
+
+from penncloud.deploy.configuration import to_toml
+from tests.certificates import TestAuthority
+from tests.long import long_test
+from tests.processes.cluster import ROOT, free_ports, program_environment
+from tests.processes.role_process import start_role
+from tests.processes.test_upgrade import ATTEMPT_S, PASSWORD, RELEASE, STORE, Load
+from tests.processes.user import RequestFailed, User
+from tests.waiting import PATIENCE_S, wait_until
+
+ROLES = (*STORE, "http", "smtp", "imap", "lb")
+ADDRESSES = ("127.0.0.1", "127.0.0.2", "127.0.0.3")
+# The findings of `penncloud doctor` that have to be in order before the next machine is upgraded.
+AWAITED = {"servers", "coordinators", "tablets", "machines"}
+_INTERNAL_ERROR = re.compile(r".*(?:#critical\]|Unhandled [Ee]rror|Traceback \(most recent).*")
+
+
+class Host:
+    def __init__(self, number, directory, authority, ports):
+        self.directory = directory / f"machine-{number}"
+        self.directory.mkdir()
+        self._options = ["--config", str(self.directory / "penncloud.toml")]
+        self._processes = []
+        sections = {
+            "cluster": {
+                "coordinators": [f"{address}:{ports['coordinator']}" for address in ADDRESSES],
+                "domain": "example.org",
+                "tls_dir": str(authority.out),
+            }
+        }
+        for role in ROLES:
+            own = authority.issue(role, f"{role}-{number}")
+            sections[role] = {
+                "id": f"{role}-{number}",
+                "host": ADDRESSES[number - 1],
+                "port": ports[role],
+                "metrics_port": ports[role] + 10,
+            }
+            if role in STORE:
+                sections[role]["data_dir"] = str(self.directory / role)
+            if role == "imap":
+                sections[role] |= {"tls_cert": own.certificate, "tls_key": own.key}
+        sections["http"] |= {"workers": 0, "host_names": list(ADDRESSES)}
+        sections["lb"]["imap_port"] = ports["balanced imap"]
+        (self.directory / "penncloud.toml").write_text(to_toml(sections))
+
+    def start(self, code):
+        self._processes = [start_role(x, self._options, self.directory, code=code) for x in ROLES]
+
+    def stop(self, end=subprocess.Popen.terminate):
+        for process in self._processes:
+            end(process)
+        while self._processes:
+            self._processes.pop().communicate(timeout=PATIENCE_S)
+
+    def findings(self):
+        command = [sys.executable, "-m", "penncloud.cli", "doctor", "--json", *self._options]
+        done = subprocess.run(command, env=program_environment(), capture_output=True, check=False)
+        return json.loads(done.stdout)["findings"]
+
+
+class SpreadLoad(Load):
+    """Sends each attempt to the next machine, as clients do whose cloud has an address for each."""
+
+    def __init__(self, alice, ports):
+        self._ports = ports
+        self._addresses = itertools.cycle(ADDRESSES * 2 + ADDRESSES[:1])
+        super().__init__(alice, (ADDRESSES[0], ports["smtp"]))
+
+    def _repeat(self, step):
+        def at_next_machine():
+            address = next(self._addresses)
+            self._alice.url = f"http://{address}:{self._ports['lb']}"
+            self._mail_server = address, self._ports["smtp"]
+            step()
+
+        return super()._repeat(at_next_machine)
+
+
+def retry(request):
+    """Repeat a request until it succeeds, and return its result."""
+    results, errors = [], [""]
+
+    def done():
+        try:
+            results.append(request())
+        except (RequestFailed, OSError, imaplib.IMAP4.error) as error:
+            errors.append(str(error))
+        return bool(results)
+
+    wait_until(done, lambda: errors[-1], PATIENCE_S)
+    return results[0]
+
+
+@long_test
+class ClusterUpgradeTests(SynchronousTestCase):
+    def setUp(self):
+        directory = Path(self.mktemp()).absolute()
+        self.release = directory / "release"
+        shutil.unpack_archive(RELEASE, self.release)
+        compileall.compile_dir(self.release, quiet=1)
+        shutil.copytree(ROOT / "static/vendor", self.release / "static/vendor")
+        authority = TestAuthority(str(directory))
+        authority.issue("admin", "admin")
+        self.ports = dict(zip((*ROLES, "balanced imap"), itertools.count(free_ports())))
+        self.hosts = [Host(number, directory, authority, self.ports) for number in (1, 2, 3)]
+        for host in self.hosts:
+            self.addCleanup(host.stop, subprocess.Popen.kill)
+
+    def test_cloud_serves_throughout(self):
+        """It serves while each machine is down, and with every mix of old and new servers."""
+        for host in self.hosts:
+            host.start(self.release)
+        alice = User(f"http://{ADDRESSES[0]}:{self.ports['lb']}", "alice", timeout_s=PATIENCE_S)
+        retry(partial(alice.sign_up, PASSWORD))
+        alice.timeout_s = ATTEMPT_S
+        load = SpreadLoad(alice, self.ports)
+        self.addCleanup(load.stop)
+        self.check_each_machine(load)
+        for host in self.hosts:
+            host.stop()
+            self.wait_for_rounds(load)
+            host.start(ROOT)
+            self.wait_for_doctor(host)
+            self.check_each_machine(load)
+        self.wait_for_doctor(self.hosts[0], data="the latest")
+        self.wait_for_rounds(load)
+        load.stop()
+
+        confirmed = Counter(map(str, range(load.confirmed)))
+        chat = Counter(retry(alice.chat_messages))
+        self.assertEqual({text: chat[text] for text in confirmed}, confirmed)
+        self.assertLessEqual(set(confirmed), set(retry(alice.inbox)))
+        for name in load.files:
+            self.assertEqual(retry(partial(alice.download, name)), name.encode())
+        logs = [log for host in self.hosts for log in host.directory.glob("*.out")]
+        self.assertEqual([x for log in logs for x in _INTERNAL_ERROR.findall(log.read_text())], [])
+
+    def wait_for_rounds(self, load):
+        target = load.confirmed + 3
+        wait_until(lambda: load.confirmed >= target, lambda: load.last_error, PATIENCE_S)
+
+    def check_each_machine(self, load):
+        """Each balancer leads to each frontend and each IMAP server, and they have the confirmed mail."""
+        self.wait_for_rounds(load)
+        confirmed = load.confirmed
+        for address in ADDRESSES:
+            frontends = set()
+
+            def reaches_all(url=f"http://{address}:{self.ports['lb']}", frontends=frontends):
+                visitor = User(url, "")
+                retry(partial(visitor.get, "/login"))
+                frontends.update(x for x in visitor.cookies.values() if x.startswith("http-"))
+                return len(frontends) == len(ADDRESSES)
+
+            wait_until(reaches_all, f"{address} does not reach all frontends", PATIENCE_S)
+            for _ in ADDRESSES:
+                self.assertGreaterEqual(retry(partial(self.count_mail, address)), confirmed)
+
+    def count_mail(self, address):
+        with imaplib.IMAP4(address, self.ports["balanced imap"], timeout=PATIENCE_S) as client:
+            client.starttls(ssl._create_unverified_context())
+            client.login("alice", PASSWORD)
+            return int(client.select()[1][0])
+
+    def wait_for_doctor(self, host, data=""):
+        findings = []
+
+        def is_ready():
+            findings[:] = host.findings()
+            good = {each["subject"] for each in findings if each["level"] == "ok"}
+            others = {each["subject"] for each in findings if each["level"] != "ok"}
+            is_bad = any(each["level"] == "bad" for each in findings)
+            has_data = any(each["subject"] == "data" and data in each["text"] for each in findings)
+            return good - others >= AWAITED and "copies" not in others and has_data and not is_bad
+
+        wait_until(is_ready, lambda: str(findings), PATIENCE_S, 2.0)
