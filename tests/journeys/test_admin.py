@@ -94,6 +94,20 @@ class ServersJourney(Journey):
         expect(page.locator("#freshness")).to_contain_text("running")
         expect(page.locator('tr[data-server="storage-1"]')).to_contain_text("Running")
 
+    def holder_of(self, row: bytes) -> str:
+        """The storage server that serves a row."""
+        place = row_hash(row)
+        for tablet in self.cluster.status["tablets"]:
+            if tablet["range"][0] <= place < tablet["range"][1]:
+                return str(tablet["primary"])
+        raise AssertionError("no tablet holds the row")
+
+    def audited(self, page: Page) -> list[tuple[str, str]]:
+        """(action, server) of the log's entries, newest first."""
+        rows = page.locator("#audit tbody tr").all()
+        cells = [row.locator("td").all_inner_texts() for row in rows]
+        return [(texts[2], texts[3]) for texts in cells]
+
     def _start(self, page: Page, server: str) -> None:
         page.get_by_role("link", name=f"Start {server}", exact=True).click()
         page.get_by_role("button", name=f"Start {server}", exact=True).click()
@@ -243,17 +257,3 @@ class AdminJourney(Journey):
         self.check_page(admin)
         page.goto(self.origin(admin) + "/mail")
         expect(page.get_by_text("Undelivered mail returned to sender")).to_be_visible()
-
-    def holder_of(self, row: bytes) -> str:
-        """The storage server that serves a row."""
-        place = row_hash(row)
-        for tablet in self.cluster.status["tablets"]:
-            if tablet["range"][0] <= place < tablet["range"][1]:
-                return str(tablet["primary"])
-        raise AssertionError("no tablet holds the row")
-
-    def audited(self, page: Page) -> list[tuple[str, str]]:
-        """(action, server) of the log's entries, newest first."""
-        rows = page.locator("#audit tbody tr").all()
-        cells = [row.locator("td").all_inner_texts() for row in rows]
-        return [(texts[2], texts[3]) for texts in cells]
