@@ -72,6 +72,8 @@ class Memtable:
     def __init__(self, log_position: int) -> None:
         self.log_position = log_position
         self.size_bytes = 0
+        # The whole size of the large values that the cells refer to.
+        self.large_value_bytes = 0
         self.entries = 0
         # Deleted keys. Some may have been written again.
         self.deleted: list[bytes] = []
@@ -104,6 +106,7 @@ class Memtable:
                 elif type(effect) is PutReference:
                     slots[key] = LargeCell(version, effect.reference)
                     added_bytes += effect.value_bytes // LARGE_VALUE_SHARE
+                    self.large_value_bytes += effect.value_bytes
                 else:
                     slots[key] = Tombstone(version)
                     self.deleted.append(key)
@@ -114,6 +117,7 @@ class Memtable:
                     added_bytes -= len(old.value)
                 elif type(old) is LargeCell:
                     added_bytes -= size_of(old.reference) // LARGE_VALUE_SHARE
+                    self.large_value_bytes -= size_of(old.reference)
         self.entries += count
         self.size_bytes += added_bytes
         if len(new) >= _SORT_KEYS:

@@ -15,7 +15,7 @@ from penncloud.store.lsm.bloom import probe_of
 from penncloud.store.lsm.entry import size_of
 from penncloud.store.lsm.errors import TableDamaged
 from penncloud.store.lsm.keys import hash_key, hash_of
-from penncloud.store.lsm.memtable import LargeCell, Memtable, Tombstone
+from penncloud.store.lsm.memtable import LARGE_VALUE_SHARE, LargeCell, Memtable, Tombstone
 from penncloud.store.lsm.table import Table
 from penncloud.store.lsm.tablet import TabletStore
 
@@ -43,9 +43,11 @@ def estimate(tablet: TabletStore) -> Estimate:
     If a table is shared with other tablets, only the part with the tablet's own rows counts.
     """
     low, high = hash_key(tablet.state.lo), hash_key(tablet.state.hi)
-    size = sum(memtable.size_bytes for memtable in (tablet.active, *tablet.frozen))
-    values = 0
-    cells = sum(map(len, (tablet.active, *tablet.frozen)))
+    memtables = (tablet.active, *tablet.frozen)
+    size = sum(memtable.size_bytes for memtable in memtables)
+    values = sum(memtable.large_value_bytes for memtable in memtables)
+    values -= values // LARGE_VALUE_SHARE  # which is in `size` already
+    cells = sum(map(len, memtables))
     try:
         for table in tablet.tables:
             found = table.properties

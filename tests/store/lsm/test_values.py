@@ -64,6 +64,14 @@ class ValueTests(SynchronousTestCase):
             assert cell is not None
             self.assertEqual((cell.version, cell.value), (version, value(version)))
 
+    def test_size_of_the_tablet(self) -> None:
+        """Large values count fully, also before they are flushed."""
+        self._write(3)
+        self.machine.write(1, 4, delete("row3", "c"))
+        for _ in range(2):
+            self.assertEqual(self.machine.engine.estimate(1).size_bytes // _SIZE, 2)
+            self.machine.run(self.machine.engine.checkpoint(1))
+
     def test_scan(self) -> None:
         """A scan can return the beginning of large values, with their size."""
         self._write(3)
