@@ -85,6 +85,24 @@ class MachineTests(SynchronousTestCase):
         self.assertIn("coordinator-3, storage-3", found["machine-3"].text)
         self.assertNotIn("storage-3", found)
 
+    def test_what_follows_from_a_lost_machine_leads_back_to_it(self):
+        """No agent is left there that could start a single server."""
+        view = on_machines(healthy(), 1, 2, 3, dead=3)
+        view = replace(view, tablets=[tablet(1, "degraded", members=2)])
+        found = {x.subject: x for x in check_cluster(view, 3)}
+        self.assertIn("`penncloud up`", found["machine-3"].advice)
+        for subject in ("coordinators", "tablets", "copies"):
+            self.assertEqual(found[subject].advice, "start machine-3 again, or replace it")
+        self.assertEqual(found["copies"].text, "1 tablet has fewer than 3 copies: 1")
+
+    def test_two_machines_are_told_to_add_one(self):
+        view = on_machines(healthy(), 1, 2, 2)
+        view = replace(view, coordinators=view.coordinators[:2], tablets=[tablet(1, members=2)])
+        found = {x.subject: x for x in check_cluster(view, 3)}
+        self.assertEqual(found["coordinators"].text, "2: too few for a failover")
+        for subject in ("coordinators", "copies"):
+            self.assertIn("`penncloud node invite`", found[subject].advice)
+
     def disk(self, free_gb_at, hours=168):
         """Return the finding about a disk of 1,000 GB with this history."""
         past = [DiskUse(h * 3600, free_gb_at(h) * 1e9, 1e12) for h in range(0, hours + 1, 3)]

@@ -54,6 +54,23 @@ def lost_machines(nodes: Sequence[NodeInfo]) -> list[Machine]:
     return [each for each in by_machine(nodes) if each.state == "dead" and each.nodes[0].machine]
 
 
+def _lost_machine_advice(view: ClusterView, role: str) -> str:
+    """Return what to do if all dead servers of a role are on lost machines, or ""."""
+    dead = [node for node in view.nodes if node.role == role and node.state == "dead"]
+    names = dict.fromkeys(node.machine for node in dead)
+    if not names or not names.keys() <= {each.name for each in lost_machines(view.nodes)}:
+        return ""
+    return f"start {' and '.join(names)} again, or replace {'it' if len(names) == 1 else 'them'}"
+
+
+def _growth_advice(view: ClusterView) -> str:
+    """Return what to do if the cloud has two named machines, or ""."""
+    names = {node.machine for node in view.nodes}
+    if len(names) != 2 or "" in names:
+        return ""
+    return "add a third machine with `penncloud node invite`, or accept this"
+
+
 def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
     count = len(view.coordinators)
     leaders = [each.id for each in view.coordinators if each.role == "leader"]
@@ -68,7 +85,9 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
             _SERVERS_PAGE,
         )
     elif dead:
-        advice = f"run `penncloud node start {min(dead)}`"
+        advice = (
+            _lost_machine_advice(view, "coordinator") or f"run `penncloud node start {min(dead)}`"
+        )
         level: Level = "bad" if len(dead) >= (count - 1) // 2 and count > 1 else "warn"
         yield Finding(
             level, "coordinators", f"{', '.join(sorted(dead))} down", advice, "down", _SERVERS_PAGE
@@ -77,8 +96,8 @@ def _check_coordinators(view: ClusterView, minimum: int) -> Iterable[Finding]:
         yield Finding(
             "warn",
             "coordinators",
-            f"{count}: no failover if it fails",
-            "run three coordinators on three hosts",
+            "1: no failover if it fails" if count == 1 else f"{count}: too few for a failover",
+            _growth_advice(view) or "run three coordinators on three hosts",
             "few",
         )
     else:
@@ -102,8 +121,8 @@ def _check_nodes(nodes: Sequence[NodeInfo]) -> Iterable[Finding]:
         since_s = min(node.seen_s for node in machine.nodes)
         text = f"down for {_duration(since_s)}, with {', '.join(node.id for node in machine.nodes)}"
         advice = (
-            f"check the power and the network of {machine.host}; replace it if it is broken, and run"
-            f" `penncloud node remove {machine.name}`"
+            f"check the power and the network of {machine.host}, and start its service or `penncloud up`"
+            f" there; replace it if it is broken, and run `penncloud node remove {machine.name}`"
         )
         yield Finding(level, machine.name, text, advice, "down", _SERVERS_PAGE)
     for node in missing:
@@ -119,10 +138,12 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
     by_state: dict[str, list[int]] = {}
     for tablet in view.tablets:
         by_state.setdefault(tablet.state, []).append(tablet.id)
+    lost = _lost_machine_advice(view, "storage")
     advice = {
         "unavailable": "start the storage servers that have them (see `penncloud status`)",
         "damaged": "see the server's log; restore a backup if there is no intact copy",
-        "degraded": "start the missing storage servers or add one; copies are then restored",
+        "degraded": lost
+        or "start the missing storage servers or add one; copies are then restored",
     }
     for state, text in advice.items():
         if ids := by_state.get(state):
@@ -132,11 +153,14 @@ def _check_tablets(view: ClusterView, replication_factor: int) -> Iterable[Findi
             )
     few = [tablet.id for tablet in view.tablets if len(tablet.members) < replication_factor]
     if few:
+        subject = "1 tablet has" if len(few) == 1 else f"{len(few)} tablets have"
         yield Finding(
             "warn",
             "copies",
-            f"{len(few)} tablets have fewer than {replication_factor} copies: {_join(few)}",
-            f"run at least {replication_factor} storage servers on separate hosts",
+            f"{subject} fewer than {replication_factor} copies: {_join(few)}",
+            lost
+            or _growth_advice(view)
+            or f"run at least {replication_factor} storage servers on separate hosts",
             url=_TABLETS_PAGE,
         )
     late = [tablet.id for tablet in view.tablets if max(tablet.lag.values(), default=0) > _LAG_WARN]
