@@ -195,6 +195,11 @@ class AutomaticBackupTests(BackupTestCase):
             (self.agents, self.problems(), status.running), (["127.0.0.2:2"], {}, False)
         )
 
+    def test_plan_whose_machine_has_left_is_reported_at_once(self):
+        self.start()
+        self.servers.set(storage_on(1))
+        self.assertEqual(self.problems(), {"backups:machine": "bad"})
+
     def test_backups_follow_the_schedule_and_are_thinned_and_checked_weekly(self):
         first = self.start()
         self.assertEqual(self.after(first.next - self.now - 1).latest, first.latest)

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Final
 
 from penncloud.services.backup_plan.agent_calls import BackupFailed, run_at_agent
 from penncloud.services.backup_plan.plan import Plan
 from penncloud.services.backup_plan.plans import BACKUP, BackupPlans
-from penncloud.services.backup_plan.state import findings, next_run
+from penncloud.services.backup_plan.state import findings, machine_is_gone, next_run
 from penncloud.services.base.declarations import Feature, RowKind
 from penncloud.services.base.findings import Finding
 from penncloud.services.base.jobs import Handler, JobKind
 from penncloud.services.common import Common
 from penncloud.store.coordinator.machines import machine_of
+from penncloud.store.table import Unavailable
 
 # After a run that has left something due, for example because the agent's clock is behind.
 _PAUSE_S: Final = 60.0
@@ -47,7 +49,18 @@ class BackupPlanFeature(Feature):
 
     async def findings(self) -> list[Finding]:
         stored, state = await self.plans.read()
-        return findings(stored.plan if stored else None, state, self._common.environment.now())
+        plan = stored.plan if stored else None
+        found = findings(plan, state, self._common.environment.now())
+        if (
+            plan is not None
+            and plan.machine
+            and not plan.paused
+            and self._common.directory is not None
+        ):
+            with suppress(Unavailable):  # Other checks report that.
+                if plan.machine not in await self.plans.machines():
+                    found.append(machine_is_gone(plan))
+        return found
 
     async def _follow_plan(self, _: str) -> float | None:
         environment = self._common.environment

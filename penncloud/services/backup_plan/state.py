@@ -108,6 +108,14 @@ def findings(plan: Plan | None, state: State, now: float) -> list[Finding]:
     return found
 
 
+def machine_is_gone(plan: Plan) -> Finding:
+    text = f"no more are made: {plan.machine}, which has {plan.target}, is no longer in the cloud"
+    advice = (
+        "choose another machine or target on the page Backups, or with `penncloud backup-plan set`"
+    )
+    return Finding("bad", _SUBJECT, text, advice, "machine", _URL)
+
+
 def _age(plan: Plan | None, state: State, now: float) -> Finding:
     advice = "set up automatic backups in the admin console, or with `penncloud backup-plan set`"
     if plan is not None:
