@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import difflib
 import getpass
 import sys
 from contextlib import suppress
@@ -27,6 +28,8 @@ from penncloud.store.coordinator.records import read_record
 from penncloud.store.table import Unavailable
 
 _POLL_S: Final = 0.25
+# A machine in one process misses pings while it restarts its servers.
+_DOWN_AFTER_S: Final = 15.0
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -93,6 +96,8 @@ def _shared_name(typed: str, option: str) -> str:
     if not shared.is_known(name):
         key = name.rpartition(".")[2]
         found = [f"{role}.{key}" for role in SECTIONS if shared.is_known(f"{role}.{key}")]
+        known = [f"{role}.{each}" for role in SECTIONS for each in SECTIONS[role].__struct_fields__]
+        found = found or difflib.get_close_matches(name, known, 1, 0.8)
         hint = f"did you mean {' or '.join(found)}?" if found else "expected SECTION.KEY"
         raise ConfigurationError(f"{option} {typed}: there is no such key; {hint}")
     if not shared.is_shared(name):
@@ -149,7 +154,8 @@ async def _wait(
             agents = [node for node in nodes if node.role == "agent" and node.machine]
             wanted = max(revision, configuration.revision)
             behind = [one for one in agents if report.revisions.get(one.machine, 0) < wanted]
-            if not configuration.proposed and all(one.state == "dead" for one in behind):
+            are_down = all(one.state == "dead" and one.seen_s >= _DOWN_AFTER_S for one in behind)
+            if not configuration.proposed and are_down:
                 break
             if report.restarting not in ("", printed):
                 printed = report.restarting

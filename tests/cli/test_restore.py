@@ -4,13 +4,20 @@ import contextlib
 import io
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
-from penncloud.cli import _cloud, _restore_new
+from msgspec.structs import replace
+from twisted.internet.defer import Deferred
+from twisted.internet.task import Clock
+
+from penncloud.cli import _cloud, _configuration, _restore_new
 from penncloud.cli._main import parser
 from penncloud.deploy.layout import Layout
 from penncloud.deploy.local_cluster import lock_directory
 from penncloud.platform.config import Cluster
 from penncloud.platform.errors import ConfigurationError, PennCloudError
+from penncloud.services.cluster.configuration import ConfigurationReport
+from penncloud.store.client.directory import ClusterView, NodeInfo
 from tests.cli import test_accounts
 from tests.services import test_backups
 
@@ -56,3 +63,30 @@ class SettingsTests(test_accounts.CommandCase):
             ConfigurationError, self.run_command, "settings", f"--set=http.tls_key={key}"
         )
         self.assertIn("belongs to one server", str(error))
+
+    def test_mistyped_key_gets_a_suggestion(self):
+        error = self.assertRaises(
+            ConfigurationError, self.run_command, "settings", "--set=http.sesion_hours=3"
+        )
+        self.assertIn("did you mean http.session_hours?", str(error))
+
+    def test_machine_that_is_silent_for_a_moment_is_waited_for(self):
+        """A process that restarts its servers misses pings."""
+        agent = NodeInfo("agent", "agent-201", "10.0.0.2", 8500, 1, "dead", machine="machine-2")
+        views = [[replace(agent, seen_s=3)], [replace(agent, state="live")]]
+        reports = [ConfigurationReport(), ConfigurationReport(revisions={"machine-2": 7})]
+
+        async def answer(value):
+            return value
+
+        record = SimpleNamespace(value=b"{}")
+        self.patch(_configuration, "read_record", lambda *_: answer(record))
+        self.patch(_configuration, "read_report", lambda _: answer(reports.pop(0)))
+        coordinators = SimpleNamespace(view=lambda: answer(ClusterView(views.pop(0), [], [])))
+        clock = Clock()
+        cloud = SimpleNamespace(environment=SimpleNamespace(reactor=clock))
+        with contextlib.redirect_stderr(io.StringIO()) as printed:
+            waiting = Deferred.fromCoroutine(_configuration._wait(cloud, coordinators, 7, 60))
+            clock.advance(1)
+        self.successResultOf(waiting)
+        self.assertEqual((printed.getvalue(), views), ("", []))
