@@ -13,7 +13,7 @@ from twisted.internet.task import deferLater
 from penncloud.cli._running import print_line
 from penncloud.deploy.configuration import current_value, read_cluster
 from penncloud.deploy.layout import Layout
-from penncloud.platform.addresses import is_public
+from penncloud.platform.addresses import is_loopback, is_public
 from penncloud.store.client.directory import ClusterView, ServerDirectory
 from penncloud.store.coordinator.machines import by_machine, removal_hints, survival
 from penncloud.store.table import Unavailable
@@ -77,6 +77,11 @@ def dns_advice(layout: Layout, hosts: Sequence[str]) -> str:
     names = dict.fromkeys(name.rstrip(".") for name in (web, mail, *cluster.acme_names))
     addresses = list(dict.fromkeys(hosts))
     lines = ["Add these DNS records, so that browsers and mail servers find all machines:"]
+    if all(map(is_loopback, addresses)):
+        lines = [
+            "All machines are on this computer, so this is a trial, which does not survive its loss.",
+            "On separate computers, it would need DNS records like these:",
+        ]
     lines += [f"  {name}. {_address_record(host)}" for name in names for host in addresses]
     lines += [f"  {domain}. MX 10 {mail.rstrip('.')}." for domain in cluster.domains]
     if not all(_is_address(host) and is_public(host) for host in addresses):

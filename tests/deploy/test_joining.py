@@ -96,6 +96,11 @@ class DirectoryTests(SynchronousTestCase):
         clear_directory(self.layout, keep_root=True)
         self.assertEqual([path.name for path in self.layout.root.iterdir()], ["lost+found"])
 
+    def test_machines_on_one_computer_are_called_a_trial(self):
+        self.configure()
+        self.assertIn("this computer", dns_advice(self.layout, ["127.0.0.1", "127.0.0.2"]))
+        self.assertNotIn("this computer", dns_advice(self.layout, ["192.0.2.1", "192.0.2.2"]))
+
     def test_dns_records(self):
         self.configure(
             Setting("cluster", "acme_names", ["cloud.club.example"]),
